@@ -2,7 +2,7 @@ name: Perjury
 description: Puts a cluster under oath. Runs a test, keeps its report, and fails on a proven violation, or if nothing could be proven.
 inputs:
   command:
-    description: What to run, test or hunt.
+    description: What to run, test, hunt, matrix or merge.
     default: test
   arguments:
     description: The options of the command, as on a command line without quotes.

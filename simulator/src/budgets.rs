@@ -90,14 +90,22 @@ impl Costs {
         }
     }
 
-    pub(crate) fn count(&mut self, outcome: &Outcome) {
-        let operations = outcome.summary.operations;
+    /// Measures what a run spent on each budget.
+    pub(crate) fn measure(&self, outcome: &Outcome) -> Vec<u64> {
+        self.budgets
+            .iter()
+            .map(|budget| budget.spent_on.of(outcome))
+            .collect()
+    }
+
+    /// Counts a run by its operations and what [`Self::measure`] returned.
+    pub(crate) fn count(&mut self, operations: u64, amounts: &[u64]) {
         if operations < OPERATIONS {
             return;
         }
-        for (place, budget) in self.budgets.iter().enumerate() {
+        for (place, (budget, amount)) in self.budgets.iter().zip(amounts).enumerate() {
             let spent = &mut self.spent[place];
-            spent.push(budget.spent_on.of(outcome) as f64 / operations as f64);
+            spent.push(*amount as f64 / operations as f64);
             if spent.len() < RUNS {
                 continue;
             }

@@ -6,14 +6,16 @@ use std::sync::mpsc;
 use std::thread;
 
 use perjury_systems::replica::{ConfigError, MutantCounts};
+use serde::{Deserialize, Serialize};
 
 use crate::budgets::Costs;
 use crate::run::{Outcome, Violation, Wanted, run, validate};
 use crate::setup::Setup;
+use crate::shard::Shard;
 use crate::swarm::Swarm;
 
 /// So many failed runs of each property are kept, to be told apart by what is left of them when they are shrunk.
-const KEPT: usize = 8;
+const KEPT: u64 = 8;
 
 /// A campaign.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +32,97 @@ pub struct Campaign {
     pub keep_going: bool,
     /// Check invariants too, not only what clients see.
     pub invariants: bool,
+}
+
+impl Campaign {
+    /// Checks that its runs can be run: what is wrong with the base is wrong with every run.
+    ///
+    /// # Errors
+    /// If it names a setting, a mutant, a workload or a nemesis that there is not.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        validate(&draw(&self.swarm, self.first_seed)?)
+    }
+
+    /// Repeats a run that another process summarized, and returns its failure, if any.
+    ///
+    /// # Errors
+    /// If the run goes differently here.
+    pub fn repeat(&self, summary: &RunSummary) -> Result<Option<Found>, ConfigError> {
+        let (repeated, found) = self.run_seed(summary.seed)?;
+        if repeated != *summary {
+            return Err(ConfigError(format!(
+                "the run of seed {} goes differently here; all machines need the same build of the program",
+                summary.seed
+            )));
+        }
+        Ok(found)
+    }
+
+    fn run_seed(&self, seed: u64) -> Result<(RunSummary, Option<Found>), ConfigError> {
+        let setup = draw(&self.swarm, seed)?;
+        let wanted = Wanted {
+            invariants: self.invariants,
+            ..Wanted::default()
+        };
+        let outcome = run(&setup, &wanted)?;
+        let summary = RunSummary::new(seed, &outcome, &Costs::new(&self.swarm));
+        let found = (!outcome.is_clean()).then_some(Found {
+            seed,
+            setup,
+            violations: outcome.violations,
+            events: outcome.events,
+            virtual_ns: outcome.virtual_ns,
+            hash: outcome.hash,
+        });
+        Ok((summary, found))
+    }
+}
+
+/// All that a [`Tally`] needs of one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunSummary {
+    /// Its seed.
+    pub seed: u64,
+    /// The marks that it reached. Not serialized: the names would be many times as long as the rest.
+    #[serde(skip)]
+    pub marks: BTreeSet<&'static str>,
+    hash: u64,
+    events: u64,
+    virtual_ns: u64,
+    operations: u64,
+    faults: BTreeMap<String, u64>,
+    struck: u64,
+    mutant: MutantCounts,
+    costs: Vec<u64>,
+    undecided: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trouble: Option<String>,
+    /// The first property that it broke.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    violated: Option<String>,
+}
+
+impl RunSummary {
+    fn new(seed: u64, outcome: &Outcome, costs: &Costs) -> Self {
+        let summary = &outcome.summary;
+        let faults = summary.coverage.faults.iter();
+        let mut findings = summary.findings.iter();
+        RunSummary {
+            seed,
+            marks: outcome.marks.keys().copied().collect(),
+            hash: outcome.hash,
+            events: outcome.events,
+            virtual_ns: outcome.virtual_ns,
+            operations: summary.operations,
+            faults: faults.map(|(kind, bites)| (kind.clone(), bites.bit)).collect(),
+            struck: outcome.struck.len() as u64,
+            mutant: outcome.mutant,
+            costs: costs.measure(outcome),
+            undecided: findings.any(|one| one.verdict == perjury_checker::Verdict::Unknown),
+            trouble: summary.trouble.first().cloned(),
+            violated: outcome.violations.first().map(Violation::property),
+        }
+    }
 }
 
 /// A run that failed.
@@ -97,58 +190,50 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// An empty tally, with the budgets of runs drawn from `swarm`.
+    pub fn new(swarm: &Swarm) -> Self {
+        Tally {
+            costs: Costs::new(swarm),
+            ..Tally::default()
+        }
+    }
+
     /// Whether anything is wrong: with a run, or with what all of them took.
     pub fn is_clean(&self) -> bool {
         self.failed == 0 && self.costs.overspent.is_empty()
     }
 
-    fn count(&mut self, seed: u64, setup: Setup, outcome: Outcome) {
+    /// Counts the next run. Returns whether it is a failure that belongs in [`Self::found`].
+    pub fn count(&mut self, run: &RunSummary) -> bool {
         self.runs += 1;
-        self.costs.count(&outcome);
-        self.events += outcome.events;
-        self.virtual_ns += outcome.virtual_ns;
-        self.operations += outcome.summary.operations;
-        for (kind, bites) in &outcome.summary.coverage.faults {
-            *self.faults.entry(kind.clone()).or_default() += bites.bit;
+        self.costs.count(run.operations, &run.costs);
+        self.events += run.events;
+        self.virtual_ns += run.virtual_ns;
+        self.operations += run.operations;
+        for (kind, bit) in &run.faults {
+            *self.faults.entry(kind.clone()).or_default() += bit;
         }
-        self.struck += outcome.struck.len() as u64;
-        for mark in outcome.marks.keys() {
+        self.struck += run.struck;
+        for mark in &run.marks {
             *self.marks.entry(mark).or_default() += 1;
         }
-        self.mutant.reached += outcome.mutant.reached;
-        self.mutant.differed += outcome.mutant.differed;
-        self.mutant_runs.0 += u64::from(outcome.mutant.reached > 0);
-        self.mutant_runs.1 += u64::from(outcome.mutant.differed > 0);
-        let findings = &outcome.summary.findings;
-        self.undecided += u64::from(
-            findings
-                .iter()
-                .any(|one| one.verdict == perjury_checker::Verdict::Unknown),
-        );
-        if let Some(problem) = outcome.summary.trouble.first() {
+        self.mutant.reached += run.mutant.reached;
+        self.mutant.differed += run.mutant.differed;
+        self.mutant_runs.0 += u64::from(run.mutant.reached > 0);
+        self.mutant_runs.1 += u64::from(run.mutant.differed > 0);
+        self.undecided += u64::from(run.undecided);
+        if let Some(problem) = &run.trouble {
             self.trouble += 1;
-            if self.first_trouble.as_ref().is_none_or(|(known, _)| seed < *known) {
-                self.first_trouble = Some((seed, problem.clone()));
-            }
+            self.first_trouble
+                .get_or_insert_with(|| (run.seed, problem.clone()));
         }
-        if outcome.is_clean() {
-            return;
-        }
-        self.failed += 1;
-        let found = Found {
-            seed,
-            setup,
-            violations: outcome.violations,
-            events: outcome.events,
-            virtual_ns: outcome.virtual_ns,
-            hash: outcome.hash,
+        let Some(property) = &run.violated else {
+            return false;
         };
-        let property = found.property();
-        *self.properties.entry(property.clone()).or_default() += 1;
-        let alike = self.found.iter().filter(|known| known.property() == property);
-        if alike.count() < KEPT {
-            self.found.push(found);
-        }
+        self.failed += 1;
+        let alike = self.properties.entry(property.clone()).or_default();
+        *alike += 1;
+        *alike <= KEPT
     }
 
     /// Of these marks, those that no run reached: what was never tried.
@@ -171,37 +256,46 @@ pub fn hunt(
     stop: &(dyn Fn() -> bool + Sync),
     progress: &mut dyn FnMut(&Tally),
 ) -> Result<Tally, ConfigError> {
-    // What is wrong with the base is wrong with every run.
-    let first = draw(&campaign.swarm, campaign.first_seed)?;
-    validate(&first)?;
-    let wanted = Wanted {
-        invariants: campaign.invariants,
-        ..Wanted::default()
-    };
+    hunt_shard(campaign, Shard::WHOLE, stop, &mut |tally, _| progress(tally))
+}
+
+/// Runs one shard of a campaign, as [`hunt`] runs the whole; `progress` is also given the run that was just counted.
+///
+/// Budgets are about consecutive seeds, which no shard of several has: they are judged when the shards are merged.
+///
+/// # Errors
+/// As for [`hunt`].
+pub fn hunt_shard(
+    campaign: &Campaign,
+    shard: Shard,
+    stop: &(dyn Fn() -> bool + Sync),
+    progress: &mut dyn FnMut(&Tally, &RunSummary),
+) -> Result<Tally, ConfigError> {
+    campaign.validate()?;
     let next = AtomicU64::new(0);
     // Runs from this number on do not count any more.
-    let end = AtomicU64::new(campaign.runs);
-    let mut tally = Tally {
-        costs: Costs::new(&campaign.swarm),
-        ..Tally::default()
+    let end = AtomicU64::new(shard.share(campaign.runs));
+    let mut tally = if shard == Shard::WHOLE {
+        Tally::new(&campaign.swarm)
+    } else {
+        Tally::default()
     };
     let mut error = None;
     thread::scope(|scope| {
         let (tell, told) = mpsc::channel();
         for _ in 0..campaign.jobs.max(1) {
             let tell = tell.clone();
-            let (next, end, wanted) = (&next, &end, &wanted);
+            let (next, end) = (&next, &end);
             scope.spawn(move || {
                 while !stop() {
                     let number = next.fetch_add(1, Ordering::Relaxed);
                     if number >= end.load(Ordering::Relaxed) {
                         return;
                     }
-                    let seed = campaign.first_seed.wrapping_add(number);
-                    let came =
-                        draw(&campaign.swarm, seed).and_then(|setup| Ok((run(&setup, wanted)?, setup)));
+                    let seed = campaign.first_seed.wrapping_add(shard.global_index(number));
+                    let came = campaign.run_seed(seed);
                     let last = match &came {
-                        Ok((outcome, _)) => !outcome.is_clean() && !campaign.keep_going,
+                        Ok((_, found)) => found.is_some() && !campaign.keep_going,
                         Err(_) => true,
                     };
                     if last {
@@ -224,9 +318,11 @@ pub fn hunt(
             {
                 counted += 1;
                 match came {
-                    Ok((outcome, setup)) => {
-                        tally.count(seed, setup, outcome);
-                        progress(&tally);
+                    Ok((run, found)) => {
+                        if tally.count(&run) {
+                            tally.found.extend(found);
+                        }
+                        progress(&tally, &run);
                         if !tally.costs.overspent.is_empty() && !campaign.keep_going {
                             end.fetch_min(counted, Ordering::Relaxed);
                         }

@@ -15,7 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 use perjury_systems::replica::{ConfigError, MutantInfo};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::budgets::{Costs, OVERSPENT};
 use crate::directed::{SCHEDULES, Schedule};
@@ -43,7 +43,7 @@ pub struct Matrix {
 }
 
 /// What a hunt took, up to some moment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Spent {
     /// Runs.
     pub runs: u64,
@@ -54,7 +54,7 @@ pub struct Spent {
 }
 
 /// The first run of a hunt that broke something of a kind.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sighting {
     /// What was broken.
     pub property: String,
@@ -67,7 +67,7 @@ pub struct Sighting {
 }
 
 /// One hunt.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Hunted {
     /// The first sighting of each kind, in the order in which they came.
     pub sightings: Vec<Sighting>,
@@ -87,7 +87,7 @@ impl Hunted {
 }
 
 /// One campaign: both hunts.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
     /// With invariants; ends with the first sighting.
     pub watched: Hunted,
@@ -96,23 +96,23 @@ pub struct Attempt {
 }
 
 /// What a directed schedule that is about a mutant came to.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Directed {
     /// The schedule's name.
-    pub schedule: &'static str,
+    pub schedule: String,
     /// What was broken, by what convicts; empty if the mutant got away with it.
     pub broken: Vec<(Kind, String)>,
 }
 
 /// One mutant, or the correct system.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
     /// The system.
     pub system: String,
     /// Its name, `raft/double-vote`; none for the correct system.
-    pub mutant: Option<&'static str>,
+    pub mutant: Option<String>,
     /// Its id in the catalogue.
-    pub id: &'static str,
+    pub id: String,
     /// Whether the catalogue counts it among those that any harness should find.
     pub core: bool,
     /// The campaigns.
@@ -218,7 +218,7 @@ pub fn matrix(
                 }
             }
             while let Some(row) = complete(&matrix.base.system, &hunts, mutants, rows.len()) {
-                let played = play(matrix, row.mutant);
+                let played = play(matrix, row.mutant.as_deref());
                 let row = Row {
                     directed: played.unwrap_or_else(|problem| {
                         error.get_or_insert(problem);
@@ -245,8 +245,8 @@ fn complete(
     let mutant = mutants[place];
     Some(Row {
         system: system.to_owned(),
-        mutant: mutant.map(|mutant| mutant.name),
-        id: mutant.map_or("", |mutant| mutant.id),
+        mutant: mutant.map(|mutant| mutant.name.to_owned()),
+        id: mutant.map_or("", |mutant| mutant.id).to_owned(),
         core: mutant.is_some_and(|mutant| mutant.core),
         attempts: hunts
             .chunks_exact(2)
@@ -260,7 +260,7 @@ fn complete(
 }
 
 /// Plays the schedules that are about a mutant; to the correct system all of them.
-fn play(matrix: &Matrix, mutant: Option<&'static str>) -> Result<Vec<Directed>, ConfigError> {
+fn play(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<Directed>, ConfigError> {
     let mut directed = Vec::new();
     for (name, text) in SCHEDULES {
         let schedule: Schedule = text
@@ -273,7 +273,7 @@ fn play(matrix: &Matrix, mutant: Option<&'static str>) -> Result<Vec<Directed>, 
                 .map_err(|error| ConfigError(format!("the schedule {name}: {error}")))?;
             let broken = played.violations.iter();
             directed.push(Directed {
-                schedule: name,
+                schedule: name.to_string(),
                 broken: broken.map(|one| (one.kind(), one.property())).collect(),
             });
         }
@@ -319,7 +319,7 @@ fn hunt(
         hunted.reached += u64::from(outcome.mutant.reached > 0);
         hunted.differed += u64::from(outcome.mutant.differed > 0);
         see(&mut hunted, seed, &outcome);
-        costs.count(&outcome);
+        costs.count(outcome.summary.operations, &costs.measure(&outcome));
         if job.watched && !costs.overspent.is_empty() && hunted.of(Kind::Cost).is_none() {
             hunted.sightings.push(Sighting {
                 property: OVERSPENT.to_owned(),

@@ -18,6 +18,7 @@ use super::play::PlayArgs;
 use super::probe::ProbeArgs;
 use super::proof_of_work::ProofOfWorkArgs;
 use super::quorums::QuorumArgs;
+use super::shards::{MergeArgs, ShardArg};
 use super::store::StoreArg;
 use super::transactions::Shape;
 
@@ -107,6 +108,9 @@ pub enum Command {
     /// Measure which planted bugs the tests find: hunt each in turn and print a table.
     #[command(after_help = "Example: perjury matrix --campaigns 1 --only read-local")]
     Matrix(MatrixArgs),
+    /// Join the results of `hunt --shard` or `matrix --shard`, and print what one machine would have found.
+    #[command(after_help = "Example: perjury merge downloaded-artifacts/")]
+    Merge(MergeArgs),
     /// Measure how probable it is that a payment confirmed by proof of work is undone.
     #[command(
         after_help = "Exit codes: 0 the measurement agrees with the exact formula, 1 it does not.\n\
@@ -403,7 +407,7 @@ pub struct ServeArgs {
 }
 
 /// What runs in simulation are drawn from.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Args, serde::Serialize, serde::Deserialize)]
 pub struct DrawArgs {
     /// System under test; `perjury list systems` names them.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
@@ -459,6 +463,8 @@ pub struct HuntArgs {
     /// Continue after a failure, and collect those that differ in the broken property or in how it broke.
     #[arg(long, env = "PERJURY_KEEP_GOING")]
     pub keep_going: bool,
+    #[command(flatten)]
+    pub part: ShardArg,
     /// Where failures are kept.
     #[command(flatten)]
     pub store: StoreArg,
@@ -509,6 +515,8 @@ pub struct MatrixArgs {
     /// File to write the table to as a page, too.
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
+    #[command(flatten)]
+    pub part: ShardArg,
     /// Where runs are kept.
     #[command(flatten)]
     pub store: StoreArg,

@@ -30,6 +30,7 @@ mod ran;
 mod replay;
 mod runs;
 mod serve;
+mod shards;
 mod shrink;
 mod spec;
 mod store;
@@ -144,6 +145,7 @@ fn dispatch() -> Outcome {
         Command::Likelihood(args) => shrink::likelihood(&args),
         Command::Matrix(args) => matrix::matrix(&args),
         Command::Hunt(args) => hunt::hunt(&args),
+        Command::Merge(args) => shards::merge(&args),
         Command::Explore(args) => explore::explore(&args),
         Command::ProofOfWork(args) => proof_of_work::proof_of_work(&args),
         Command::Prune(args) => runs::prune(&args),

@@ -1,7 +1,7 @@
 //! `perjury matrix`: plants every bug, runs the tests that should find it, and says which were found.
 
-mod processes;
-mod simulation;
+pub mod processes;
+pub mod simulation;
 
 use std::path::Path;
 
@@ -9,11 +9,13 @@ use perjury_results::report;
 use perjury_systems::replica::MutantInfo;
 
 use super::args::{Environment, MatrixArgs};
+use super::shards::{Kind, ShardWriter};
 use super::{Outcome, Trouble, generals, spec};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
 pub fn matrix(args: &MatrixArgs) -> Outcome {
     if let Some(protocol) = generals::protocol(&args.system) {
+        args.part.refuse(&args.system)?;
         return generals::matrix(args, protocol);
     }
     let systems = spec::bundled(&args.system)?;
@@ -32,7 +34,7 @@ pub fn matrix(args: &MatrixArgs) -> Outcome {
         );
         return Err(Trouble::Usage(problem));
     }
-    let first = args.seed.unwrap_or_else(spec::draw_seed);
+    let first = args.part.choose_seed(args.seed)?;
     say!(
         "{} planted bugs, {} campaigns each, seeds from {first}",
         mutants.len(),
@@ -42,6 +44,30 @@ pub fn matrix(args: &MatrixArgs) -> Outcome {
         Environment::Process => processes::hunt(args, &mutants, first),
         Environment::Sim => simulation::hunt(args, &systems, &mutants, first),
     }
+}
+
+/// Creates the shard's file, if this is a shard.
+fn create_writer(
+    args: &MatrixArgs,
+    kind: Kind,
+    mutants: &[&MutantInfo],
+    seed: u64,
+) -> Result<Option<ShardWriter>, Trouble> {
+    let text = |duration| humantime::format_duration(duration).to_string();
+    let options = serde_json::json!({
+        "system": args.system,
+        "only": args.only,
+        "mutants": mutants.iter().map(|mutant| mutant.id).collect::<Vec<_>>(),
+        "campaigns": args.campaigns,
+        "budget": text(args.budget),
+        "runs": args.runs,
+        "seed": seed,
+        "time_limit": text(args.time_limit),
+        "interval": text(args.interval),
+        "scheduler": args.scheduler,
+    });
+    let create = |shard| ShardWriter::create(&args.store, kind, shard, options);
+    args.part.shard.map(create).transpose()
 }
 
 /// A row of a table in Markdown.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, Read, Write};
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,14 +15,15 @@ use perjury_runner::exit;
 use perjury_systems::replica::MutantInfo;
 use serde::{Deserialize, Serialize};
 
-use super::{markdown, markdown_head, write_page};
+use super::{create_writer, markdown, markdown_head, write_page};
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{Armed, interrupted};
+use crate::cli::shards::{self, Kind, MergeArgs, ShardSet};
 use crate::cli::{Outcome, Trouble};
 use crate::host::spawn;
 
 /// What came of one run.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Cell {
     seed: u64,
     outcome: RunOutcome,
@@ -34,10 +36,10 @@ struct Cell {
 }
 
 /// What came of one mutant.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Row {
-    mutant: &'static str,
-    id: &'static str,
+    mutant: String,
+    id: String,
     difficulty: String,
     cells: Vec<Cell>,
 }
@@ -52,6 +54,9 @@ struct Printed {
 /// Runs every planted bug with its own workload and nemesis, and prints a table. Exits 0 if each was found at least
 /// once, 2 if not.
 pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> Outcome {
+    let mut writer = create_writer(args, Kind::ProcessMatrix, mutants, first)?;
+    let ours = (0..mutants.len()).filter(|row| args.part.shard.is_none_or(|shard| shard.contains(*row)));
+    let mutants: Vec<_> = ours.map(|row| mutants[row]).collect();
     let jobs: Vec<(usize, u64)> = (0..u64::from(args.campaigns))
         .flat_map(|run| (0..mutants.len()).map(move |mutant| (mutant, first.wrapping_add(run))))
         .collect();
@@ -95,7 +100,24 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     let rows = rows
         .into_inner()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    print(&rows, args)?;
+    if let Some(writer) = &mut writer {
+        rows.iter().for_each(|row| writer.append(row));
+    }
+    shards::finish(writer, &|| conclude(&rows, args.json, args.page.as_deref()))
+}
+
+/// Prints the rows of all shards as one table.
+pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
+    let rows = shards
+        .into_records()
+        .map(|record| Ok(record?.1))
+        .collect::<Result<Vec<Row>, Trouble>>()?;
+    conclude(&rows, args.json, args.page.as_deref())
+}
+
+/// Prints the table and chooses the exit code.
+fn conclude(rows: &[Row], json: bool, page: Option<&Path>) -> Outcome {
+    print(rows, json, page)?;
     if interrupted() {
         return Ok(exit::INTERRUPTED);
     }
@@ -124,8 +146,8 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 fn row(mutant: &&'static MutantInfo) -> Row {
     Row {
-        mutant: mutant.name,
-        id: mutant.id,
+        mutant: mutant.name.to_owned(),
+        id: mutant.id.to_owned(),
         difficulty: format!("{:?}", mutant.difficulty).to_lowercase(),
         cells: Vec::new(),
     }
@@ -259,9 +281,9 @@ const HEADS: [&str; 7] = [
 ];
 
 /// A table in Markdown, or an object a line; and a page, if one is wanted.
-fn print(rows: &[Row], args: &MatrixArgs) -> Result<(), Trouble> {
+fn print(rows: &[Row], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
     let mut out = std::io::stdout().lock();
-    if args.json {
+    if json {
         for row in rows {
             let json = serde_json::to_string(row).map_err(std::io::Error::from)?;
             writeln!(out, "{json}")?;
@@ -278,12 +300,7 @@ fn print(rows: &[Row], args: &MatrixArgs) -> Result<(), Trouble> {
         .count();
     let summary = format!("{found} of {} planted bugs were found", rows.len());
     say!("{summary}");
-    write_page(
-        args.page.as_deref(),
-        &HEADS,
-        rows.iter().map(cells).collect(),
-        summary,
-    )
+    write_page(page, &HEADS, rows.iter().map(cells).collect(), summary)
 }
 
 /// A row of the table.
@@ -305,7 +322,7 @@ fn cells(row: &Row) -> Vec<String> {
     let sum = |count: fn(&Cell) -> u64| row.cells.iter().map(count).sum::<u64>().to_string();
     vec![
         format!("`{}`", row.mutant),
-        row.id.to_owned(),
+        row.id.clone(),
         row.difficulty.clone(),
         format!("{} of {}{how}", found.len(), row.cells.len()),
         when,

@@ -1,6 +1,7 @@
 //! The matrix in simulation: each hunt runs seeds until one fails.
 
 use std::io::Write;
+use std::path::Path;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
@@ -9,14 +10,18 @@ use perjury_simulator::{Kind, Matrix, Row, Setup, Sighting};
 use perjury_systems::registry::System;
 use perjury_systems::replica::MutantInfo;
 
-use super::{markdown, markdown_head, write_page};
+use super::{create_writer, markdown, markdown_head, write_page};
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{Armed, interrupted};
+use crate::cli::shards::{self, MergeArgs, ShardSet};
 use crate::cli::{Outcome, Trouble, spec};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
     let _armed = Armed::new(|| say!("interrupted: waiting for the runs that are under way"))?;
+    let mut writer = create_writer(args, shards::Kind::Matrix, mutants, seed)?;
+    // Rows are dealt out across systems.
+    let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
     let mut out = std::io::stdout().lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
@@ -33,7 +38,10 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         let planted = mutants.iter().filter(|mutant| system.mutants.contains(mutant));
         let matrix = Matrix {
             base,
-            subjects: correct.chain(planted.copied().map(Some)).collect(),
+            subjects: correct
+                .chain(planted.copied().map(Some))
+                .filter(|_| is_ours.next() == Some(true))
+                .collect(),
             campaigns: u64::from(args.campaigns),
             seed,
             runs: args.runs.unwrap_or(u64::MAX),
@@ -42,6 +50,9 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         };
         let mut printed = Ok(());
         let hunted = perjury_simulator::matrix(&matrix, &processor_time, &interrupted, &mut |row| {
+            if let Some(writer) = &mut writer {
+                writer.append(row);
+            }
             if printed.is_ok() {
                 printed = print(&mut out, row, args.json);
             }
@@ -49,6 +60,27 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         rows.extend(hunted.map_err(|error| Trouble::Usage(error.to_string()))?);
         printed?;
     }
+    shards::finish(writer, &|| conclude(&rows, args.page.as_deref()))
+}
+
+/// Prints the rows of all shards as one table.
+pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
+    let rows = shards
+        .into_records()
+        .map(|record| Ok(record?.1))
+        .collect::<Result<Vec<Row>, Trouble>>()?;
+    let mut out = std::io::stdout().lock();
+    if !args.json {
+        writeln!(out, "{}", markdown_head(&HEADS))?;
+    }
+    for row in &rows {
+        print(&mut out, row, args.json)?;
+    }
+    conclude(&rows, args.page.as_deref())
+}
+
+/// Prints the summary, writes the page, and chooses the exit code.
+fn conclude(rows: &[Row], page: Option<&Path>) -> Outcome {
     let (correct, planted): (Vec<&Row>, Vec<&Row>) = rows.iter().partition(|row| row.mutant.is_none());
     let summary = summary(&planted);
     for line in &summary {
@@ -58,12 +90,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
     for row in &correct {
         say!("{}", acquittal(row));
     }
-    write_page(
-        args.page.as_deref(),
-        &HEADS,
-        rows.iter().map(cells).collect(),
-        summary.join(". "),
-    )?;
+    write_page(page, &HEADS, rows.iter().map(cells).collect(), summary.join(". "))?;
     Ok(if accused {
         exit::VIOLATION
     } else if interrupted() {
@@ -111,7 +138,8 @@ fn print(out: &mut impl Write, row: &Row, json: bool) -> std::io::Result<()> {
 fn cells(row: &Row) -> Vec<String> {
     let name = row
         .mutant
-        .map_or_else(|| format!("correct {}", row.system), str::to_owned);
+        .clone()
+        .unwrap_or_else(|| format!("correct {}", row.system));
     let core = if row.core { " ★" } else { "" };
     let campaigns = row.attempts.len();
     let first: Vec<&Sighting> = row
@@ -136,7 +164,7 @@ fn cells(row: &Row) -> Vec<String> {
     let runs = sum(|hunted| hunted.spent.runs);
     let mut cells = vec![
         format!("`{name}`{core}"),
-        row.id.to_owned(),
+        row.id.clone(),
         format!("{} of {campaigns}", first.len()),
         by.join(", "),
     ];

@@ -1,19 +1,24 @@
 //! `perjury hunt`: many seeds in simulation.
 
+mod shard;
+
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use perjury_runner::{Options, exit};
-use perjury_simulator::{Campaign, Distinct, Effort, Found, Setup, Swarm, Tally, all_marks, distinct};
-
+use perjury_simulator::{Campaign, Distinct, Effort, Found, Setup, Shard, Swarm, Tally, all_marks, distinct};
 use perjury_systems::registry;
+use serde::{Deserialize, Serialize};
 
 use super::args::{DrawArgs, HuntArgs};
 use super::interrupt::{Armed, interrupted};
 use super::ran::Ready;
+use super::shards::{self, Kind, ShardWriter};
+use super::store::StoreArg;
 use super::test::record_run;
 use super::{Outcome, Trouble, cases, ci, generals, spec};
+pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
 const EFFORT: Effort = Effort {
@@ -27,25 +32,56 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 /// Runs at most, where no limit is given.
 const RUNS: u64 = 1_000;
 
-/// Runs a campaign and says what it found.
+/// The options that a hunt's result depends on.
+#[derive(Serialize, Deserialize)]
+struct HuntOptions {
+    #[serde(flatten)]
+    drawn: DrawArgs,
+    seed: u64,
+    /// None if only time limits it.
+    runs: Option<u64>,
+    keep_going: bool,
+}
+
+impl HuntOptions {
+    fn campaign(&self, jobs: u16) -> Result<Campaign, Trouble> {
+        let campaign = Campaign {
+            swarm: swarm(&self.drawn)?,
+            first_seed: self.seed,
+            runs: self.runs.unwrap_or(u64::MAX),
+            jobs: usize::from(jobs),
+            keep_going: self.keep_going,
+            invariants: !self.drawn.black_box,
+        };
+        campaign
+            .validate()
+            .map_err(|error| Trouble::Usage(error.to_string()))?;
+        Ok(campaign)
+    }
+}
+
+/// Runs a campaign, or a shard of it, and says what it found.
 pub fn hunt(args: &HuntArgs) -> Outcome {
     if let Some(protocol) = generals::protocol(&args.drawn.system) {
+        args.part.refuse(&args.drawn.system)?;
         return generals::hunt(args, protocol);
     }
-    let first_seed = args.seed.unwrap_or_else(spec::draw_seed);
-    let otherwise = args.limit.map_or(RUNS, |_| u64::MAX);
-    let campaign = Campaign {
-        swarm: swarm(&args.drawn)?,
-        first_seed,
-        runs: args.runs.unwrap_or(otherwise),
-        jobs: usize::from(args.jobs),
+    let first_seed = args.part.choose_seed(args.seed)?;
+    let options = HuntOptions {
+        drawn: args.drawn.clone(),
+        seed: first_seed,
+        runs: args.runs.or(args.limit.is_none().then_some(RUNS)),
         keep_going: args.keep_going,
-        invariants: !args.drawn.black_box,
     };
+    let campaign = options.campaign(args.jobs)?;
     match campaign.runs {
         u64::MAX => say!("seeds from {first_seed}"),
         runs => say!("up to {runs} runs, seeds from {first_seed}"),
     }
+    let shard = args.part.shard.unwrap_or(Shard::WHOLE);
+    let create = |shard| ShardWriter::create(&args.store, Kind::Hunt, shard, serde_json::json!(options));
+    let mut writer = args.part.shard.map(create).transpose()?;
+    let mut names = shard::MarkNames::default();
     let _armed = Armed::new(|| say!("interrupted: waiting for the runs in progress"))?;
     let began = Instant::now();
     let all: Vec<&str> = all_marks(&args.drawn.system).map(|mark| mark.name).collect();
@@ -57,7 +93,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     } else {
         TELL_EVERY
     };
-    let tally = perjury_simulator::hunt(&campaign, &stop, &mut |tally| {
+    let tally = perjury_simulator::hunt_shard(&campaign, shard, &stop, &mut |tally, run| {
+        if let Some(writer) = &mut writer {
+            writer.append(&names.encode(run));
+        }
         if told.elapsed() >= every {
             told = Instant::now();
             tell_progress(&line(tally, &all, began.elapsed()));
@@ -65,7 +104,25 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     })
     .map_err(|error| Trouble::Usage(error.to_string()))?;
     end_progress();
-    say!("{}", line(&tally, &all, began.elapsed()));
+    shards::finish(writer, &|| {
+        if shard.share(campaign.runs) == 0 {
+            say!("shard {shard} has nothing to do: there are more shards than runs");
+            return Ok(exit::VALID);
+        }
+        report(&options, &tally, began.elapsed(), &args.store, args.json)
+    })
+}
+
+/// Prints the result of a campaign and keeps its failures.
+fn report(
+    options: &HuntOptions,
+    tally: &Tally,
+    elapsed: Duration,
+    store: &StoreArg,
+    as_json: bool,
+) -> Outcome {
+    let all: Vec<&str> = all_marks(&options.drawn.system).map(|mark| mark.name).collect();
+    say!("{}", line(tally, &all, elapsed));
     let unreached = tally.unreached(all.iter().copied());
     if !unreached.is_empty() {
         let unreached: Vec<&str> = unreached.into_iter().collect();
@@ -80,10 +137,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     for (spent_on, median, most) in tally.costs.told() {
         say!("an operation took up to {median:.2} {spent_on} in the median run; it may take {most}");
     }
-    let kinds = if args.keep_going {
+    let kinds = if options.keep_going {
         say!("grouping {} failed runs", tally.found.len());
         let stop = || interrupted();
-        distinct(&tally.found, !args.drawn.black_box, EFFORT, &stop)
+        distinct(&tally.found, !options.drawn.black_box, EFFORT, &stop)
             .map_err(|error| Trouble::Usage(error.to_string()))?
     } else {
         let alone = |found: &Found| Distinct {
@@ -95,9 +152,9 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     };
     let mut kept = Vec::new();
     for kind in &kinds {
-        kept.push(keep(args, &kind.found));
+        kept.push(keep(&options.drawn, store, &kind.found));
     }
-    let took = line(&tally, &all, began.elapsed());
+    let took = line(tally, &all, elapsed);
     let overspent = tally.costs.overspent.join("\n");
     ci::add(&match tally.found.len() {
         0 if !overspent.is_empty() => format!("### hunt: too much was spent\n\n{overspent}\n\n{took}\n"),
@@ -105,8 +162,8 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         found => format!("### hunt: {found} runs failed, {} kinds\n\n{took}\n", kinds.len()),
     });
     let mut out = std::io::stdout().lock();
-    if args.json {
-        writeln!(out, "{}", json(&tally, &kinds, &kept))?;
+    if as_json {
+        writeln!(out, "{}", json(tally, &kinds, &kept))?;
     } else {
         for (kind, kept) in kinds.iter().zip(&kept) {
             tell(&mut out, &kind.found)?;
@@ -116,7 +173,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             }
             writeln!(out, "  again: {}", kept.again)?;
             if let Some((id, folder)) = &kept.run {
-                let store = args.store.as_given();
+                let store = store.as_given();
                 writeln!(out, "  smaller: {} {id}{store}", spec::program("shrink"))?;
                 writeln!(out, "  kept in {}", folder.display())?;
             }
@@ -181,15 +238,21 @@ fn end_progress() {
 
 fn line(tally: &Tally, all: &[&str], took: Duration) -> String {
     let reached = all.len() - tally.unreached(all.iter().copied()).len();
-    let seconds = took.as_secs_f64().max(1e-9);
+    let seconds = took.as_secs_f64();
+    // Shards that did not finish have not recorded their time.
+    let speed = if took.is_zero() {
+        String::new()
+    } else {
+        format!(
+            " in {seconds:.1} s ({:.1} per second, {:.0} s of virtual time per second)",
+            tally.runs as f64 / seconds,
+            tally.virtual_ns as f64 / 1e9 / seconds
+        )
+    };
     let faults: u64 = tally.faults.values().sum::<u64>() + tally.struck;
     format!(
-        "{} runs in {:.1} s ({:.1} per second, {:.0} s of virtual time per second); {} operations, {faults} faults; \
-         {} of {} marks reached; {} failed",
+        "{} runs{speed}; {} operations, {faults} faults; {} of {} marks reached; {} failed",
         tally.runs,
-        seconds,
-        tally.runs as f64 / seconds,
-        tally.virtual_ns as f64 / 1e9 / seconds,
         tally.operations,
         reached,
         all.len(),
@@ -220,12 +283,12 @@ struct Kept {
 const CHECK_LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs a failure once more, to leave behind what every run leaves behind.
-fn keep(args: &HuntArgs, found: &Found) -> Kept {
-    let again = again(&args.drawn, found.seed, Some(&format!("{:016x}", found.hash)));
-    let case = cases::new(found.setup.clone(), !args.drawn.black_box);
+fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
+    let again = again(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
+    let case = cases::new(found.setup.clone(), !drawn.black_box);
     let record = cases::record(&case, "hunt", again.clone());
     let ready = Ready::Simulation(Box::new(case));
-    let run = match record_run(&record, ready, &args.store, CHECK_LIMIT, true) {
+    let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
         Ok((folder, ..)) => {
             if ci::listens() {
                 match folder.evidence() {

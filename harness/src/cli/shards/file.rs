@@ -1,0 +1,269 @@
+//! The file of one shard, in JSON lines: a header, a record for each item of work, and a footer once the shard is complete.
+//!
+//! Records are written as they come, so a shard that is killed leaves what it has done.
+
+use std::collections::VecDeque;
+use std::fmt::Display;
+use std::fs::File;
+use std::hash::{DefaultHasher, Hasher};
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use perjury_simulator::Shard;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::cli::interrupt::interrupted;
+use crate::cli::store::StoreArg;
+use crate::cli::{Trouble, spec};
+
+/// The ending of the files' names.
+pub const SUFFIX: &str = ".shard.jsonl";
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Records read at a time. Files are closed in between, since there may be more shards than descriptors.
+const BATCH: usize = 64;
+
+/// The command that a shard belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// `hunt`: a record is a run.
+    Hunt,
+    /// `matrix` in simulation: a record is a row.
+    Matrix,
+    /// `matrix --env process`: a record is a row.
+    ProcessMatrix,
+}
+
+/// The first line.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Header {
+    /// The version of the program.
+    pub perjury: String,
+    pub command: Kind,
+    pub shard: Shard,
+    /// All options that the result depends on.
+    pub options: Json,
+}
+
+/// The last line.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Footer {
+    records: u64,
+    pub elapsed_ms: u64,
+}
+
+/// A shard's file that is being written.
+pub struct ShardWriter {
+    path: PathBuf,
+    file: File,
+    records: u64,
+    began: Instant,
+    /// The first error. It does not end the campaign, whose findings are still worth printing.
+    error: Option<io::Error>,
+}
+
+impl ShardWriter {
+    /// Creates the file, in a folder that only shards of the same campaign share.
+    pub fn create(store: &StoreArg, command: Kind, shard: Shard, options: Json) -> Result<Self, Trouble> {
+        let (number, count) = shard.into();
+        let mut hasher = DefaultHasher::new();
+        hasher.write(format!("{command:?} {count} {options}").as_bytes());
+        let name = if command == Kind::Hunt { "hunt" } else { "matrix" };
+        let campaign = format!("{name}-{}-{:08x}", options["seed"], hasher.finish() as u32);
+        let folder = store.dir.join(super::FOLDER).join(campaign);
+        let path = folder.join(format!("{number}-of-{count}{SUFFIX}"));
+        let header = Header {
+            perjury: VERSION.to_owned(),
+            command,
+            shard,
+            options,
+        };
+        // A scheduler may start a task twice; the earlier one then writes on into a file without a name.
+        let _ = std::fs::remove_file(&path);
+        let file = std::fs::create_dir_all(&folder)
+            .and_then(|()| File::create(&path))
+            .and_then(|file| write_line(&file, &header).map(|()| file))
+            .map_err(|error| Trouble::Harness(format!("{}: {error}", path.display())))?;
+        Ok(ShardWriter {
+            path,
+            file,
+            records: 0,
+            began: Instant::now(),
+            error: None,
+        })
+    }
+
+    /// Appends a record.
+    pub fn append(&mut self, record: &impl Serialize) {
+        if self.error.is_none() {
+            self.error = write_line(&self.file, record).err();
+            self.records += 1;
+        }
+    }
+
+    /// Marks the shard as complete, unless it was interrupted. Returns whether everything was written.
+    pub fn finish(mut self) -> bool {
+        if !interrupted() {
+            let elapsed_ms = self.began.elapsed().as_millis() as u64;
+            self.append(&Footer {
+                records: self.records,
+                elapsed_ms,
+            });
+        }
+        if let Some(error) = self.error.or_else(|| self.file.sync_all().err()) {
+            say!("error: {}: {error}", self.path.display());
+            return false;
+        }
+        let folder = self.path.parent().unwrap_or(&self.path).display().to_string();
+        say!("this shard's result: {}", self.path.display());
+        say!(
+            "once all are there: {} {}",
+            spec::program("merge"),
+            spec::quoted(&folder)
+        );
+        true
+    }
+}
+
+fn write_line(mut file: &File, value: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(value)?;
+    line.push(b'\n');
+    file.write_all(&line)
+}
+
+/// A shard's file that is being read.
+pub struct ShardReader {
+    pub path: PathBuf,
+    pub header: Header,
+    /// None if the shard did not finish.
+    pub footer: Option<Footer>,
+    /// The number of records not yet returned.
+    pub remaining: u64,
+    /// Offset and line number at which the next batch begins.
+    position: (u64, u64),
+    batch: VecDeque<(u64, String)>,
+}
+
+/// An error in a shard's file.
+pub fn invalid(path: &Path, problem: impl Display) -> Trouble {
+    Trouble::Usage(format!("{}: {problem}", path.display()))
+}
+
+/// The lines of a file that are not blank.
+struct Lines<'a> {
+    path: &'a Path,
+    reader: BufReader<File>,
+    position: (u64, u64),
+}
+
+impl<'a> Lines<'a> {
+    fn open(path: &'a Path, position: (u64, u64)) -> Result<Self, Trouble> {
+        let mut file = File::open(path).map_err(|error| invalid(path, error))?;
+        file.seek(SeekFrom::Start(position.0))
+            .map_err(|error| invalid(path, error))?;
+        Ok(Lines {
+            path,
+            reader: BufReader::new(file),
+            position,
+        })
+    }
+
+    fn read(&mut self) -> Result<Option<String>, Trouble> {
+        loop {
+            let mut line = Vec::new();
+            let bytes = self
+                .reader
+                .read_until(b'\n', &mut line)
+                .map_err(|error| invalid(self.path, error))?;
+            if bytes == 0 {
+                return Ok(None);
+            }
+            self.position = (self.position.0 + bytes as u64, self.position.1 + 1);
+            if !line.trim_ascii().is_empty() {
+                return Ok(Some(String::from_utf8_lossy(&line).into_owned()));
+            }
+        }
+    }
+}
+
+impl ShardReader {
+    /// Reads header and footer, and counts the records. None for an empty file, left by a shard that died at once.
+    pub fn open(path: &Path) -> Result<Option<Self>, Trouble> {
+        let mut lines = Lines::open(path, (0, 0))?;
+        let Some(first) = lines.read()? else {
+            return Ok(None);
+        };
+        if first.contains('\0') {
+            return Err(invalid(
+                path,
+                "not UTF-8 text; unpack it, or copy it again as the shard wrote it",
+            ));
+        }
+        let header: Header = serde_json::from_str(first.trim_start_matches('\u{feff}')).map_err(|error| {
+            invalid(
+                path,
+                format!("not the result of a shard, which is a file named *{SUFFIX} in its store ({error})"),
+            )
+        })?;
+        if header.perjury != VERSION {
+            return Err(invalid(
+                path,
+                format!("written by version {}, and this is {VERSION}", header.perjury),
+            ));
+        }
+        let position = lines.position;
+        let (mut remaining, mut last) = (0, String::new());
+        while let Some(line) = lines.read()? {
+            (remaining, last) = (remaining + 1, line);
+        }
+        let footer: Option<Footer> = serde_json::from_str(&last).ok();
+        let torn = remaining > 0 && serde_json::from_str::<Json>(&last).is_err();
+        remaining -= u64::from(footer.is_some() || torn);
+        if let Some(footer) = footer.as_ref().filter(|footer| footer.records != remaining) {
+            return Err(invalid(
+                path,
+                format!(
+                    "it has {remaining} records, but the shard wrote {}",
+                    footer.records
+                ),
+            ));
+        }
+        Ok(Some(ShardReader {
+            path: path.to_owned(),
+            header,
+            footer,
+            remaining,
+            position,
+            batch: VecDeque::new(),
+        }))
+    }
+
+    /// Reads the next record; one must remain.
+    pub fn read<T: DeserializeOwned>(&mut self) -> Result<T, Trouble> {
+        let (number, line) = self.read_line()?;
+        serde_json::from_str(&line)
+            .map_err(|error| invalid(&self.path, format!("line {number} is damaged: {error}")))
+    }
+
+    fn read_line(&mut self) -> Result<(u64, String), Trouble> {
+        if self.batch.is_empty() {
+            let mut lines = Lines::open(&self.path, self.position)?;
+            while self.batch.len() < BATCH
+                && let Some(line) = lines.read()?
+            {
+                self.batch.push_back((lines.position.1, line));
+            }
+            self.position = lines.position;
+        }
+        self.remaining -= 1;
+        self.batch
+            .pop_front()
+            .ok_or_else(|| invalid(&self.path, "it changed while it was read"))
+    }
+}

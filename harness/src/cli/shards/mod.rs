@@ -1,0 +1,125 @@
+//! Campaigns on many machines: the option `--shard` of `hunt` and `matrix`, and `perjury merge`.
+
+mod file;
+mod set;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use perjury_runner::exit;
+use perjury_simulator::Shard;
+
+use super::store::StoreArg;
+use super::{Outcome, Trouble, hunt, matrix, spec};
+pub use file::{Kind, ShardWriter};
+pub use set::ShardSet;
+
+/// The folder in the store that shards write to.
+const FOLDER: &str = "shards";
+
+/// Variables in which schedulers number their tasks, each with what is added to count from 1.
+const TASK_NUMBERS: [(&str, u32); 2] = [("JOB_COMPLETION_INDEX", 1), ("SLURM_ARRAY_TASK_ID", 0)];
+
+/// The option `--shard`.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ShardArg {
+    /// Part of the campaign to run, as 3/16; `perjury merge` joins the results. With auto/16 the number is that of the task
+    /// in a Kubernetes Indexed Job or a Slurm array. Needs --seed.
+    #[arg(long, env = "PERJURY_SHARD", value_name = "K/N", value_parser = parse_shard)]
+    pub shard: Option<Shard>,
+}
+
+impl ShardArg {
+    /// The first seed of the campaign. Shards cannot draw it: each would draw another.
+    pub fn choose_seed(self, given: Option<u64>) -> Result<u64, Trouble> {
+        if given.is_none() && self.shard.is_some() {
+            return Err(Trouble::Usage(
+                "--shard needs --seed, the same for every shard".to_owned(),
+            ));
+        }
+        Ok(given.unwrap_or_else(spec::draw_seed))
+    }
+
+    /// Refuses the option for a system that the simulator does not run.
+    pub fn refuse(self, system: &str) -> Result<(), Trouble> {
+        match self.shard {
+            Some(_) => Err(Trouble::Usage(format!(
+                "a campaign of {system} is a single run, which --shard cannot divide"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn parse_shard(text: &str) -> Result<Shard, String> {
+    let malformed = || "write it as 3/16, or as auto/16".to_owned();
+    let (number, count) = text.split_once('/').ok_or_else(malformed)?;
+    let count = count.trim().parse().map_err(|_| malformed())?;
+    if number.trim() != "auto" {
+        return Shard::try_from((number.trim().parse().map_err(|_| malformed())?, count));
+    }
+    for (variable, offset) in TASK_NUMBERS {
+        if let Ok(value) = std::env::var(variable) {
+            let task = value
+                .trim()
+                .parse::<u32>()
+                .map_err(|_| "it is no number".to_owned());
+            return task
+                .and_then(|task| Shard::try_from((task.saturating_add(offset), count)))
+                .map_err(|problem| format!("{variable} is {value:?}: {problem}"));
+        }
+    }
+    let variables = TASK_NUMBERS.map(|(variable, _)| variable).join(" nor ");
+    Err(format!(
+        "neither {variables} is set; give the number, as in 1/{count}"
+    ))
+}
+
+/// Completes the shard's file, if there is one, and then reports. A violation outranks a file that could not be written.
+pub fn finish(writer: Option<ShardWriter>, report: &dyn Fn() -> Outcome) -> Outcome {
+    let written = writer.is_none_or(ShardWriter::finish);
+    let code = report()?;
+    Ok(if written || code == exit::VIOLATION {
+        code
+    } else {
+        exit::HARNESS
+    })
+}
+
+/// The options of `merge`.
+#[derive(Debug, Args)]
+pub struct MergeArgs {
+    /// Files that the shards wrote, or folders to search for them; the store if not given.
+    #[arg(value_name = "PATH")]
+    pub paths: Vec<PathBuf>,
+    /// For a matrix, file to write the table to as a page, too.
+    #[arg(long, value_name = "FILE")]
+    pub page: Option<PathBuf>,
+    /// Where failures are kept.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Print JSON, as `hunt --json` or `matrix --json` does.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
+
+/// Prints the result that one machine would have come to. An incomplete campaign is never valid.
+pub fn merge(args: &MergeArgs) -> Outcome {
+    let store = std::slice::from_ref(&args.store.dir);
+    let shards = ShardSet::open(if args.paths.is_empty() { store } else { &args.paths })?;
+    let gaps = shards.describe_gaps();
+    let code = match shards.kind() {
+        Kind::Hunt if args.page.is_some() => {
+            return Err(Trouble::Usage(
+                "--page is for a matrix, and these are shards of a hunt".to_owned(),
+            ));
+        }
+        Kind::Hunt => hunt::merge(args, shards)?,
+        Kind::Matrix => matrix::simulation::merge(args, shards)?,
+        Kind::ProcessMatrix => matrix::processes::merge(args, shards)?,
+    };
+    let Some(gaps) = gaps else { return Ok(code) };
+    say!("the campaign is incomplete: {gaps}");
+    super::ci::add(&format!("**The campaign is incomplete:** {gaps}\n"));
+    Ok(if code == exit::VALID { exit::UNKNOWN } else { code })
+}

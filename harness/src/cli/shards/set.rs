@@ -1,0 +1,149 @@
+//! The shards of one campaign: finds their files, checks that they belong together, and reads them in the campaign's order.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use perjury_simulator::Shard;
+use serde::de::DeserializeOwned;
+
+use super::file::{Header, Kind, SUFFIX, ShardReader, invalid};
+use crate::cli::Trouble;
+
+/// The files of a campaign, one for each shard that left any.
+pub struct ShardSet {
+    header: Header,
+    /// The shard whose turn it is comes first.
+    readers: VecDeque<ShardReader>,
+}
+
+impl ShardSet {
+    /// Opens these files, and those in these folders. Of two copies of a shard the more complete one counts.
+    pub fn open(paths: &[PathBuf]) -> Result<Self, Trouble> {
+        let mut files = BTreeSet::new();
+        for path in paths {
+            if path.is_dir() {
+                find_files(path, &mut files).map_err(|error| invalid(path, error))?;
+            } else {
+                files.insert(path.clone());
+            }
+        }
+        let mut readers: BTreeMap<u32, ShardReader> = BTreeMap::new();
+        for file in &files {
+            let Some(reader) = ShardReader::open(file)? else {
+                continue;
+            };
+            if let Some(other) = readers.values().next()
+                && let Some(difference) = find_difference(&other.header, &reader.header)
+            {
+                return Err(Trouble::Usage(format!(
+                    "{} and {} are of different campaigns ({difference}); name the folder or the files of one",
+                    other.path.display(),
+                    file.display()
+                )));
+            }
+            let progress = |reader: &ShardReader| (reader.remaining, reader.footer.is_some());
+            let number = reader.header.shard.number();
+            if readers
+                .get(&number)
+                .is_none_or(|known| progress(known) < progress(&reader))
+            {
+                readers.insert(number, reader);
+            }
+        }
+        let Some(header) = readers.values().next().map(|reader| reader.header.clone()) else {
+            let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+            return Err(Trouble::Usage(format!(
+                "no results of shards in {}; `hunt --shard` and `matrix --shard` write *{SUFFIX} into their store",
+                paths.join(", ")
+            )));
+        };
+        say!("merging {} of {} shards", readers.len(), header.shard.count());
+        Ok(ShardSet {
+            header,
+            readers: readers.into_values().collect(),
+        })
+    }
+
+    /// The command that wrote them.
+    pub fn kind(&self) -> Kind {
+        self.header.command
+    }
+
+    /// The options of the campaign.
+    pub fn options<T: DeserializeOwned>(&self) -> Result<T, Trouble> {
+        serde_json::from_str(&self.header.options.to_string())
+            .map_err(|error| Trouble::Usage(format!("the options in the shards' files are damaged: {error}")))
+    }
+
+    /// The time that the slowest complete shard took.
+    pub fn elapsed(&self) -> Duration {
+        let footers = self.readers.iter().filter_map(|reader| reader.footer.as_ref());
+        Duration::from_millis(footers.map(|footer| footer.elapsed_ms).max().unwrap_or(0))
+    }
+
+    /// Names the shards that are missing or did not finish, if there are any.
+    pub fn describe_gaps(&self) -> Option<String> {
+        let mut missing: BTreeSet<u32> = (1..=self.header.shard.count()).collect();
+        let mut unfinished = BTreeSet::new();
+        for reader in &self.readers {
+            let number = reader.header.shard.number();
+            missing.remove(&number);
+            unfinished.extend(reader.footer.is_none().then_some(number));
+        }
+        let mut gaps = Vec::new();
+        for (state, numbers) in [("missing", missing), ("unfinished", unfinished)] {
+            if !numbers.is_empty() {
+                let numbers: Vec<_> = numbers.iter().map(u32::to_string).collect();
+                gaps.push(format!("{state} shards: {}", numbers.join(", ")));
+            }
+        }
+        (!gaps.is_empty()).then(|| gaps.join("; "))
+    }
+
+    /// The records of all shards, in the order in which one machine would have made them.
+    pub fn into_records<T: DeserializeOwned>(mut self) -> impl Iterator<Item = Result<(Shard, T), Trouble>> {
+        self.readers.retain(|reader| reader.remaining > 0);
+        std::iter::from_fn(move || {
+            let mut reader = self.readers.pop_front()?;
+            let record = reader.read().map(|record| (reader.header.shard, record));
+            if reader.remaining > 0 {
+                self.readers.push_back(reader);
+            }
+            Some(record)
+        })
+    }
+}
+
+fn find_files(folder: &Path, files: &mut BTreeSet<PathBuf>) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // Archives made on macOS have a hidden twin of every file; volumes have a folder that only root may read.
+        if name.starts_with('.') || name == "lost+found" {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            find_files(&entry.path(), files)?;
+        } else if name.ends_with(SUFFIX) {
+            files.insert(entry.path());
+        }
+    }
+    Ok(())
+}
+
+fn find_difference(one: &Header, other: &Header) -> Option<String> {
+    if one.command != other.command {
+        return Some("other commands".to_owned());
+    }
+    if one.shard.count() != other.shard.count() {
+        return Some(format!(
+            "{} and {} shards",
+            one.shard.count(),
+            other.shard.count()
+        ));
+    }
+    let mut options = one.options.as_object()?.iter();
+    let (name, value) = options.find(|(name, value)| other.options[name] != **value)?;
+    Some(format!("{name} is {value} and {}", other.options[name]))
+}
