@@ -16,6 +16,7 @@ macro_rules! say {
 
 pub mod bundled;
 pub mod cli;
+pub mod event_loop;
 pub mod foreign;
 pub mod host;
 pub mod maelstrom;

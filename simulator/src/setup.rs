@@ -113,6 +113,7 @@ impl Work {
             reads: self.reads,
             promise,
             agrees_within_ms,
+            ..Default::default()
         }
     }
 }

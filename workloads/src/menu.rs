@@ -3,6 +3,7 @@
 use std::fmt;
 
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Level;
 
 use crate::workload::Workload;
 use crate::{
@@ -25,8 +26,10 @@ pub struct Options {
     pub reads: Option<u32>,
     /// What the system promises of a register: that is what is judged.
     pub promise: Promise,
-    /// For `view`: how long the nodes may take to agree once nothing is written any more, in milliseconds.
+    /// For `view` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
     pub agrees_within_ms: u64,
+    /// For Maelstrom's transactions: the isolation level that is judged.
+    pub isolation: Level,
 }
 
 /// A workload that has a name.

@@ -13,7 +13,7 @@ use perjury_workloads::MENU;
 use super::args::{Environment, TargetArg, TestArgs};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::Armed;
-use super::ran::{INTERRUPTED, Ran};
+use super::ran::{Ran, drive};
 use super::{Outcome, Trouble, spec};
 use crate::foreign::description::{Description, OPERATIONS, PROMISES, needed};
 use crate::foreign::doubt::doubt;
@@ -167,7 +167,7 @@ pub fn config(description: Description, record: &TestRecord) -> ForeignConfig {
 
 /// Runs a test on somebody's own programs.
 pub fn run(
-    mut runner: Runner,
+    runner: Runner,
     mut config: ForeignConfig,
     record: &TestRecord,
     folder: &Path,
@@ -198,28 +198,14 @@ pub fn run(
     });
     let cluster = match started {
         Ok(cluster) => cluster,
-        Err(error) => {
-            let mut finished = runner.finish();
-            let lines: Vec<String> = error
-                .to_string()
-                .lines()
-                .map(|line| line.trim().to_owned())
-                .collect();
-            finished
-                .trouble
-                .push(format!("the cluster did not start: {}", lines.join(" | ")));
-            return Ok(Ran::of(finished));
-        }
+        Err(error) => return Ok(Ran::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let armed = Armed::new(move || {
-        say!("{INTERRUPTED}");
-        interrupter.interrupt();
-    })?;
-    let mut step = |now, input, out: &mut Vec<_>| runner.step(now, input, out);
-    cluster.run(&mut step, listener);
-    drop(armed);
-    let mut finished = runner.finish();
+    let (mut finished, _) = drive(
+        runner,
+        move || interrupter.interrupt(),
+        |step| cluster.run(step, listener),
+    )?;
     let wrong = if claims { doubt(&mut finished.history) } else { 0 };
     if wrong > 0 {
         let were = if wrong == 1 { "change was" } else { "changes were" };

@@ -11,12 +11,11 @@ use perjury_workloads::maelstrom::MENU;
 use super::Trouble;
 use super::args::{Environment, TargetArg, TestArgs};
 use super::foreign::folder_name as of_file;
-use super::interrupt::Armed;
-use super::ran::{INTERRUPTED, Ran};
+use super::ran::{Ran, drive};
 use crate::maelstrom::dialect::Dialect;
-use crate::maelstrom::efficiency;
 use crate::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
 use crate::maelstrom::settings::Settings;
+use crate::maelstrom::{efficiency, replies};
 
 /// The workload if none is given.
 const USUAL: &str = "lin-kv";
@@ -33,16 +32,31 @@ pub fn check<'a>(args: &'a TestArgs, settings: &BTreeMap<String, String>) -> Res
     if args.target == Some(TargetArg::Leader) {
         return refused("nodes of --maelstrom do not tell who leads: choose another --target");
     }
-    Settings::parse(settings).map_err(Trouble::Usage)?;
     let workload = args.workload.as_deref().unwrap_or(USUAL);
-    if Dialect::of(workload).is_none() {
+    parse(workload, settings)?;
+    Ok(workload)
+}
+
+fn parse(workload: &str, settings: &BTreeMap<String, String>) -> Result<(Dialect, Settings), Trouble> {
+    let dialect = Dialect::of(workload).ok_or_else(|| {
         let names: Vec<&str> = MENU.iter().map(|entry| entry.name).collect();
-        return refused(&format!(
+        Trouble::Usage(format!(
             "{workload} is no workload of Maelstrom's; there are: {}",
             names.join(", ")
-        ));
-    }
-    Ok(workload)
+        ))
+    })?;
+    Ok((
+        dialect,
+        Settings::parse(settings, dialect).map_err(Trouble::Usage)?,
+    ))
+}
+
+/// Passes on the settings that the workload judges by.
+pub fn apply_settings(record: &TestRecord, options: &mut perjury_workloads::Options) -> Result<(), Trouble> {
+    let (_, settings) = parse(&record.workload, &record.settings)?;
+    options.agrees_within_ms = settings.settle.as_millis() as u64;
+    options.isolation = settings.isolation;
+    Ok(())
 }
 
 /// The kinds of faults that there are for such nodes.
@@ -86,13 +100,12 @@ pub fn config(record: &TestRecord) -> Result<MaelstromConfig, Trouble> {
     } else if command[0].contains('/') {
         return Err(usage(format!("--maelstrom: there is no program {}", command[0])));
     }
-    let dialect = Dialect::of(&record.workload)
-        .ok_or_else(|| usage(format!("{} is no workload of Maelstrom's", record.workload)))?;
+    let (dialect, settings) = parse(&record.workload, &record.settings)?;
     Ok(MaelstromConfig {
         command,
         nodes: record.nodes,
         dialect,
-        settings: Settings::parse(&record.settings).map_err(usage)?,
+        settings,
         seed: record.seed,
         folder: Default::default(),
         program: None,
@@ -101,39 +114,36 @@ pub fn config(record: &TestRecord) -> Result<MaelstromConfig, Trouble> {
 
 /// Runs a test on such nodes.
 pub fn run(
-    mut runner: Runner,
+    runner: Runner,
     mut config: MaelstromConfig,
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
 ) -> Result<Ran, Trouble> {
     folder.clone_into(&mut config.folder);
-    let goals = config.settings.goals;
+    let settings = config.settings;
     let cluster = match MaelstromCluster::start(config) {
         Ok(cluster) => cluster,
-        Err(error) => {
-            let mut finished = runner.finish();
-            finished
-                .trouble
-                .push(format!("the cluster did not start: {error}"));
-            return Ok(Ran::of(finished));
-        }
+        Err(error) => return Ok(Ran::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let armed = Armed::new(move || {
-        say!("{INTERRUPTED}");
-        interrupter.interrupt();
-    })?;
-    let mut step = |now, input, out: &mut Vec<_>| runner.step(now, input, out);
-    let summary = cluster.run(&mut step, listener);
-    drop(armed);
-    let finished = runner.finish();
-    let messages = summary.messages;
-    let measured = messages
-        .as_ref()
-        .filter(|_| !finished.history.operations.is_empty())
-        .map(|messages| efficiency::judge(&finished.history, messages, &goals));
+    let (finished, summary) = drive(
+        runner,
+        move || interrupter.interrupt(),
+        |step| cluster.run(step, listener),
+    )?;
+    let (history, messages) = (&finished.history, summary.messages);
+    let mut more = Vec::new();
+    if let Some(messages) = messages.as_ref().filter(|_| !history.operations.is_empty()) {
+        more.extend(replies::check_protocol(history));
+        more.extend(
+            settings
+                .availability
+                .map(|least| replies::check_availability(history, least)),
+        );
+        more.push(efficiency::judge(history, messages, &settings.goals));
+    }
     Ok(Ran {
-        more: measured.into_iter().collect(),
+        more,
         messages,
         ..Ran::of(finished)
     })

@@ -15,9 +15,10 @@ use perjury_workloads::Workload;
 
 use super::interrupt::Armed;
 use super::{Trouble, cases, foreign, maelstrom, quorums};
-use crate::bundled::environment::{ClusterConfig, Led};
+use crate::bundled::environment::{ClusterConfig, Led, Summary};
 use crate::bundled::process::ProcessEnvironment;
 use crate::bundled::traces;
+use crate::event_loop::Step;
 use crate::foreign::environment::ForeignConfig;
 use crate::maelstrom::environment::MaelstromConfig;
 use crate::progress::Progress;
@@ -54,6 +55,31 @@ impl Ran {
             case: None,
         }
     }
+
+    /// A run whose cluster did not start.
+    pub fn not_started(runner: Runner, error: &dyn std::fmt::Display) -> Self {
+        let mut finished = runner.finish();
+        let error = error.to_string();
+        let lines: Vec<&str> = error.lines().map(str::trim).collect();
+        finished
+            .trouble
+            .push(format!("the cluster did not start: {}", lines.join(" | ")));
+        Ran::of(finished)
+    }
+}
+
+/// Lets the runner drive a cluster to the end of its test; Ctrl-C calls `interrupt` meanwhile.
+pub fn drive(
+    mut runner: Runner,
+    interrupt: impl Fn() + Send + 'static,
+    run: impl FnOnce(Step<'_>) -> Summary,
+) -> Result<(Finished, Summary), Trouble> {
+    let _armed = Armed::new(move || {
+        say!("{INTERRUPTED}");
+        interrupt();
+    })?;
+    let summary = run(&mut |now, input, out| runner.step(now, input, out));
+    Ok((runner.finish(), summary))
 }
 
 /// A test that is ready to run: everything that can be wrong with its options was found out.
@@ -153,7 +179,10 @@ impl Ready {
             Ready::Processes(parts) => quorums::told(record, &parts.1.cluster()),
             Ready::Simulation(case) => quorums::told(record, &case.setup.as_asked()),
             Ready::Foreign(_) => foreign::told(record),
-            Ready::Maelstrom(_) => None,
+            Ready::Maelstrom(_) => Some(format!(
+                "n{} is called n0 in messages and logs, as Maelstrom counts from 0",
+                record.nodes
+            )),
         }
     }
 
@@ -236,7 +265,10 @@ pub fn promise_of(record: &TestRecord) -> Promise {
 /// What its clients do, which judges what its system promises them.
 pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, Trouble> {
     let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &config_of(record).cluster());
-    let options = work_of(record).options(promise_of(record), agrees_within_ms);
+    let mut options = work_of(record).options(promise_of(record), agrees_within_ms);
+    if record.maelstrom {
+        maelstrom::apply_settings(record, &mut options)?;
+    }
     perjury_workloads::build(&record.workload, &options).map_err(|error| Trouble::Usage(error.to_string()))
 }
 
@@ -253,7 +285,7 @@ fn work_of(record: &TestRecord) -> Work {
 }
 
 fn on_processes(
-    (mut runner, mut config): (Runner, ClusterConfig),
+    (runner, mut config): (Runner, ClusterConfig),
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
 ) -> Result<Ran, Trouble> {
@@ -262,28 +294,19 @@ fn on_processes(
     let (system, cluster, mutant) = (config.system.clone(), config.cluster(), config.mutant.is_some());
     let environment = match ProcessEnvironment::start(config) {
         Ok(environment) => environment,
-        Err(error) => {
-            let mut finished = runner.finish();
-            finished
-                .trouble
-                .push(format!("the cluster did not start: {error}"));
-            return Ok(Ran::of(finished));
-        }
+        Err(error) => return Ok(Ran::not_started(runner, &error)),
     };
     let interrupter = environment.interrupter();
-    let armed = Armed::new(move || {
-        say!("{INTERRUPTED}");
-        interrupter.interrupt();
-    })?;
     let began = environment.began().unwrap_or_else(|| {
         SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default()
     });
-    let mut step = |now, input, out: &mut Vec<_>| runner.step(now, input, out);
-    let summary = environment.run(&mut step, listener);
-    drop(armed);
-    let mut finished = runner.finish();
+    let (mut finished, summary) = drive(
+        runner,
+        move || interrupter.interrupt(),
+        |step| environment.run(step, listener),
+    )?;
     let mut more: Vec<Finding> = match traces::judge(&system, &cluster, folder, began) {
         Ok(finding) => finding.into_iter().collect(),
         Err(error) => {

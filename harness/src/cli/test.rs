@@ -24,8 +24,16 @@ pub struct How<'a> {
     pub json: bool,
 }
 
+/// Maximum size of a cluster. Maelstrom's challenges need larger ones.
+const MAX_NODES: u16 = 15;
+
 /// Runs a test as often as it was asked for, of one system or of each.
 pub fn test(args: &TestArgs) -> Outcome {
+    if args.nodes > Some(MAX_NODES) && args.maelstrom.is_none() {
+        return Err(Trouble::Usage(format!(
+            "--nodes is at most {MAX_NODES} without --maelstrom"
+        )));
+    }
     let mut args = args.clone();
     args.settings = args.quorums.settings().chain(args.settings).collect();
     if let Some(protocol) = generals::protocol(&args.system) {

@@ -6,6 +6,7 @@ mod clocks;
 #[cfg(all(target_os = "linux", not(target_arch = "x86_64")))]
 #[path = "clocks/elsewhere.rs"]
 mod clocks;
+pub(crate) mod command;
 #[cfg(target_os = "linux")]
 mod disk;
 #[cfg(target_os = "linux")]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, Verdict};
 use perjury_runner::{Fate, Messages};
 
+use super::replies::finding;
 use super::settings::Goals;
 
 /// Measures a run, and holds it against what was asked.
@@ -60,17 +61,7 @@ pub fn judge(history: &History, messages: &Messages, goals: &Goals) -> Finding {
     if let Some(first) = sentence.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    Finding {
-        property: "efficiency".to_owned(),
-        verdict,
-        sentence: sentence + ".",
-        method: "counted".to_owned(),
-        operations: operations as u64,
-        states: 0,
-        witnesses: Vec::new(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    finding(history, "efficiency", verdict, sentence + ".")
 }
 
 /// For each element that was acknowledged: how long after that some read still lacked it; sorted.

@@ -1,24 +1,24 @@
 //! The environment of Maelstrom's nodes: one thread carries their messages, breaks what is to be broken, and tells the
 //! runner what happens.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{Crash, Link, Node, Resolved, stream};
-use perjury_runner::{Action, Answer, Attempt, Bite, Input, Notice, View};
-use perjury_workloads::Call;
+use perjury_runner::{Answer, Attempt, Bite, Input, Notice, View};
 use serde_json::Value as Json;
 
 use super::dialect::Dialect;
 use super::message::{Body, Message, body, codes, error};
+use super::names::{find_node, wire_name};
 use super::network::Network;
 use super::nodes::{Nodes, Said};
 use super::services::Services;
 use super::settings::Settings;
 use crate::bundled::environment::{StartError, Summary};
+use crate::event_loop::{self, Environment, Inbox, Interrupter, Step};
 use crate::net::Mistreatment;
 
 /// Who sends a node its name, and whom it answers then.
@@ -62,47 +62,18 @@ enum Happened {
 pub struct MaelstromCluster {
     config: MaelstromConfig,
     nodes: Nodes,
-    /// Those that answered `init`.
+    /// Those that answered `init`, and `topology` where there is one.
     ready: BTreeSet<Node>,
+    /// Messages of peers for nodes that were started again and are not ready yet. Programs written for Maelstrom never get
+    /// gossip before they know their neighbours.
+    held: BTreeMap<Node, Vec<Message>>,
+    /// The number of messages that were handed to nodes.
+    delivered: u64,
     network: Network,
     services: Services,
     faults: BTreeMap<u32, Resolved>,
     events: Receiver<Happened>,
     happened: Sender<Happened>,
-}
-
-/// Interrupts a run from another thread.
-#[derive(Clone, Debug)]
-pub struct Interrupter(Arc<Mutex<Sender<Happened>>>);
-
-impl Interrupter {
-    /// Asks the runner to heal, stop, and check what there is.
-    pub fn interrupt(&self) {
-        if let Ok(happened) = self.0.lock() {
-            // It fails only if nobody waits any more.
-            let _ = happened.send(Happened::Interrupted);
-        }
-    }
-}
-
-/// What decides: time in nanoseconds since the start, an input, and where to put the actions.
-pub type Step<'a> = &'a mut dyn FnMut(u64, Input, &mut Vec<Action>);
-
-struct Open {
-    call: Call,
-    deadline: Instant,
-}
-
-struct Run<'a> {
-    cluster: MaelstromCluster,
-    listener: &'a mut dyn FnMut(&Notice),
-    begin: Instant,
-    inputs: VecDeque<Input>,
-    wake: Option<u64>,
-    open: HashMap<u64, Open>,
-    deadlines: BTreeSet<(Instant, u64)>,
-    view: Option<View>,
-    finished: bool,
 }
 
 impl MaelstromCluster {
@@ -119,11 +90,12 @@ impl MaelstromCluster {
         )
         .map_err(|error| StartError(format!("cannot make ready for nodes: {error}")))?;
         let (happened, events) = mpsc::channel();
-        let latency_ns = config.settings.latency.as_nanos() as u64;
         let mut cluster = MaelstromCluster {
             nodes,
             ready: BTreeSet::new(),
-            network: Network::new(latency_ns, stream(config.seed, "maelstrom network")),
+            held: BTreeMap::new(),
+            delivered: 0,
+            network: Network::new(config.settings.latency, stream(config.seed, "maelstrom network")),
             services: Services::new(stream(config.seed, "maelstrom services")),
             faults: BTreeMap::new(),
             events,
@@ -142,7 +114,7 @@ impl MaelstromCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter(Arc::new(Mutex::new(self.happened.clone())))
+        Interrupter::sending(self.happened.clone(), || Happened::Interrupted)
     }
 
     /// Starts a node and tells it its name.
@@ -153,10 +125,12 @@ impl MaelstromCluster {
             // It fails only if the run is over.
             let _ = happened.send(Happened::Said { node, start, said });
         })?;
-        let names: Vec<Json> = self.all().iter().map(|node| node.to_string().into()).collect();
+        let names: Vec<Json> = (0..self.config.nodes)
+            .map(|number| format!("n{number}").into())
+            .collect();
         let init = [
             ("msg_id", INIT.into()),
-            ("node_id", node.to_string().into()),
+            ("node_id", wire_name(node, self.config.nodes).into()),
             ("node_ids", names.into()),
         ];
         self.tell(node, HARNESS, body("init", init));
@@ -165,94 +139,131 @@ impl MaelstromCluster {
 
     /// Hands a message to a node's program.
     fn tell(&mut self, node: Node, src: &str, body: Body) {
-        let message = Message {
-            src: src.to_owned(),
-            dest: node.to_string(),
-            body,
-        };
-        if let Ok(line) = serde_json::to_string(&message) {
-            self.nodes.tell(node, line + "\n");
-        }
+        self.delivered += 1;
+        let dest = wire_name(node, self.config.nodes);
+        let (id, src, body) = (self.delivered, Json::from(src), Json::from(body));
+        self.nodes.tell(
+            node,
+            format!("{{\"id\":{id},\"src\":{src},\"dest\":\"{dest}\",\"body\":{body}}}\n"),
+        );
     }
 
-    /// A node knows its name; in the workload `broadcast` it is told its neighbours next.
-    fn initialized(&mut self, node: Node) {
-        self.ready.insert(node);
-        if self.config.dialect == Dialect::Broadcast {
-            let neighbours = self.config.settings.topology.neighbours(self.config.nodes);
-            let names = |nodes: Vec<Node>| nodes.iter().map(|node| Json::from(node.to_string())).collect();
-            let topology: Body = neighbours
-                .into_iter()
-                .map(|(node, nodes)| (node.to_string(), Json::Array(names(nodes))))
-                .collect();
-            let told = [("msg_id", TOPOLOGY.into()), ("topology", topology.into())];
-            self.tell(node, HARNESS, body("topology", told));
+    fn send_topology(&mut self, node: Node) {
+        // Places in the shape count from 1; Maelstrom has n0 in the first.
+        let name = |place: &Node| format!("n{}", place.0 - 1);
+        let neighbours = self.config.settings.topology.neighbours(self.config.nodes);
+        let topology = neighbours
+            .iter()
+            .map(|(place, others)| (name(place), others.iter().map(name).collect::<Json>()));
+        let fields = [("msg_id", TOPOLOGY.into()), ("topology", topology.collect())];
+        self.tell(node, HARNESS, body("topology", fields));
+    }
+
+    /// Hands a node the messages that were held for it.
+    fn release_held(&mut self, node: Node) {
+        for message in self.held.remove(&node).unwrap_or_default() {
+            self.tell(node, &message.src, message.body);
         }
     }
 
     /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
     /// told, and stops the cluster.
-    pub fn run(self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
-        let mut run = Run {
-            cluster: self,
-            listener,
-            begin: Instant::now(),
-            inputs: VecDeque::from([Input::Started]),
-            wake: None,
-            open: HashMap::new(),
-            deadlines: BTreeSet::new(),
-            view: None,
-            finished: false,
-        };
-        let mut actions = Vec::new();
-        while !run.finished {
-            // Only what is there now: an answer that is known at once may lead to another such, without end.
-            for _ in 0..run.inputs.len() {
-                let Some(input) = run.inputs.pop_front() else {
-                    break;
-                };
-                step(run.nanos(), input, &mut actions);
-                for action in actions.drain(..) {
-                    run.carry_out(action);
-                }
-            }
-            if !run.finished {
-                run.turn();
-            }
-        }
-        let cluster = run.cluster;
+    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
+        event_loop::run(&mut self, step, listener);
         Summary {
-            restarts: cluster.nodes.restarts().collect(),
-            messages: Some(cluster.network.into_messages()),
+            restarts: self.nodes.restarts().collect(),
+            messages: Some(self.network.into_messages()),
             ..Summary::default()
         }
     }
-}
 
-impl Run<'_> {
-    fn nanos(&self) -> u64 {
-        self.begin.elapsed().as_nanos() as u64
+    /// Routes a line that a node wrote.
+    fn route(&mut self, node: Node, line: &str, inbox: &mut Inbox) -> Result<(), String> {
+        let shown = || line.chars().take(200).collect::<String>();
+        let message: Message = serde_json::from_str(line.trim_start_matches('\u{feff}')).map_err(|error| {
+            format!(
+                "it wrote {:?} to its standard output, which is for messages only ({error}); what is for people belongs \
+                 on standard error", shown()
+            )
+        })?;
+        // A node may pass a request on under its sender's name. Faults go by the node that really sends it.
+        if message.dest == HARNESS {
+            self.continue_start(node, &message);
+            return Ok(());
+        }
+        if is_client(&message.dest) {
+            self.answer_client(&message, inbox);
+            return Ok(());
+        }
+        let link = find_node(&message.dest, self.config.nodes).map(|to| Link { from: node, to });
+        if link.is_some() {
+            // It may need its peers' answers to become ready.
+            self.release_held(node);
+        }
+        self.network.send(inbox.now_ns(), message, link);
+        Ok(())
     }
 
-    fn carry_out(&mut self, action: Action) {
-        match action {
-            Action::Send(attempt) => self.send(attempt),
-            Action::Inject { id, fault } => {
-                let result = self.cluster.inject(id, &fault);
-                self.cluster.faults.insert(id, fault);
-                self.inputs.push_back(Input::Injected { id, result });
+    /// Takes a node's reply to `init` or `topology`.
+    fn continue_start(&mut self, node: Node, reply: &Message) {
+        match reply.in_reply_to() {
+            Some(INIT) if self.config.dialect == Dialect::Broadcast => self.send_topology(node),
+            Some(_) => {
+                self.ready.insert(node);
+                self.release_held(node);
             }
-            Action::Heal { id } => {
-                let result = self.cluster.heal(id);
-                self.inputs.push_back(Input::Healed { id, result });
-            }
-            Action::Wake(at) => self.wake = Some(at),
-            Action::Notice(notice) => (self.listener)(&notice),
-            Action::Finish => self.finished = true,
+            None => {}
         }
     }
 
-    fn send(&mut self, attempt: Attempt) {
+    fn answer_client(&self, message: &Message, inbox: &mut Inbox) {
+        if let Some(id) = message.in_reply_to().and_then(|number| number.checked_sub(FIRST))
+            && let Some(call) = inbox.take_pending(id)
+        {
+            let answer = match self.config.dialect.answer(&call, &message.body) {
+                // Trying another node would hide the refusal.
+                Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
+                    Answer::Failed {
+                        error,
+                        observed: None,
+                        version: None,
+                    }
+                }
+                answer => answer,
+            };
+            inbox.answer(id, answer);
+        }
+    }
+
+    /// Hands a message to a node, or to a service, whose answer goes back.
+    fn deliver(&mut self, message: Message, now_ns: u64) {
+        if let Some(node) = find_node(&message.dest, self.config.nodes) {
+            let from_peer = find_node(&message.src, self.config.nodes).is_some();
+            match self.held.get_mut(&node) {
+                Some(held) if from_peer => held.push(message),
+                _ => self.tell(node, &message.src, message.body),
+            }
+            return;
+        }
+        let Message { src, dest, body } = message;
+        let nobody = || error(codes::NODE_NOT_FOUND, &format!("there is nobody called {dest}"));
+        let mut answer = self.services.answer(&dest, &src, &body).unwrap_or_else(nobody);
+        let Some(number) = body.get("msg_id") else { return };
+        answer.insert("in_reply_to".to_owned(), number.clone());
+        self.network.send(
+            now_ns,
+            Message {
+                src: dest,
+                dest: src,
+                body: answer,
+            },
+            None,
+        );
+    }
+}
+
+impl Environment for MaelstromCluster {
+    fn send(&mut self, attempt: Attempt, inbox: &mut Inbox) {
         let Attempt {
             id,
             client,
@@ -261,184 +272,79 @@ impl Run<'_> {
             timeout_ms,
             ..
         } = attempt;
-        let cluster = &mut self.cluster;
-        if !cluster.ready.contains(&node) {
-            let error = if cluster.nodes.up().contains(&node) {
-                "no answer to init"
-            } else {
-                "not running"
+        if !self.ready.contains(&node) {
+            let error = match self.config.dialect {
+                _ if !self.nodes.up().contains(&node) => "not running",
+                Dialect::Broadcast => "no answer to init or topology",
+                _ => "no answer to init",
             };
-            self.answer(
+            return inbox.answer(
                 id,
                 Answer::Unavailable {
                     error: error.into(),
                     leader: None,
                 },
             );
-            return;
         }
-        let mut asked = cluster.config.dialect.request(&call);
-        asked.insert("msg_id".to_owned(), (id + FIRST).into());
-        cluster.tell(node, &format!("c{}", client + 1), asked);
-        let deadline = Instant::now() + Duration::from_millis(timeout_ms);
-        self.open.insert(id, Open { call, deadline });
-        self.deadlines.insert((deadline, id));
+        let mut request = self.config.dialect.request(&call);
+        request.insert("msg_id".to_owned(), (id + FIRST).into());
+        self.tell(node, &format!("c{}", client + 1), request);
+        inbox.await_answer(id, call, Duration::from_millis(timeout_ms));
     }
 
-    fn answer(&mut self, attempt: u64, answer: Answer) {
-        self.inputs.push_back(Input::Answer { attempt, answer });
+    fn inject_fault(&mut self, id: u32, fault: Resolved, inbox: &mut Inbox) {
+        let result = self.inject(id, &fault);
+        self.faults.insert(id, fault);
+        inbox.push(Input::Injected { id, result });
     }
 
-    /// Waits until something happens, and turns it into inputs.
-    fn turn(&mut self) {
-        let view = View {
+    fn heal_fault(&mut self, id: u32, inbox: &mut Inbox) {
+        let result = self.heal(id);
+        inbox.push(Input::Healed { id, result });
+    }
+
+    fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
+        match self.events.recv_timeout(wait) {
+            Err(_) => return false,
+            Ok(Happened::Interrupted) => inbox.push(Input::Interrupt),
+            Ok(Happened::Said { node, start, .. }) if !self.nodes.is_current(node, start) => {}
+            Ok(Happened::Said { node, said, .. }) => {
+                let result = match said {
+                    Said::Line(line) => self.route(node, &line, inbox),
+                    Said::Ended => Err(self.nodes.obituary(node)),
+                };
+                if let Err(reason) = result {
+                    self.nodes.kill(node);
+                    self.ready.remove(&node);
+                    inbox.push(Input::NodeDied { node, reason });
+                }
+            }
+        }
+        true
+    }
+
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
+        while let Some(message) = self.network.arrived(inbox.now_ns()) {
+            if is_client(&message.dest) {
+                self.answer_client(&message, inbox);
+            } else {
+                self.deliver(message, inbox.now_ns());
+            }
+        }
+        self.network.next().map(|at_ns| inbox.instant(at_ns))
+    }
+
+    fn current_view(&mut self) -> View {
+        View {
             leader: None,
-            up: self.cluster.nodes.up(),
-        };
-        if self.view.as_ref() != Some(&view) {
-            self.view = Some(view.clone());
-            self.inputs.push_back(Input::View(view));
-        }
-        let wait = if self.inputs.is_empty() {
-            let next = [self.wake, self.cluster.network.next()]
-                .into_iter()
-                .flatten()
-                .min();
-            let next = next.map(|at| self.begin + Duration::from_nanos(at));
-            let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
-            let next = [next, deadline].into_iter().flatten().min();
-            next.map_or(Duration::from_secs(1), |at| {
-                at.saturating_duration_since(Instant::now())
-            })
-        } else {
-            Duration::ZERO
-        };
-        if let Ok(event) = self.cluster.events.recv_timeout(wait) {
-            self.take(event);
-            while let Ok(event) = self.cluster.events.try_recv() {
-                self.take(event);
-            }
-        }
-        while let Some(message) = self.cluster.network.arrived(self.nanos()) {
-            self.deliver(message);
-        }
-        let now = Instant::now();
-        while let Some(&(deadline, id)) = self.deadlines.first()
-            && deadline <= now
-        {
-            self.deadlines.pop_first();
-            if self.open.remove(&id).is_some() {
-                let error = "timeout".into();
-                self.answer(id, Answer::Unknown { error });
-            }
-        }
-        if self.wake.is_some_and(|at| self.nanos() >= at) {
-            self.wake = None;
-            self.inputs.push_back(Input::Woke);
+            up: self.nodes.up(),
         }
     }
+}
 
-    fn take(&mut self, event: Happened) {
-        match event {
-            Happened::Interrupted => self.inputs.push_back(Input::Interrupt),
-            Happened::Said { node, start, .. } if !self.cluster.nodes.is_current(node, start) => {}
-            Happened::Said { node, said, .. } => match said {
-                Said::Line(line) => {
-                    if let Err(why) = self.said(node, &line) {
-                        self.died(node, why);
-                    }
-                }
-                Said::Ended => {
-                    let how = self.cluster.nodes.obituary(node);
-                    self.died(node, how);
-                }
-            },
-        }
-    }
-
-    fn died(&mut self, node: Node, reason: String) {
-        self.cluster.nodes.kill(node);
-        self.cluster.ready.remove(&node);
-        self.inputs.push_back(Input::NodeDied { node, reason });
-    }
-
-    /// Takes what a node wrote: a message to somebody.
-    fn said(&mut self, node: Node, line: &str) -> Result<(), String> {
-        let shown: String = line.chars().take(200).collect();
-        let message: Message = serde_json::from_str(line).map_err(|error| {
-            format!(
-                "it wrote {shown:?} to its standard output, which is for messages only ({error}); what is for people belongs \
-                 on standard error"
-            )
-        })?;
-        if message.src != node.to_string() {
-            return Err(format!(
-                "it sent a message in the name of {:?}: {shown}",
-                message.src
-            ));
-        }
-        if message
-            .dest
-            .strip_prefix('c')
-            .is_some_and(|client| client.parse::<u64>().is_ok())
-        {
-            self.answered(node, &message);
-            return Ok(());
-        }
-        let to = message
-            .dest
-            .parse()
-            .ok()
-            .filter(|to: &Node| to.0 <= self.cluster.config.nodes);
-        let link = to.map(|to| Link { from: node, to });
-        let now = self.nanos();
-        self.cluster.network.send(now, message, link);
-        Ok(())
-    }
-
-    /// A node answered a client, or this program.
-    fn answered(&mut self, node: Node, message: &Message) {
-        let Some(number) = message.body.get("in_reply_to").and_then(Json::as_u64) else {
-            return;
-        };
-        if message.dest == HARNESS {
-            if number == INIT {
-                self.cluster.initialized(node);
-            }
-            return;
-        }
-        let Some(id) = number.checked_sub(FIRST) else {
-            return;
-        };
-        if let Some(open) = self.open.remove(&id) {
-            self.deadlines.remove(&(open.deadline, id));
-            let answer = self.cluster.config.dialect.answer(&open.call, &message.body);
-            self.answer(id, answer);
-        }
-    }
-
-    /// A message has come to where it was sent: a node, or a service, whose answer goes back.
-    fn deliver(&mut self, message: Message) {
-        let Message { src, dest, body } = message;
-        let cluster = &mut self.cluster;
-        if let Ok(node) = dest.parse::<Node>()
-            && node.0 <= cluster.config.nodes
-        {
-            cluster.tell(node, &src, body);
-            return;
-        }
-        let nobody = || error(codes::NODE_NOT_FOUND, &format!("there is nobody called {dest}"));
-        let mut answer = cluster.services.answer(&dest, &src, &body).unwrap_or_else(nobody);
-        let Some(number) = body.get("msg_id") else { return };
-        answer.insert("in_reply_to".to_owned(), number.clone());
-        let back = Message {
-            src: dest,
-            dest: src,
-            body: answer,
-        };
-        let now = self.nanos();
-        self.cluster.network.send(now, back, None);
-    }
+fn is_client(name: &str) -> bool {
+    name.strip_prefix('c')
+        .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// What is known of a fault's effect.
@@ -492,6 +398,7 @@ impl MaelstromCluster {
             Resolved::Kill { nodes, .. } => {
                 for node in &nodes {
                     if !self.nodes.up().contains(node) {
+                        self.held.insert(*node, Vec::new());
                         self.begin(*node)?;
                     }
                 }

@@ -17,6 +17,13 @@ pub struct Message {
     pub body: Body,
 }
 
+impl Message {
+    /// The number of the message that it answers.
+    pub fn in_reply_to(&self) -> Option<u64> {
+        self.body.get("in_reply_to")?.as_u64()
+    }
+}
+
 /// Codes of errors.
 pub mod codes {
     /// There is nobody of this name.

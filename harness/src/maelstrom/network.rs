@@ -2,6 +2,8 @@
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::str::FromStr;
+use std::time::Duration;
 
 use perjury_nemesis::{Link, Packets};
 use perjury_runner::{Fate, Message as Passed, Messages};
@@ -17,10 +19,56 @@ const KEPT: usize = 2_000_000;
 /// How long a message is held back that others are to overtake, at most.
 const OVERTAKEN_NS: u64 = 50_000_000;
 
+/// Some duplicates come up to this much later, when the protocol has long moved on.
+const STRAGGLER_NS: u64 = 3_000_000_000;
+const STRAGGLER_PERCENT: u8 = 10;
+
+/// The time that a message takes where nothing is broken.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Latency {
+    pub mean: Duration,
+    pub distribution: Distribution,
+}
+
+/// The spread of latencies around their mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Distribution {
+    #[default]
+    Constant,
+    Uniform,
+    Exponential,
+}
+
+impl FromStr for Distribution {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "constant" => Ok(Distribution::Constant),
+            "uniform" => Ok(Distribution::Uniform),
+            "exponential" => Ok(Distribution::Exponential),
+            _ => Err(format!(
+                "there is no distribution {text}; there are: constant, uniform, exponential"
+            )),
+        }
+    }
+}
+
+impl Distribution {
+    fn draw_ns(self, mean: Duration, rng: &mut ChaCha8Rng) -> u64 {
+        let factor = match self {
+            Distribution::Constant => 1.0,
+            Distribution::Uniform => rng.random_range(0.0..2.0),
+            Distribution::Exponential => -rng.random_range(1e-3..1.0_f64).ln(),
+        };
+        (mean.as_nanos() as f64 * factor) as u64
+    }
+}
+
 /// The network. Times are in nanoseconds since the start of the run.
 #[derive(Debug)]
 pub struct Network {
-    latency_ns: u64,
+    latency: Latency,
     under_way: BinaryHeap<Reverse<UnderWay>>,
     number: u64,
     mistreated: BTreeMap<u32, Mistreated>,
@@ -63,9 +111,9 @@ struct Mistreated {
 }
 
 impl Network {
-    pub fn new(latency_ns: u64, rng: ChaCha8Rng) -> Self {
+    pub fn new(latency: Latency, rng: ChaCha8Rng) -> Self {
         Network {
-            latency_ns,
+            latency,
             under_way: BinaryHeap::new(),
             number: 0,
             mistreated: BTreeMap::new(),
@@ -91,7 +139,11 @@ impl Network {
 
     /// Takes a message. One between nodes has a link, where faults may hit it.
     pub fn send(&mut self, now: u64, message: Message, link: Option<Link>) {
-        let arrives = now + self.latency_ns;
+        let arrives = now
+            + self
+                .latency
+                .distribution
+                .draw_ns(self.latency.mean, &mut self.rng);
         let Some(link) = link else {
             self.put(arrives, message);
             return;
@@ -178,7 +230,12 @@ fn drawn(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
         return Some((Fate::Dropped, 0));
     }
     if percent(packets.duplicate_percent) {
-        return Some((Fate::Duplicated, rng.random_range(1..=OVERTAKEN_NS)));
+        let latest = if percent(STRAGGLER_PERCENT) {
+            STRAGGLER_NS
+        } else {
+            OVERTAKEN_NS
+        };
+        return Some((Fate::Duplicated, rng.random_range(1..=latest)));
     }
     if percent(packets.reorder_percent) {
         return Some((Fate::Delayed, rng.random_range(1..=OVERTAKEN_NS)));
@@ -186,11 +243,9 @@ fn drawn(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
     if packets.delay_ms == 0 {
         return None;
     }
-    // Mostly short, sometimes several times the mean.
-    let share: f64 = rng.random_range(1e-3..1.0);
     Some((
         Fate::Delayed,
-        (-share.ln() * packets.delay_ms as f64 * 1e6) as u64,
+        Distribution::Exponential.draw_ns(Duration::from_millis(packets.delay_ms), rng),
     ))
 }
 
@@ -217,7 +272,11 @@ mod tests {
 
     #[test]
     fn messages_arrive_in_order_after_their_latency() {
-        let mut network = Network::new(100, ChaCha8Rng::seed_from_u64(1));
+        let latency = Latency {
+            mean: Duration::from_nanos(100),
+            ..Latency::default()
+        };
+        let mut network = Network::new(latency, ChaCha8Rng::seed_from_u64(1));
         network.send(0, message(1), Some(LINK));
         network.send(0, message(2), Some(LINK));
         assert_eq!(network.arrived(99), None);
@@ -229,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_cut_link_drops_what_is_sent_and_counts_it() {
-        let mut network = Network::new(0, ChaCha8Rng::seed_from_u64(1));
+        let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(1));
         network.mistreat(7, BTreeSet::from([LINK]), Mistreatment::Cut);
         network.send(0, message(1), Some(LINK));
         let back = Link {
@@ -254,7 +313,7 @@ mod tests {
             duplicate_percent: 20,
             reorder_percent: 20,
         };
-        let mut network = Network::new(0, ChaCha8Rng::seed_from_u64(5));
+        let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(5));
         network.mistreat(1, BTreeSet::from([LINK]), Mistreatment::Packets(packets));
         for number in 0..1_000 {
             network.send(number, message(number), Some(LINK));

@@ -5,13 +5,17 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Sender};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use perjury_nemesis::Node;
 
 use crate::host::guard::Guard;
-use crate::host::spawn;
+use crate::host::{command, spawn};
+
+/// How long a node whose output has ended may take to exit.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
 /// What is shown of what a node wrote before it ended.
 const LAST_BYTES: u64 = 2_000;
@@ -90,9 +94,15 @@ impl Nodes {
         let start = self.starts[place];
         let output = process.stdout.take();
         std::thread::spawn(move || {
-            let lines = output.map(BufReader::new).into_iter().flat_map(BufRead::lines);
-            for line in lines.map_while(Result::ok).filter(|line| !line.trim().is_empty()) {
-                hear(start, Said::Line(line));
+            let lines = output
+                .map(BufReader::new)
+                .into_iter()
+                .flat_map(|output| output.split(b'\n'));
+            for line in lines
+                .map_while(Result::ok)
+                .filter(|line| !line.trim_ascii().is_empty())
+            {
+                hear(start, Said::Line(String::from_utf8_lossy(&line).into_owned()));
             }
             hear(start, Said::Ended);
         });
@@ -167,9 +177,11 @@ impl Nodes {
 
     /// How a node came to its end that nobody asked to, with what it wrote last.
     pub fn obituary(&mut self, node: Node) -> String {
-        let status = self.get(node).and_then(|running| running.process.wait().ok());
+        let status = self
+            .get(node)
+            .and_then(|running| command::wait_or_kill(&mut running.process, EXIT_LIMIT));
         let how = status.map_or_else(
-            || "it ended".to_owned(),
+            || "it closed its standard output".to_owned(),
             |status| format!("it ended with {status}"),
         );
         let last = self.last_lines(node);

@@ -75,15 +75,15 @@ impl Services {
             self.rng.random_range(0..REPLICAS),
             self.rng.random_range(0..REPLICAS),
         );
-        if self.rng.random_range(0..4) == 0 {
-            for (key, entry) in self.last_writer[other].clone() {
-                let known = self.last_writer[one].entry(key).or_insert_with(|| entry.clone());
-                if known.0 < entry.0 {
-                    *known = entry;
-                }
-            }
-        }
         let key = key(asked);
+        if self.rng.random_range(0..2) == 0
+            && let Some(entry) = self.last_writer[other].get(&key).cloned()
+            && self.last_writer[one]
+                .get(&key)
+                .is_none_or(|known| known.0 < entry.0)
+        {
+            self.last_writer[one].insert(key.clone(), entry);
+        }
         let replica = &mut self.last_writer[one];
         if kind == "read" {
             return read(replica.get(&key).map(|(_, value)| value));

@@ -3,13 +3,26 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use perjury_checker::transactions::Level;
+
+use super::dialect::Dialect;
+use super::network::Latency;
 use super::topology::Topology;
+
+/// The time that Maelstrom leaves nodes to converge, and that programs written for it count on.
+const SETTLE: Duration = Duration::from_secs(10);
 
 /// The settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Settings {
     /// How long messages between nodes, and to services, are under way.
-    pub latency: Duration,
+    pub latency: Latency,
+    /// How long nodes are left alone before the final reads.
+    pub settle: Duration,
+    /// The level that transactions are judged at.
+    pub isolation: Level,
+    /// The least share of operations that has to be served.
+    pub availability: Option<f64>,
     /// Whom `topology` names as neighbours, in the workload `broadcast`.
     pub topology: Topology,
     /// What is asked of efficiency.
@@ -27,37 +40,33 @@ pub struct Goals {
     pub max_latency: Option<Duration>,
 }
 
-/// Names, with what they mean.
-pub const SETTINGS: [(&str, &str); 5] = [
-    (
-        "latency-ms",
-        "Milliseconds that a message between nodes takes; 0 if not given.",
-    ),
-    (
-        "topology",
-        "Neighbours that `broadcast` tells nodes of: grid, line, total, tree2, tree3 or tree4; grid if not given.",
-    ),
-    (
-        "messages-per-op",
-        "Most messages between nodes for each operation; more fails the test.",
-    ),
-    (
-        "median-latency-ms",
-        "Most milliseconds until every node knows half of the elements; more fails the test.",
-    ),
-    (
-        "max-latency-ms",
-        "Most milliseconds until every node knows any element; more fails the test.",
-    ),
-];
+/// The names of the settings that have an effect on a workload.
+fn names(dialect: Dialect) -> Vec<&'static str> {
+    let own: &[&str] = match dialect {
+        Dialect::Broadcast => &["topology", "settle-ms", "median-latency-ms", "max-latency-ms"],
+        Dialect::GrowOnlySet => &["settle-ms", "median-latency-ms", "max-latency-ms"],
+        Dialect::Counter | Dialect::Kafka => &["settle-ms"],
+        Dialect::Txn => &["isolation"],
+        Dialect::Echo | Dialect::UniqueIds | Dialect::LinKv => &[],
+    };
+    [
+        &["latency-ms", "latency-dist", "messages-per-op", "availability"],
+        own,
+    ]
+    .concat()
+}
 
 impl Settings {
     /// Reads settings.
     ///
     /// # Errors
     /// What is no setting, or no value of one.
-    pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, String> {
-        let mut settings = Settings::default();
+    pub fn parse(given: &BTreeMap<String, String>, dialect: Dialect) -> Result<Self, String> {
+        let mut settings = Settings {
+            settle: SETTLE,
+            ..Settings::default()
+        };
+        let names = names(dialect);
         for (name, text) in given {
             let number = || {
                 let number = text.parse::<f64>().ok();
@@ -66,15 +75,34 @@ impl Settings {
                     .ok_or_else(|| format!("--set {name}={text}: give a number, 0 or more"))
             };
             let millis = || number().map(|number| Duration::from_secs_f64(number / 1e3));
-            match name.as_str() {
-                "latency-ms" => settings.latency = millis()?,
+            match names
+                .iter()
+                .copied()
+                .find(|known| known == name)
+                .unwrap_or_default()
+            {
+                "latency-ms" => settings.latency.mean = millis()?,
+                "latency-dist" if !given.contains_key("latency-ms") => {
+                    return Err("--set latency-dist needs --set latency-ms".to_owned());
+                }
+                "latency-dist" => settings.latency.distribution = text.parse()?,
+                "settle-ms" => settings.settle = millis()?,
+                "isolation" => settings.isolation = text.parse().map_err(|error| format!("{error}"))?,
+                "availability" if text == "total" => settings.availability = Some(1.0),
+                "availability" => {
+                    let share = number().ok().filter(|share| *share <= 1.0);
+                    let malformed = || format!("--set {name}={text}: give a number from 0 to 1, or total");
+                    settings.availability = Some(share.ok_or_else(malformed)?);
+                }
                 "topology" => settings.topology = text.parse()?,
                 "messages-per-op" => settings.goals.messages_per_op = Some(number()?),
                 "median-latency-ms" => settings.goals.median_latency = Some(millis()?),
                 "max-latency-ms" => settings.goals.max_latency = Some(millis()?),
                 _ => {
-                    let names = SETTINGS.map(|(name, _)| name).join(", ");
-                    return Err(format!("--maelstrom has no setting {name}; there are: {names}"));
+                    return Err(format!(
+                        "this workload has no setting {name}; it has: {}",
+                        names.join(", ")
+                    ));
                 }
             }
         }

@@ -30,6 +30,11 @@ fn test(node: &str, workload: &str, more: &[&str]) -> Option<(i32, String)> {
             workload,
         ])
         .args(["--time-limit", "4s", "--seed", "5", "--nodes", "5"])
+        .args(
+            ["broadcast", "kafka"]
+                .contains(&workload)
+                .then_some("--set=settle-ms=3000"),
+        )
         .args(more)
         .arg("--store")
         .arg(store.path())
@@ -87,6 +92,43 @@ fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
     );
     let crash = ["--nemesis", "kill", "--interval", "1s"];
     ends("broadcast_again.py", "broadcast", &crash, 0, "VALID");
+}
+
+#[test]
+fn logs_pass_with_n0_as_their_leader_and_fail_without_one() {
+    ends("leader", "kafka", &[], 0, "with none skipped");
+    ends("alone", "kafka", &[], 1, "Inconsistent offset");
+}
+
+#[test]
+fn transactions_are_judged_at_the_level_that_was_asked_for() {
+    ends("leader", "txn-list-append", &[], 0, "VALID");
+    ends("alone", "txn-rw-register", &[], 1, "INVALID");
+    ends(
+        "alone",
+        "txn-rw-register",
+        &["--set=isolation=read-committed"],
+        0,
+        "VALID",
+    );
+    ends(
+        "echo",
+        "echo",
+        &["--set=isolation=read-committed"],
+        254,
+        "no setting isolation",
+    );
+}
+
+#[test]
+fn missing_and_malformed_replies_are_named() {
+    let total = [
+        "--set=availability=total",
+        "--nemesis=partition",
+        "--interval=300ms",
+    ];
+    ends("leader", "txn-rw-register", &total, 1, "operations were served");
+    ends("garbles", "txn-list-append", &[], 2, "txn_ok lacks `txn`");
 }
 
 #[test]

@@ -17,12 +17,39 @@ def send(dest: str, body: dict[str, Any]) -> None:
     print(json.dumps({"src": node_id, "dest": dest, "body": body}), flush=True)
 
 
+def apply(step: list[Any]) -> list[Any]:
+    """Carries out a step of a transaction."""
+    f, key, value = step
+    if f == "r":
+        return [f, key, values.get(key)]
+    values[key] = [*values.get(key, []), value] if f == "append" else value
+    return step
+
+
 def answer(body: dict[str, Any]) -> dict[str, Any] | None:
     """What to answer at once; none if others have to be asked first."""
     global number
     number += 1
     key = str(body.get("key"))
+    if kind == "leader" and node_id != "n0":
+        return None
     match kind, body["type"]:
+        case "garbles", asked_for:
+            return {"type": f"{asked_for}_ok"}
+        case _, "txn":
+            return {"type": "txn_ok", "txn": [apply(step) for step in body["txn"]]}
+        case _, "send":
+            log = values.setdefault(key, [])
+            log.append([2 * len(log), body["msg"]])
+            return {"type": "send_ok", "offset": log[-1][0]}
+        case _, "poll":
+            logs = {key: values.get(key, [])[(first + 1) // 2 :][:3] for key, first in body["offsets"].items()}
+            return {"type": "poll_ok", "msgs": logs}
+        case _, "commit_offsets":
+            values.setdefault("committed", {}).update(body["offsets"])
+            return {"type": "commit_offsets_ok"}
+        case _, "list_committed_offsets":
+            return {"type": "list_committed_offsets_ok", "offsets": values.get("committed")}
         case "echo", "echo":
             return {"type": "echo_ok", "echo": body["echo"]}
         case "echo-forgets", "echo":
@@ -44,7 +71,8 @@ def answer(body: dict[str, Any]) -> dict[str, Any] | None:
         case "alone", _:
             return {"type": "error", "code": 20, "text": "no such key"}
         case "talks", _:
-            print("now I answer", flush=True)
+            sys.stdout.buffer.write(b"now I answer \xff\n")
+            sys.stdout.flush()
     return None
 
 
@@ -59,6 +87,8 @@ for line in sys.stdin:
         send(client, {**body, "in_reply_to": message})
     elif (reply := answer(body)) is not None:
         send(source, {**reply, "in_reply_to": body["msg_id"]})
+    elif kind == "leader":
+        print(json.dumps({**request, "dest": "n0"}), flush=True)
     elif kind in ("lin-kv", "seq-kv"):
         # A service has the values.
         asked[number] = (source, body["msg_id"])

@@ -4,7 +4,8 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::{REST_MS, last_change, settled};
+use super::{last_change, settled};
+use crate::menu::Options;
 use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -17,22 +18,25 @@ const MOST: i64 = 5;
 #[derive(Clone, Debug)]
 pub struct Counter {
     name: &'static str,
+    settle_ms: u64,
     least: i64,
 }
 
 impl Counter {
     /// The workload `g-counter`.
-    pub fn growing() -> Self {
+    pub fn growing(options: &Options) -> Self {
         Counter {
             name: "g-counter",
+            settle_ms: options.agrees_within_ms,
             least: 0,
         }
     }
 
     /// The workload `pn-counter`.
-    pub fn both_ways() -> Self {
+    pub fn both_ways(options: &Options) -> Self {
         Counter {
             name: "pn-counter",
+            settle_ms: options.agrees_within_ms,
             least: -MOST,
         }
     }
@@ -63,13 +67,13 @@ impl Workload for Counter {
     }
 
     fn rests_ms(&self) -> u64 {
-        REST_MS
+        self.settle_ms
     }
 
     /// Earlier reads may be of any moment, so that only the final ones are judged.
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
         let changed = last_change(history);
-        let mut last = settled(history);
+        let mut last = settled(history, self.settle_ms);
         last.operations
             .retain(|operation| operation.f != Function::Read || Some(operation.invoked) > changed);
         vec![perjury_checker::counter::check(&last, 0)]

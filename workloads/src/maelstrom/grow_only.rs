@@ -3,7 +3,8 @@
 use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
-use super::{REST_MS, settled};
+use super::settled;
+use crate::menu::Options;
 use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -14,12 +15,17 @@ const READS_PERCENT: u32 = 50;
 #[derive(Clone, Debug)]
 pub struct GrowOnly {
     name: &'static str,
+    settle_ms: u64,
     last: i64,
 }
 
 impl GrowOnly {
-    pub fn new(name: &'static str) -> Self {
-        GrowOnly { name, last: 0 }
+    pub fn new(name: &'static str, options: &Options) -> Self {
+        GrowOnly {
+            name,
+            settle_ms: options.agrees_within_ms,
+            last: 0,
+        }
     }
 }
 
@@ -49,11 +55,11 @@ impl Workload for GrowOnly {
     }
 
     fn rests_ms(&self) -> u64 {
-        REST_MS
+        self.settle_ms
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![sets::check(&settled(history))]
+        vec![sets::check(&settled(history, self.settle_ms))]
     }
 
     fn minimum(&self) -> Minimum {

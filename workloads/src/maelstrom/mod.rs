@@ -6,15 +6,15 @@
 mod counter;
 mod echo;
 mod grow_only;
+pub mod kafka;
 mod lin_kv;
+mod txn;
 mod unique_ids;
 
+use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
 use crate::menu::Entry;
-
-/// How long nodes may take to tell each other everything once nothing is broken any more, in milliseconds.
-const REST_MS: u64 = 3_000;
 
 /// Maelstrom's workloads.
 pub const MENU: &[Entry] = &[
@@ -34,25 +34,25 @@ pub const MENU: &[Entry] = &[
         name: "broadcast",
         about: "Maelstrom's: what one node is told, every node knows in the end",
         models: &["set"],
-        make: |_| Box::new(grow_only::GrowOnly::new("broadcast")),
+        make: |options| Box::new(grow_only::GrowOnly::new("broadcast", options)),
     },
     Entry {
         name: "g-set",
         about: "Maelstrom's: a set that only grows, and is the same at every node in the end",
         models: &["set"],
-        make: |_| Box::new(grow_only::GrowOnly::new("g-set")),
+        make: |options| Box::new(grow_only::GrowOnly::new("g-set", options)),
     },
     Entry {
         name: "g-counter",
         about: "Maelstrom's: a counter that only grows, and is right at every node in the end",
         models: &["counter"],
-        make: |_| Box::new(counter::Counter::growing()),
+        make: |options| Box::new(counter::Counter::growing(options)),
     },
     Entry {
         name: "pn-counter",
         about: "Maelstrom's: the same for a counter that also falls",
         models: &["counter"],
-        make: |_| Box::new(counter::Counter::both_ways()),
+        make: |options| Box::new(counter::Counter::both_ways(options)),
     },
     Entry {
         name: "lin-kv",
@@ -60,16 +60,34 @@ pub const MENU: &[Entry] = &[
         models: &["cas-register"],
         make: |options| Box::new(lin_kv::LinKv::new(options)),
     },
+    Entry {
+        name: "kafka",
+        about: "Maelstrom's: logs in which each message has one offset, and no consumer skips any",
+        models: &[],
+        make: |options| Box::new(kafka::Kafka::new(options)),
+    },
+    Entry {
+        name: "txn-list-append",
+        about: "Maelstrom's: transactions that read and append to lists",
+        models: &["list-append"],
+        make: |options| Box::new(txn::Txn::new(TransactionModel::ListAppend, options)),
+    },
+    Entry {
+        name: "txn-rw-register",
+        about: "Maelstrom's: transactions that read and write registers",
+        models: &["rw-register"],
+        make: |options| Box::new(txn::Txn::new(TransactionModel::RwRegister, options)),
+    },
 ];
 
 /// The history without those reads that came after the last change, but too early for everybody to know of it: while
 /// something was broken, or just after.
-fn settled(history: &History) -> History {
+fn settled(history: &History, settle_ms: u64) -> History {
     let Some(last) = last_change(history) else {
         return history.clone();
     };
     let healed = history.faults.iter().map(|event| event.time).max().unwrap_or(0);
-    let rested = last.time.max(healed) + REST_MS * 1_000_000 / 2;
+    let rested = last.time.max(healed) + settle_ms * 1_000_000;
     let mut settled = history.clone();
     settled.operations.retain(|operation| {
         operation.f != Function::Read

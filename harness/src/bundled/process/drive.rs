@@ -12,15 +12,13 @@ use super::{ProcessEnvironment, Tag};
 use crate::bundled::environment::Summary;
 use crate::bundled::http::client::Outgoing;
 use crate::bundled::http::{answer, request};
+use crate::event_loop::Step;
 
 /// Events taken from one poll.
 const EVENTS: usize = 1024;
 
 /// The error of an attempt at a node that is known not to run.
 const REFUSED: &str = "connection-refused";
-
-/// What decides: time in nanoseconds since the start, an input, and where to put the actions.
-pub type Step<'a> = &'a mut dyn FnMut(u64, Input, &mut Vec<Action>);
 
 struct Drive<'a> {
     environment: ProcessEnvironment,

@@ -12,7 +12,6 @@ use perjury_runner::{Action, Answer, Attempt, Input, Notice};
 use perjury_simulator::score::{Cue, Score, Turn as Simulated, What};
 use perjury_systems::replica::NodeId;
 
-use super::drive::Step;
 use super::link::{Arrivals, Holding};
 use super::nodes::Heard;
 use super::{ProcessEnvironment, Tag};
@@ -20,6 +19,7 @@ use crate::bundled::environment::{Led, Summary};
 use crate::bundled::http::client::{End, Outgoing};
 use crate::bundled::http::{answer, request};
 use crate::bundled::node::{Clocks, Do, Turn};
+use crate::event_loop::Step;
 
 /// How long a turn may take.
 const TURN_LIMIT: Duration = Duration::from_secs(20);

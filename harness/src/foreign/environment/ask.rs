@@ -1,13 +1,7 @@
 //! Questions to the nodes themselves, besides what clients do: whether they listen, are ready, or lead.
 
-use std::fs::File;
-use std::io::{Read, Seek};
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
-
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use std::sync::Arc;
+use std::time::Duration;
 
 use super::{ForeignCluster, Happened, words};
 use crate::bundled::environment::StartError;
@@ -15,6 +9,7 @@ use crate::foreign::description::{Action, is_true};
 use crate::foreign::driver::meaning::answer;
 use crate::foreign::driver::message::{ACCEPTS, ASK, Raw, Request, Response};
 use crate::foreign::protocol::{Exchange, Reply, http};
+use crate::host::command::{self, Output};
 
 /// Questions have numbers of their own, beyond those of clients' attempts.
 pub(super) const QUESTIONS: u64 = 1 << 63;
@@ -110,49 +105,42 @@ impl ForeignCluster {
         purpose: Purpose,
     ) -> Result<u64, String> {
         let words = words(line).map_err(|error| error.0)?;
-        // Not pipes: a daemon that it leaves behind would hold them open.
-        let temporary = || tempfile::tempfile().map_err(|error| error.to_string());
-        let (mut out, mut errors) = (temporary()?, temporary()?);
-        let again = |file: &File| file.try_clone().map_err(|error| error.to_string());
-        let mut command = Command::new(&words[0]);
-        command
-            .args(&words[1..])
-            .current_dir(&self.description.folder)
-            .stdin(Stdio::null())
-            .stdout(again(&out)?)
-            .stderr(again(&errors)?);
-        let node = self.programs.get(place).process.node;
-        let mut child = self
-            .net
-            .spawn(node, command)
-            .map_err(|error| format!("{}: {error}", words[0]))?;
-        let guard = Arc::clone(&self.guard);
-        guard
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .watch(child.id());
         let id = self.number(purpose);
         let (happened, line) = (self.happened.clone(), line.to_owned());
-        std::thread::spawn(move || {
-            let code = end(&mut child, limit);
-            guard
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .forget(child.id());
-            let (text, errors) = (written(&mut out), written(&mut errors));
-            let got = match code {
-                Some(code) => Exchange::Answered(Reply {
-                    status: i64::from(code),
-                    json: serde_json::from_str(&text).unwrap_or_default(),
-                    error: (code != 0).then(|| errors.trim().to_owned()),
-                    text,
-                    ..Reply::default()
-                }),
-                None => Exchange::Unknown(format!("no end within {} s", limit.as_secs())),
-            };
-            // This end is listened to as long as the cluster lives.
-            let _ = happened.send(Happened::Answered(told(id, line, got)));
-        });
+        let on_exit = Box::new(
+            move |Output {
+                      code,
+                      stdout: text,
+                      stderr,
+                  }| {
+                let got = match code {
+                    Some(code) => Exchange::Answered(Reply {
+                        status: i64::from(code),
+                        json: serde_json::from_str(&text).unwrap_or_default(),
+                        error: (code != 0).then(|| stderr.trim().to_owned()),
+                        text,
+                        ..Reply::default()
+                    }),
+                    None => Exchange::Unknown(format!("no end within {} s", limit.as_secs())),
+                };
+                // This end is listened to as long as the cluster lives.
+                let _ = happened.send(Happened::Answered(told(id, line, got)));
+            },
+        );
+        let node = self.programs.get(place).process.node;
+        let spawn = &mut |command| self.net.spawn(node, command);
+        let started = command::start(
+            &words,
+            &self.description.folder,
+            limit,
+            spawn,
+            Arc::clone(&self.guard),
+            on_exit,
+        );
+        if let Err(error) = started {
+            self.asked.remove(&id);
+            return Err(format!("{}: {error}", words[0]));
+        }
         Ok(id)
     }
 
@@ -195,32 +183,6 @@ impl ForeignCluster {
             }
         }
     }
-}
-
-/// Waits for a program's exit code; none if it was killed, after so long by us.
-fn end(child: &mut Child, limit: Duration) -> Option<i32> {
-    let began = Instant::now();
-    loop {
-        match child.try_wait() {
-            Ok(Some(status)) => return status.code(),
-            Ok(None) if began.elapsed() < limit => std::thread::sleep(Duration::from_millis(5)),
-            _ => {
-                let group = Pid::from_raw(child.id().cast_signed());
-                // If it ended just now, there is nothing to kill.
-                let _ = killpg(group, Signal::SIGKILL);
-                let _ = child.wait();
-                return None;
-            }
-        }
-    }
-}
-
-/// What a program wrote.
-fn written(file: &mut File) -> String {
-    let mut bytes = Vec::new();
-    // What cannot be read is missed by nobody but a person.
-    let _ = file.rewind().and_then(|()| file.read_to_end(&mut bytes));
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 fn told(id: u64, sent: String, got: Exchange) -> Response {

@@ -28,6 +28,7 @@ use super::driver::message::{Hello, Response, Told};
 use super::driver::{Driver, Said};
 use super::layout::Layout;
 use crate::bundled::environment::{StartError, Summary};
+use crate::event_loop::Interrupter;
 use crate::host::guard::Guard;
 use crate::host::keeper::Report;
 use crate::net::{Address, Net};
@@ -91,20 +92,6 @@ pub struct ForeignCluster {
     told: BTreeSet<usize>,
     /// Kills what is left and removes the data: the last one to hold it is the last to go.
     guard: Arc<Mutex<Guard>>,
-}
-
-/// Interrupts a run from another thread.
-#[derive(Clone, Debug)]
-pub struct Interrupter(Arc<Mutex<Sender<Happened>>>);
-
-impl Interrupter {
-    /// Asks the runner to heal, stop, and check what there is.
-    pub fn interrupt(&self) {
-        if let Ok(happened) = self.0.lock() {
-            // It fails only if nobody waits any more.
-            let _ = happened.send(Happened::Interrupted);
-        }
-    }
 }
 
 impl ForeignCluster {
@@ -226,7 +213,7 @@ impl ForeignCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter(Arc::new(Mutex::new(self.happened.clone())))
+        Interrupter::sending(self.happened.clone(), || Happened::Interrupted)
     }
 
     /// Where the nodes' ports are, as clients reach them.

@@ -1,5 +1,8 @@
 //! What clients do, as messages of Maelstrom's workloads, and what the answers mean.
 
+mod kafka;
+mod txn;
+
 use std::sync::Arc;
 
 use perjury_checker::history::PRECONDITION_FAILED;
@@ -25,7 +28,14 @@ pub enum Dialect {
     Counter,
     /// `lin-kv`.
     LinKv,
+    /// `kafka`.
+    Kafka,
+    /// `txn-list-append` and `txn-rw-register`.
+    Txn,
 }
+
+/// The beginning of the error of an operation whose reply does not follow the protocol.
+pub const MALFORMED: &str = "malformed reply: ";
 
 /// The key that probes ask for, where keys are numbers.
 const PROBE: i64 = 1_000_000_000;
@@ -40,6 +50,8 @@ impl Dialect {
             "g-set" => Dialect::GrowOnlySet,
             "g-counter" | "pn-counter" => Dialect::Counter,
             "lin-kv" => Dialect::LinKv,
+            "kafka" => Dialect::Kafka,
+            "txn-list-append" | "txn-rw-register" => Dialect::Txn,
             _ => return None,
         })
     }
@@ -52,6 +64,8 @@ impl Dialect {
             (Dialect::Echo, Function::Read) => body("echo", [("echo", PROBE_KEY.into())]),
             (Dialect::Echo, _) => body("echo", [("echo", value)]),
             (Dialect::UniqueIds, _) => body("generate", []),
+            (Dialect::Kafka, _) => kafka::encode(call),
+            (Dialect::Txn, _) => txn::encode(call),
             (Dialect::LinKv, f) => {
                 let mut asked = body(f.name(), [("key", number(call.key.as_ref()).into())]);
                 let mut add = |name: &str, value| drop(asked.insert(name.to_owned(), value));
@@ -76,24 +90,32 @@ impl Dialect {
     pub fn answer(self, call: &Call, said: &Body) -> Answer {
         let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {
-            return failed(call, said);
+            return failed(self, call, said);
         }
         let asked = self.request(call);
         let asked = asked.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind.strip_suffix("_ok") != Some(asked) {
-            return unknown(&format!("{asked} was answered by {kind:?}"));
+            return unknown(&format!("{MALFORMED}{asked} was answered by {kind:?}"));
         }
-        let field = match (self, asked) {
-            (Dialect::Echo, _) => "echo",
-            (Dialect::UniqueIds, _) => "id",
-            (Dialect::Broadcast, "read") => "messages",
-            (_, "read") => "value",
-            _ => return done(Value::Nil),
+        let field = |name: &'static str| said.get(name).map(read).ok_or(name);
+        // Many languages write an empty list as null.
+        let or_empty = |set| if set == Value::Nil { Vec::new().into() } else { set };
+        let result = match (self, asked) {
+            // A probe only asks whether the node serves.
+            _ if &*call.key == PROBE_KEY => Ok(Value::Nil),
+            (Dialect::Kafka, _) => kafka::decode(call, said),
+            (Dialect::Txn, _) => txn::decode(call, said),
+            (Dialect::Echo, _) => field("echo"),
+            (Dialect::UniqueIds, _) => field("id"),
+            (Dialect::Broadcast, "read") => field("messages").map(or_empty),
+            (Dialect::GrowOnlySet, "read") => field("value").map(or_empty),
+            (_, "read") => field("value"),
+            _ => Ok(Value::Nil),
         };
-        match said.get(field) {
-            Some(value) => done(read(value)),
-            None => unknown(&format!("{kind} has no {field}")),
-        }
+        result.map_or_else(
+            |expected| unknown(&format!("{MALFORMED}{kind} lacks {expected}")),
+            done,
+        )
     }
 }
 
@@ -105,6 +127,9 @@ fn number(key: &str) -> i64 {
 
 /// A value as histories have it; what they cannot have is its text.
 fn read(value: &Json) -> Value {
+    if let Json::Array(items) = value {
+        return items.iter().map(read).collect::<Vec<_>>().into();
+    }
     match serde_json::from_value(value.clone()) {
         Ok(value) => value,
         Err(_) => match value.as_f64() {
@@ -129,14 +154,18 @@ fn unknown(why: &str) -> Answer {
     }
 }
 
-fn failed(call: &Call, said: &Body) -> Answer {
+fn failed(dialect: Dialect, call: &Call, said: &Body) -> Answer {
     let code = said.get("code").and_then(Json::as_i64).unwrap_or_default();
     let text = said.get("text").and_then(Json::as_str).unwrap_or_default();
     let Some(error) = definite(code) else {
         return unknown(format!("error {code} {text}").trim_end());
     };
     match (code, &call.f) {
-        (codes::KEY_DOES_NOT_EXIST, Function::Read) => done(Value::Nil),
+        (codes::KEY_DOES_NOT_EXIST, Function::Read)
+            if dialect == Dialect::LinKv || &*call.key == PROBE_KEY =>
+        {
+            done(Value::Nil)
+        }
         (codes::TEMPORARILY_UNAVAILABLE | codes::ABORT | codes::TXN_CONFLICT, _) => Answer::Unavailable {
             error: error.into(),
             leader: None,
@@ -190,6 +219,43 @@ mod tests {
         let probe = call("read", PROBE_KEY, Value::Nil);
         assert_eq!(asked(Dialect::Counter, &probe), json!({"type": "read"}));
         assert_eq!(asked(Dialect::UniqueIds, &probe), json!({"type": "generate"}));
+    }
+
+    #[test]
+    fn replies_to_polls_and_transactions_are_decoded_or_called_malformed() {
+        let poll = (
+            Dialect::Kafka,
+            call("poll", "", read(&json!([["k1", 2], ["k2", 0]]))),
+        );
+        let txn = (
+            Dialect::Txn,
+            call("txn", "", read(&json!([["r", "k1", null], ["append", "k2", 5]]))),
+        );
+        for ((dialect, call), payload, expected) in [
+            (
+                &poll,
+                json!({"1": [[2.0, 7]]}),
+                json!([["k1", [[2, 7]]], ["k2", []]]),
+            ),
+            (&poll, json!(null), json!([["k1", []], ["k2", []]])),
+            (&poll, json!({"1": [7]}), json!(null)),
+            (&poll, json!([[2, 7]]), json!(null)),
+            (
+                &txn,
+                json!([["r", 1, [3.0]], ["append", 2, 5]]),
+                json!([["r", "k1", [3]], ["append", "k2", 5]]),
+            ),
+            (&txn, json!([["append", 2, 5], ["r", 1, [3]]]), json!(null)),
+            (&txn, json!([["r", 1, [3]]]), json!(null)),
+        ] {
+            let reply = json!({"type": format!("{}_ok", call.f), "msgs": payload, "txn": payload});
+            match said(*dialect, call, reply) {
+                Answer::Unknown { error } => {
+                    assert!(expected.is_null() && error.starts_with(MALFORMED), "{payload}")
+                }
+                answer => assert_eq!(answer, done(read(&expected))),
+            }
+        }
     }
 
     #[test]

@@ -1,0 +1,54 @@
+//! The messages of the workloads `txn-list-append` and `txn-rw-register`.
+
+use perjury_checker::Value;
+use perjury_workloads::Call;
+use serde_json::{Value as Json, json};
+
+use super::{number, read};
+use crate::maelstrom::message::{Body, body};
+
+/// Function, key and value of each step. A probe reads the first key.
+fn steps(call: &Call) -> Vec<(&str, &str, &Value)> {
+    let Value::List(steps) = &call.value else {
+        return vec![("r", "k0", &Value::Nil)];
+    };
+    let parts = steps.iter().filter_map(|step| match step {
+        Value::List(parts) => match &parts[..] {
+            [Value::Text(f), Value::Text(key), value] => Some((&**f, &**key, value)),
+            _ => None,
+        },
+        _ => None,
+    });
+    parts.collect()
+}
+
+/// Encodes a call.
+pub fn encode(call: &Call) -> Body {
+    let steps = steps(call)
+        .into_iter()
+        .map(|(f, key, value)| json!([f, number(key), value]));
+    body("txn", [("txn", steps.collect())])
+}
+
+/// Decodes the completed transaction, or says what the reply should have held.
+pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
+    const EXPECTED: &str = "`txn`, the steps of the request in their order, with the values that were read";
+    let steps = steps(call);
+    let completed = reply
+        .get("txn")
+        .and_then(Json::as_array)
+        .filter(|completed| completed.len() == steps.len());
+    let mut result = Vec::new();
+    for ((f, key, written), step) in steps.iter().zip(completed.ok_or(EXPECTED)?) {
+        if step[0] != *f || read(&step[1]) != Value::Int(number(key)) || step.get(2).is_none() {
+            return Err(EXPECTED);
+        }
+        let value = if *f == "r" {
+            read(&step[2])
+        } else {
+            (*written).clone()
+        };
+        result.push(vec![(*f).into(), (*key).into(), value].into());
+    }
+    Ok(result.into())
+}

@@ -1,0 +1,205 @@
+//! `kafka`: append-only logs, with consumers that poll them and commit their offsets.
+//!
+//! | function | argument | result |
+//! |---|---|---|
+//! | `send` | the message | its offset |
+//! | `poll` | `[[key, first offset], …]` | `[[key, [[offset, message], …]], …]` |
+//! | `commit` | the last offset that was processed | |
+//! | `committed` | | the committed offset, or nil |
+
+mod check;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use crate::keys::Keys;
+use crate::menu::Options;
+use crate::parts::{self, Values, percent};
+use crate::workload::{Call, Minimum, Workload};
+
+/// The function that appends a message.
+pub const SEND: &str = "send";
+/// The function that reads messages.
+pub const POLL: &str = "poll";
+/// The function that commits an offset.
+pub const COMMIT: &str = "commit";
+/// The function that reads the committed offset.
+pub const COMMITTED: &str = "committed";
+
+const KEYS: usize = 3;
+const OPS_PER_KEY: u64 = 100;
+const TWO_KEYS_PERCENT: u32 = 25;
+
+/// Logs that are polled in the end, of each kind. Every node is asked, and a slow one must not run out of time.
+const FINAL_LOGS: usize = 12;
+
+/// The workload `kafka`.
+#[derive(Clone, Debug)]
+pub(super) struct Kafka {
+    keys: Keys,
+    values: Values,
+    settle_ms: u64,
+    /// The client of each operation of the main phase, by the operation's id.
+    clients: Vec<usize>,
+    /// Client and key → the offset of its next poll.
+    positions: BTreeMap<(usize, Key), i64>,
+    acknowledged: BTreeSet<(Key, i64)>,
+    polled: BTreeSet<(Key, i64)>,
+}
+
+impl Kafka {
+    pub fn new(options: &Options) -> Self {
+        Kafka {
+            keys: Keys::new(
+                options.keys.unwrap_or(KEYS),
+                options.ops_per_key.unwrap_or(OPS_PER_KEY),
+            ),
+            values: Values::new(None),
+            settle_ms: options.agrees_within_ms,
+            clients: Vec::new(),
+            positions: BTreeMap::new(),
+            acknowledged: BTreeSet::new(),
+            polled: BTreeSet::new(),
+        }
+    }
+
+    fn position(&self, client: usize, key: &Key) -> i64 {
+        self.positions.get(&(client, key.clone())).copied().unwrap_or(0)
+    }
+}
+
+/// A poll. One of several logs is filed under no key.
+fn poll(offsets: &[(Key, i64)]) -> Call {
+    let pair = |(key, offset): &(Key, i64)| Value::from(vec![Value::Text(key.clone()), Value::Int(*offset)]);
+    Call {
+        f: POLL.into(),
+        key: match offsets {
+            [(key, _)] => key.clone(),
+            _ => Key::from(""),
+        },
+        value: offsets.iter().map(pair).collect::<Vec<_>>().into(),
+    }
+}
+
+fn pairs(value: &Value) -> impl Iterator<Item = (&Value, &Value)> {
+    let items = match value {
+        Value::List(items) => &items[..],
+        _ => &[],
+    };
+    items.iter().filter_map(|item| match item {
+        Value::List(pair) if pair.len() == 2 => Some((&pair[0], &pair[1])),
+        _ => None,
+    })
+}
+
+/// The keys in the argument of a poll, each with the first offset that is asked for.
+pub fn requested_offsets(argument: &Value) -> impl Iterator<Item = (&Key, i64)> {
+    pairs(argument).filter_map(|pair| match pair {
+        (Value::Text(key), Value::Int(offset)) => Some((key, *offset)),
+        _ => None,
+    })
+}
+
+/// The offsets and messages that a poll returned of one key.
+fn polled_records<'a>(poll: &'a Operation, key: &Key) -> Vec<(i64, &'a Value)> {
+    pairs(&poll.completion.value)
+        .filter(|(name, _)| matches!(name, Value::Text(name) if name == key))
+        .flat_map(|(_, records)| pairs(records))
+        .filter_map(|record| match record {
+            (Value::Int(offset), message) => Some((*offset, message)),
+            _ => None,
+        })
+        .collect()
+}
+
+impl Workload for Kafka {
+    fn name(&self) -> &'static str {
+        "kafka"
+    }
+
+    fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
+        self.clients.push(client);
+        let (_, key, _) = self.keys.draw(rng);
+        let position = self.position(client, &key);
+        let (f, value) = match rng.random_range(0..100) {
+            0..40 => (SEND, Value::Int(self.values.next(rng))),
+            40..55 if position > 0 => (COMMIT, Value::Int(position - 1)),
+            55..62 => {
+                // A consumer that starts anew reads the log again, which shows whether it has changed.
+                self.positions.remove(&(client, key.clone()));
+                (COMMITTED, Value::Nil)
+            }
+            _ => {
+                let mut offsets = vec![(key, position)];
+                if percent(rng, TWO_KEYS_PERCENT) {
+                    let (_, other, _) = self.keys.draw(rng);
+                    offsets.push((other.clone(), self.position(client, &other)));
+                    offsets.dedup();
+                }
+                return poll(&offsets);
+            }
+        };
+        Call {
+            f: f.into(),
+            key,
+            value,
+        }
+    }
+
+    fn completed(&mut self, operation: &Operation) {
+        let (Some(&client), Outcome::Ok) = (self.clients.get(operation.id), operation.completion.outcome)
+        else {
+            return;
+        };
+        if let (SEND, Some(key), Value::Int(offset)) =
+            (operation.f.name(), &operation.key, &operation.completion.value)
+        {
+            self.acknowledged.insert((key.clone(), *offset));
+        }
+        for (key, _) in requested_offsets(&operation.argument) {
+            for (offset, _) in polled_records(operation, key) {
+                self.polled.insert((key.clone(), offset));
+                let position = self.positions.entry((client, key.clone())).or_default();
+                *position = offset.saturating_add(1).max(*position);
+            }
+        }
+    }
+
+    /// Polls the newest logs from their beginning, and some from the first message that nobody has seen.
+    fn final_calls(&mut self) -> Vec<Call> {
+        let mut unseen: Vec<_> = self.acknowledged.difference(&self.polled).cloned().collect();
+        unseen.dedup_by(|later, first| later.0 == first.0);
+        let stride = unseen.len().div_ceil(FINAL_LOGS).max(1);
+        let newest = self.keys.used(FINAL_LOGS).iter().map(|key| (key.clone(), 0));
+        newest
+            .chain(unseen.into_iter().step_by(stride))
+            .map(|offset| poll(&[offset]))
+            .collect()
+    }
+
+    fn retries(&self) -> bool {
+        false
+    }
+
+    /// Nodes may lag, and are written for consumers that never ask for more than that node showed them.
+    fn stays(&self) -> bool {
+        true
+    }
+
+    fn rests_ms(&self) -> u64 {
+        self.settle_ms
+    }
+
+    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+        vec![check::check(history, self.settle_ms)]
+    }
+
+    fn minimum(&self) -> Minimum {
+        parts::minimum(&[(SEND.into(), 10), (POLL.into(), 10)])
+    }
+}

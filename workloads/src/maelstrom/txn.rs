@@ -1,0 +1,71 @@
+//! `txn-list-append` and `txn-rw-register`: the usual transactions, sent once, and judged at the level that was asked for.
+
+use perjury_checker::linearizability::Watch;
+use perjury_checker::transactions::{Level, Online, TransactionModel};
+use perjury_checker::{Finding, History};
+use rand_chacha::ChaCha8Rng;
+
+use crate::menu::Options;
+use crate::transactions::Transactions;
+use crate::workload::{Call, Minimum, Workload};
+
+/// Either workload.
+#[derive(Clone, Debug)]
+pub struct Txn {
+    model: TransactionModel,
+    generator: Transactions,
+    isolation: Level,
+}
+
+impl Txn {
+    pub fn new(model: TransactionModel, options: &Options) -> Self {
+        let generator = match model {
+            TransactionModel::RwRegister => Transactions::register(options),
+            _ => Transactions::append(options),
+        };
+        Txn {
+            model,
+            generator,
+            isolation: options.isolation,
+        }
+    }
+}
+
+impl Workload for Txn {
+    fn name(&self) -> &'static str {
+        match self.model {
+            TransactionModel::RwRegister => "txn-rw-register",
+            _ => "txn-list-append",
+        }
+    }
+
+    fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
+        self.generator.next(client, rng)
+    }
+
+    /// None: nodes that lock or swap a root for every transaction would abort large concurrent reads again and again.
+    fn final_calls(&mut self) -> Vec<Call> {
+        Vec::new()
+    }
+
+    fn retries(&self) -> bool {
+        false
+    }
+
+    /// A session is a client at one node; and an abort is recorded, so that its writes must never be read.
+    fn stays(&self) -> bool {
+        true
+    }
+
+    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+        vec![self.model.check(history, self.isolation)]
+    }
+
+    fn watch(&self) -> Option<Box<dyn Watch>> {
+        Some(Box::new(Online::new(self.isolation)))
+    }
+
+    fn minimum(&self) -> Minimum {
+        self.generator.minimum()
+    }
+}
