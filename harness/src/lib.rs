@@ -22,6 +22,7 @@ pub mod host;
 pub mod maelstrom;
 pub mod net;
 pub mod progress;
+pub mod remote;
 pub mod subprocess;
 
 pub use bundled::environment::{ClusterConfig, StartError, Summary};

@@ -18,6 +18,9 @@ pub const NAMESPACES: &str = "namespaces";
 /// The first argument of the clients' process.
 pub const CLIENTS: &str = "clients";
 
+/// The first argument of the agent on another host.
+pub const AGENT: &str = "agent";
+
 /// Runs a hidden command if the arguments (without the program's name) name one. Call it before anything else
 /// in `main`; none means that the program was started by a person.
 pub fn dispatch(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
@@ -27,6 +30,8 @@ pub fn dispatch(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCod
         GUARD => Some(crate::host::guard::main()),
         #[cfg(target_os = "linux")]
         NAMESPACES => Some(crate::net::namespaces::helper::main(arguments)),
+        #[cfg(target_os = "linux")]
+        AGENT => Some(crate::remote::agent::main(arguments)),
         KEEPER => Some(crate::host::keeper::main(arguments)),
         _ => None,
     }

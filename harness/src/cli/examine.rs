@@ -6,10 +6,9 @@ use clap::Args;
 use perjury_runner::exit;
 
 use super::args::setting;
-use super::{Outcome, Trouble, foreign};
+use super::{Outcome, Trouble, feasible, foreign};
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::examine::{self, Examination};
-use crate::net::Plain;
 
 /// The options of `try`.
 #[derive(Debug, Args)]
@@ -49,7 +48,8 @@ pub fn examine(args: &TryArgs) -> Outcome {
         program: None,
     };
     let failed = |error: crate::StartError| Trouble::Usage(error.to_string());
-    let mut cluster = ForeignCluster::prepare(config, Box::new(Plain::default())).map_err(failed)?;
+    let net = feasible::direct_network(&description, nodes)?;
+    let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     writeln!(out, "these commands are run, as you:")?;
     for (name, line) in cluster.commands() {
         writeln!(out, "  {name}: {line}")?;

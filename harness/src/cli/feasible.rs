@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::Path;
 
 use clap::ValueEnum;
 use perjury_nemesis::{Nemesis, Packets, Part, Plan, kinds};
 use perjury_results::TestRecord;
 
 use super::Trouble;
+use crate::foreign::description::Description;
 use crate::host::allowed;
-use crate::net::{self, Kind, Mistreatment, Net};
+use crate::net::{self, Kind, Mistreatment, Net, Plain};
+use crate::remote::{Hosts, Target};
 
 /// What links the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -52,11 +55,48 @@ pub fn breaks_disks(plan: &Plan) -> bool {
     plan.kinds().contains(kinds::DISK)
 }
 
+/// Connects to the hosts of a description, and copies its files there.
+fn connect(description: &Description, nodes: u16) -> io::Result<Hosts> {
+    let targets = description
+        .targets(nodes)
+        .map_err(|problem| io::Error::other(problem.to_string()))?;
+    let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
+    say!("connecting to {}", names.join(", "));
+    let hosts = Hosts::connect(&targets, &description.folder)?;
+    let files: Vec<_> = description
+        .placement
+        .copy
+        .iter()
+        .map(|path| description.folder.join(path))
+        .collect();
+    if !files.is_empty() {
+        hosts.upload(&files)?;
+    }
+    Ok(hosts)
+}
+
+/// The network of a cluster whose links stay whole.
+pub fn direct_network(description: &Description, nodes: u16) -> Result<Box<dyn Net>, Trouble> {
+    if !description.is_remote() {
+        return Ok(Box::new(Plain::default()));
+    }
+    Ok(Box::new(
+        connect(description, nodes).map_err(|error| Trouble::Usage(error.to_string()))?,
+    ))
+}
+
 /// The network for a test of somebody's own programs, and why it is not a better one.
 ///
 /// # Errors
 /// If this machine does not allow it.
-pub fn network(record: &TestRecord) -> io::Result<(Box<dyn Net>, Option<String>)> {
+pub fn network(record: &TestRecord, description: &Description) -> io::Result<(Box<dyn Net>, Option<String>)> {
+    if description.is_remote() {
+        let mut hosts = connect(description, record.nodes)?;
+        if breaks_links(&record.plan) {
+            hosts.start_proxies(record.seed)?;
+        }
+        return Ok((Box::new(hosts), None));
+    }
     let chosen = record
         .description
         .as_ref()
@@ -71,13 +111,33 @@ pub fn network(record: &TestRecord) -> io::Result<(Box<dyn Net>, Option<String>)
 /// What was tried already: some takes a while, and several sorts of faults need it.
 #[derive(Default)]
 struct Tried {
+    /// Whether the nodes are on other hosts.
+    remote: bool,
     net: Option<Box<dyn Net>>,
     clocks: Option<Result<(), String>>,
     disks: Option<Result<(), String>>,
 }
 
 impl Tried {
+    /// Asks other hosts what they allow, if the faults depend on it.
+    fn on_hosts(targets: &[Target], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
+        let wants = |kind| nemesis.parts().iter().any(|part| part.kind() == kind);
+        let mut tried = Tried {
+            remote: true,
+            ..Tried::default()
+        };
+        if wants(kinds::CLOCK) || wants(kinds::DISK) {
+            let hosts = Hosts::connect(targets, folder)?;
+            tried.clocks = wants(kinds::CLOCK).then(|| hosts.try_clocks());
+            tried.disks = wants(kinds::DISK).then(|| hosts.try_disks());
+        }
+        Ok(tried)
+    }
+
     fn links(&mut self, network: NetworkArg, how: Mistreatment) -> Option<String> {
+        if self.remote {
+            return how.refusal_by_proxies();
+        }
         if self.net.is_none() {
             let started = match network.kind() {
                 Some(kind) => net::start(kind, 1, 0),
@@ -136,8 +196,20 @@ impl Tried {
 ///
 /// # Errors
 /// If nothing is left of what was asked for by a name, with the reason.
-pub fn impossible(nemesis: &Nemesis, network: NetworkArg) -> Result<BTreeSet<Part>, Trouble> {
-    let mut tried = Tried::default();
+pub fn impossible(
+    nemesis: &Nemesis,
+    network: NetworkArg,
+    description: &Description,
+    nodes: u16,
+) -> Result<BTreeSet<Part>, Trouble> {
+    let targets = description
+        .targets(nodes)
+        .map_err(|problem| Trouble::Usage(problem.to_string()))?;
+    let mut tried = if description.is_remote() {
+        Tried::on_hosts(&targets, &description.folder, nemesis)?
+    } else {
+        Tried::default()
+    };
     let mut cannot = BTreeMap::new();
     for part in nemesis.parts() {
         if let Some(why) = tried.why_not(part, network) {

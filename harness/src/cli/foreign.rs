@@ -19,7 +19,6 @@ use crate::foreign::description::{Description, OPERATIONS, PROMISES, needed};
 use crate::foreign::doubt::doubt;
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::systems;
-use crate::net::Plain;
 
 /// The description that a name on the command line means; none if it is a bundled system's.
 ///
@@ -66,6 +65,12 @@ pub fn check(args: &TestArgs, description: &Description) -> Result<(), Trouble> 
     };
     if let Some(missing) = description.missing_programs().first() {
         return Err(Trouble::Usage(missing.to_string()));
+    }
+    if description.is_remote() && args.network != NetworkArg::Auto {
+        return refused(
+            "--network",
+            "its nodes are on other hosts, whose links have proxies when faults need them",
+        );
     }
     if args.mutant.is_some() {
         return refused("--mutant", "bugs are planted in bundled systems only");
@@ -177,7 +182,15 @@ pub fn run(
     let claims = config.description.clients.fail.is_some() || config.description.clients.driver.is_some();
     let (file, system) = (config.description.file.clone(), config.description.name.clone());
     say!("starting {system}, {} nodes", config.nodes);
-    let (net, why) = feasible::network(record).map_err(|error| Trouble::Harness(error.to_string()))?;
+    let (net, why) = match feasible::network(record, &config.description) {
+        Ok(network) => network,
+        Err(error) => return Ok(Ran::not_started(runner, &error)),
+    };
+    let remedy = if config.description.is_remote() {
+        ""
+    } else {
+        "; or use --network namespaces, where nothing goes around"
+    };
     if let Some(why) = why {
         say!("{why}");
     }
@@ -192,7 +205,7 @@ pub fn run(
         }
         Err(crate::StartError(format!(
             "no partition is possible, since nodes reach each other around the proxies: {}. Tell them {{{{ port }}}} as the \
-             others' address; or use --network namespaces, where nothing goes around",
+             others' address{remedy}",
             leaks.join("; ")
         )))
     });
@@ -262,8 +275,8 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         disks: false,
         program: None,
     };
-    let cluster = ForeignCluster::start(config, Box::new(Plain::default()))
-        .map_err(|error| Trouble::Harness(error.to_string()))?;
+    let net = feasible::direct_network(&config.description, config.nodes)?;
+    let cluster = ForeignCluster::start(config, net).map_err(|error| Trouble::Harness(error.to_string()))?;
     let interrupter = cluster.interrupter();
     let _armed = Armed::new(move || interrupter.interrupt())?;
     let mut out = std::io::stdout().lock();

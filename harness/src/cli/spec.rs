@@ -99,8 +99,8 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
         Some(file) => read_plan(file, nodes)?,
         None => {
             let mut options = perjury_nemesis::Options::new(nodes, args.time_limit.as_millis() as u64);
-            if description.is_some() {
-                options.cannot = feasible::impossible(&nemesis, args.network)?;
+            if let Some(description) = &description {
+                options.cannot = feasible::impossible(&nemesis, args.network, description, nodes)?;
             } else if program.is_some() {
                 options.can = maelstrom::possible(&nemesis)?;
             } else {

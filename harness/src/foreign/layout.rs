@@ -66,7 +66,11 @@ impl Layout {
                 processes.push(Process {
                     group,
                     node,
-                    data: data.join(&name),
+                    data: net
+                        .remote_host(node)
+                        .as_ref()
+                        .map_or(data, |host| host.folder())
+                        .join(&name),
                     name,
                     index,
                     ports,

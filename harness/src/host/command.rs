@@ -18,7 +18,9 @@ use super::guard::Guard;
 pub struct Output {
     /// None if it was killed.
     pub code: Option<i32>,
+    /// Its standard output.
     pub stdout: String,
+    /// Its standard error.
     pub stderr: String,
 }
 
@@ -26,7 +28,7 @@ pub struct Output {
 pub type OnExit = Box<dyn FnOnce(Output) + Send>;
 
 /// Starts a command by `spawn`, and calls `on_exit` from another thread when it has ended.
-pub fn start(
+pub(crate) fn start(
     words: &[String],
     folder: &Path,
     limit: Duration,
@@ -64,7 +66,7 @@ pub fn start(
 }
 
 /// Waits for a process that leads a group; after the limit, kills the group and returns none.
-pub fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
+pub(crate) fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
     let began = Instant::now();
     loop {
         match child.try_wait() {
@@ -81,7 +83,7 @@ pub fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
 }
 
 /// Reads what a program wrote to a temporary file.
-pub fn read_back(mut file: &File) -> String {
+pub(crate) fn read_back(mut file: &File) -> String {
     let mut bytes = Vec::new();
     // What cannot be read is missed by nobody but a person.
     let _ = file.rewind().and_then(|()| file.read_to_end(&mut bytes));

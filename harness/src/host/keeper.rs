@@ -7,7 +7,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read as _, Write};
+use std::io::{self, BufRead, BufReader, Read as _, Write};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(target_os = "linux")]
 use super::faults::Faults;
-use super::{processes, spawn, sys};
+use super::{Supervised, listeners, processes, spawn, sys};
 use crate::subprocess;
 
 /// The argument before the directory whose disk can be broken.
@@ -143,6 +143,9 @@ pub fn command(this: Option<&Path>, disk: Option<&Path>) -> io::Result<Command> 
     Ok(command)
 }
 
+/// A receiver of a keeper's reports.
+pub type OnReport = Box<dyn Fn(Report) + Send>;
+
 /// The control node's end: a program and all that it started. Dropping it kills them.
 #[derive(Debug)]
 pub struct Kept {
@@ -168,31 +171,17 @@ impl Kept {
         self.keeper.stdout.take()
     }
 
-    /// Tells the keeper to do something; what comes of it is among its reports.
-    ///
-    /// # Errors
-    /// If it has ended.
-    pub fn tell(&mut self, order: Order) -> io::Result<()> {
-        let mut line = serde_json::to_string(&order)?;
-        line.push('\n');
-        let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
-        input.write_all(line.as_bytes())
-    }
-
-    /// Freezes them all, and says how many there are.
-    ///
-    /// # Errors
-    /// If nobody knows which processes there are.
-    pub fn freeze(&self) -> io::Result<usize> {
-        processes::signal_descendants(self.id(), Signal::SIGSTOP)
-    }
-
-    /// Lets them go on.
-    ///
-    /// # Errors
-    /// If nobody knows which processes there are.
-    pub fn thaw(&self) -> io::Result<usize> {
-        processes::signal_descendants(self.id(), Signal::SIGCONT)
+    /// Passes all reports to a callback, from a thread of their own.
+    pub fn forward_reports(&mut self, on_report: OnReport) {
+        let lines = self
+            .reports()
+            .map(BufReader::new)
+            .into_iter()
+            .flat_map(BufRead::lines);
+        let reports = lines
+            .map_while(Result::ok)
+            .filter_map(|line| Report::parse(&line));
+        std::thread::spawn(move || reports.for_each(on_report));
     }
 
     /// Kills them all, and waits until they are gone.
@@ -200,6 +189,27 @@ impl Kept {
         drop(self.input.take());
         // It ends at once.
         let _ = self.keeper.wait();
+    }
+}
+
+impl Supervised for Kept {
+    fn tell(&mut self, order: Order) -> io::Result<()> {
+        let mut line = serde_json::to_string(&order)?;
+        line.push('\n');
+        let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        input.write_all(line.as_bytes())
+    }
+
+    fn freeze(&self) -> io::Result<usize> {
+        processes::signal_descendants(self.id(), Signal::SIGSTOP)
+    }
+
+    fn thaw(&self) -> io::Result<usize> {
+        processes::signal_descendants(self.id(), Signal::SIGCONT)
+    }
+
+    fn listeners(&self) -> Vec<String> {
+        listeners::of(self.id())
     }
 }
 

@@ -5,16 +5,19 @@
 use std::io;
 use std::net::SocketAddrV4;
 use std::process::{Child, Command};
+use std::sync::Arc;
 
 use perjury_nemesis::{Link, Node, Packets};
 use serde::{Deserialize, Serialize};
+
+use crate::host::RemoteHost;
 
 pub(crate) mod fate;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
 mod plain;
-mod ports;
+pub(crate) mod ports;
 #[cfg(target_os = "linux")]
 mod proxies;
 
@@ -38,12 +41,26 @@ pub struct Address {
 }
 
 /// What is done to a directed link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mistreatment {
     /// Nothing passes.
     Cut,
     /// What passes is delayed, lost, doubled or overtaken.
     Packets(Packets),
+}
+
+impl Mistreatment {
+    /// The reason why proxies cannot do it, if they cannot.
+    pub fn refusal_by_proxies(self) -> Option<String> {
+        let Mistreatment::Packets(packets) = self else {
+            return None;
+        };
+        (packets.loss_percent + packets.duplicate_percent + packets.reorder_percent > 0).then(|| {
+            "nodes talk through proxies here, which see streams, not packets: data can be late, but not lost, doubled \
+             or overtaken"
+                .to_owned()
+        })
+    }
 }
 
 /// A network of nodes. Dropping it heals and removes whatever it made.
@@ -63,6 +80,11 @@ pub trait Net: Send {
     /// # Errors
     /// If it cannot be started.
     fn spawn(&mut self, node: Node, command: Command) -> io::Result<Child>;
+
+    /// The host of a node that is not on this machine. Its processes are started by that, not by [`Net::spawn`].
+    fn remote_host(&self, _node: Node) -> Option<Arc<dyn RemoteHost>> {
+        None
+    }
 
     /// Mistreats a link. Faults add up: a link is free again when all that name it are healed.
     ///

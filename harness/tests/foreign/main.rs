@@ -1,5 +1,6 @@
 //! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
 
+mod containers;
 mod store;
 
 use std::io::{BufRead, BufReader};
@@ -26,6 +27,12 @@ fn main() -> ExitCode {
         let name = format!("examined: {}", mistake.name);
         Trial::test(name, || named(mistake))
     }));
+    if cfg!(target_os = "linux") {
+        trials.extend([
+            Trial::test("containers: a good store passes", containers::passes),
+            Trial::test("containers: what cannot be done is refused", containers::refuses),
+        ]);
+    }
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 

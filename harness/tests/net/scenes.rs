@@ -6,6 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use libtest_mimic::{Completion, Trial};
+use perjury::host::Supervised;
 use perjury::host::allowed;
 use perjury::host::keeper::{self, Kept, Lost, Order, Report, Tail};
 use perjury::net::{Address, CLIENTS, Mistreatment, Namespaces, Net, Proxies};

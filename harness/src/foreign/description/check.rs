@@ -121,6 +121,10 @@ impl Checker<'_> {
         for group in &description.groups {
             for text in templates(group) {
                 self.names(text, Some(group), &[], &mut used);
+                if description.is_remote() && text.template.names().contains("shared") {
+                    let what = "{{ shared }} is a directory for all nodes, and hosts have none in common; use `file` or `copy`";
+                    self.wrong(Some(text.line), what.to_owned());
+                }
             }
             for action in [&group.ready, &group.leader].into_iter().flatten() {
                 self.meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
@@ -149,6 +153,14 @@ impl Checker<'_> {
             self.wrong(None, what.to_owned());
         }
         self.client_port();
+        self.problems
+            .extend(description.targets(description.nodes()).err());
+        let launchers = description
+            .placement
+            .ssh
+            .iter()
+            .chain(&description.placement.exec);
+        used.extend(launchers.flat_map(|text| text.template.names()));
         for name in description.settings.keys() {
             if !used.contains(name) {
                 let what = format!("--set {name}=… changes nothing: no template has {{{{ {name} }}}}");

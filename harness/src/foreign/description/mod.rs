@@ -13,6 +13,7 @@
 
 mod check;
 mod operations;
+mod placement;
 mod read;
 mod template;
 
@@ -25,6 +26,7 @@ use perjury_checker::quorum::Promise;
 
 pub(crate) use operations::key_of;
 pub use operations::{Asked, OPERATIONS, needed};
+pub use placement::Placement;
 pub(crate) use read::PROMISES;
 pub use template::{Expression, Template, is_true, text_of};
 
@@ -159,6 +161,8 @@ pub struct Description {
     pub groups: Vec<Group>,
     /// How clients ask.
     pub clients: Clients,
+    /// Where nodes run.
+    pub placement: Placement,
     /// What `--set` gave.
     pub settings: BTreeMap<String, String>,
 }
@@ -209,7 +213,11 @@ impl Description {
     pub fn nodes(&self) -> u16 {
         let most = self.groups.iter().filter_map(|group| group.count).max();
         let all = self.groups.iter().any(|group| group.count.is_none());
-        most.map_or(NODES, |most| if all { most.max(NODES) } else { most })
+        let usual = match self.placement.hosts.len() {
+            0 => NODES,
+            hosts => hosts as u16,
+        };
+        most.map_or(usual, |most| if all { most.max(usual) } else { most })
     }
 
     /// A problem at a place in it.
@@ -221,8 +229,18 @@ impl Description {
         }
     }
 
-    /// The programs that it starts and that are not here.
+    /// The programs that it starts and that are not here; for other hosts, the files that are to be copied there.
     pub fn missing_programs(&self) -> Vec<Problem> {
+        if self.is_remote() {
+            let missing = self
+                .placement
+                .copy
+                .iter()
+                .filter(|path| !self.folder.join(path).exists());
+            return missing
+                .map(|path| self.problem(None, format!("`copy` names {path}, and there is no such file")))
+                .collect();
+        }
         let missing = self.groups.iter().filter_map(|group| {
             // `env` and its variables stand before the program.
             let program = group

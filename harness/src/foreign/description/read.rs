@@ -8,6 +8,7 @@ use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::operations::OPERATIONS;
+use super::placement::{self, Placement};
 use super::{Action, Clients, Description, Expression, Group, Problem, Problems, Template, Text};
 
 type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
@@ -87,6 +88,9 @@ impl Reader<'_> {
     fn unknown(&mut self, key: Key<'_, '_>, of: &str, known: &[&str]) {
         let name = &**key.get_ref();
         let what = match nearest(name, known.iter().copied()) {
+            _ if placement::KEYS.contains(&name) => {
+                format!("`{name}` belongs at the top of the file, before [node]")
+            }
             Some(meant) => format!("{of} has no key `{name}`; did you mean `{meant}`?"),
             None => format!("{of} has no key `{name}`; it has {}", known.join(", ")),
         };
@@ -95,14 +99,23 @@ impl Reader<'_> {
 
     fn description(&mut self, folder: &Path, table: &DeTable<'_>) -> Option<Description> {
         let (mut about, mut install) = (String::new(), None);
+        let mut placement = Placement::default();
         let (mut groups, mut clients) = (None, None);
         for (key, item) in table {
             match &**key.get_ref() {
                 "about" => about = self.word(key, item)?,
                 "install" => install = Some(self.word(key, item)?),
+                "hosts" => placement.hosts = self.hosts(key, item)?,
+                "ssh" => placement.ssh = self.template(key, item),
+                "exec" => placement.exec = self.template(key, item),
+                "addresses" => {
+                    placement.addresses =
+                        self.list(key, item, r#"IPv4 addresses: ["10.0.0.1", "10.0.0.2"]"#)?
+                }
+                "copy" => placement.copy = self.list(key, item, r#"files or folders: ["mykv"]"#)?,
                 "node" => groups = Some(self.nodes(key, item)),
                 "client" => clients = Some(self.clients(key, item)),
-                _ => self.unknown(key, "a description", TOP),
+                _ => self.unknown(key, "a description", &[TOP, placement::KEYS].concat()),
             }
         }
         if groups.is_none() {
@@ -129,6 +142,7 @@ impl Reader<'_> {
             patience,
             groups,
             clients,
+            placement,
             settings: Default::default(),
         })
     }
@@ -151,6 +165,8 @@ impl Reader<'_> {
                     patience = self.duration(key, item);
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
+                } else if placement::KEYS.contains(&&**key.get_ref()) {
+                    self.unknown(key, "a node", NODE);
                 } else {
                     let name = &**key.get_ref();
                     let what =
@@ -278,6 +294,41 @@ impl Reader<'_> {
             self.wrong(Some(self.line(item.span().start)), what);
         }
         word.map(str::to_owned)
+    }
+
+    /// A list of texts that is not empty; `expected` says of what.
+    fn list<T: std::str::FromStr>(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+        expected: &str,
+    ) -> Option<Vec<T>> {
+        let parse = |item: Item<'_, '_>| {
+            item.get_ref()
+                .as_str()
+                .map(str::trim)
+                .filter(|text| !text.is_empty())?
+                .parse()
+                .ok()
+        };
+        let items = item.get_ref().as_array().filter(|items| !items.is_empty());
+        let list: Option<Vec<T>> = items.and_then(|items| items.iter().map(parse).collect());
+        if list.is_none() {
+            let what = format!("`{}` takes a list of {expected}", &**key.get_ref());
+            self.wrong(Some(self.line(item.span().start)), what);
+        }
+        list
+    }
+
+    fn hosts(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Vec<String>> {
+        let hosts = self.list(key, item, r#"names: ["a", "user@b"]"#)?;
+        if hosts.len() > 15 {
+            self.wrong(
+                Some(self.line(item.span().start)),
+                "`hosts` names at most 15".to_owned(),
+            );
+        }
+        Some(hosts)
     }
 
     fn count(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<u16> {

@@ -128,15 +128,14 @@ impl ForeignCluster {
             },
         );
         let node = self.programs.get(place).process.node;
-        let spawn = &mut |command| self.net.spawn(node, command);
-        let started = command::start(
-            &words,
-            &self.description.folder,
-            limit,
-            spawn,
-            Arc::clone(&self.guard),
-            on_exit,
-        );
+        let started = match self.net.remote_host(node) {
+            Some(host) => host.run(&words, limit, on_exit),
+            None => {
+                let (folder, guard) = (&self.description.folder, Arc::clone(&self.guard));
+                let spawn = &mut |command| self.net.spawn(node, command);
+                command::start(&words, folder, limit, spawn, guard, on_exit)
+            }
+        };
         if let Err(error) = started {
             self.asked.remove(&id);
             return Err(format!("{}: {error}", words[0]));
@@ -166,12 +165,8 @@ impl ForeignCluster {
                     return Ok(response);
                 }
                 Ok(Happened::Answered(_)) => {}
-                Ok(Happened::Reported {
-                    place,
-                    keeper,
-                    report,
-                }) => {
-                    if self.programs.is_current(place, keeper) {
+                Ok(Happened::Reported { place, start, report }) => {
+                    if self.programs.is_current(place, start) {
                         let name = &self.programs.get(place).process.name;
                         let how = self.programs.obituary(place, &report);
                         return Err(StartError(format!("{name} did not stay: {how}")));

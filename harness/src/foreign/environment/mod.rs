@@ -7,7 +7,6 @@
 mod ask;
 mod faults;
 mod leader;
-mod listeners;
 mod operate;
 mod programs;
 mod run;
@@ -60,12 +59,13 @@ pub struct ForeignConfig {
 enum Happened {
     /// A driver, or a program that was asked something, answered.
     Answered(Response),
-    /// A driver is gone.
+    /// A driver or a host is gone.
     Silent { what: &'static str, why: String },
     /// A keeper said what became of a program.
     Reported {
         place: usize,
-        keeper: u32,
+        /// Which of its starts it is about.
+        start: u64,
         report: Report,
     },
     /// The user wants it to end.
@@ -137,6 +137,12 @@ impl ForeignCluster {
         std::fs::create_dir_all(&layout.shared)
             .map_err(|error| cannot("cannot make a directory for data", error))?;
         let (happened, events) = mpsc::channel();
+        for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
+            let happened = happened.clone();
+            host.on_loss(Box::new(move |why| {
+                drop(happened.send(Happened::Silent { what: "a host", why }))
+            }));
+        }
         let hello = Hello {
             hello: 1,
             nodes: addresses(&layout, |address| address.direct.to_string()),

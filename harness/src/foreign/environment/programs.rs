@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::OpenOptions;
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 use std::time::Instant;
@@ -13,6 +13,7 @@ use perjury_nemesis::Node;
 use super::{Happened, words};
 use crate::foreign::description::Description;
 use crate::foreign::layout::{Layout, Process};
+use crate::host::Supervised;
 use crate::host::keeper::{self, Kept, Order, Report};
 use crate::net::Net;
 
@@ -29,7 +30,7 @@ pub(super) struct Program {
     pub context: Value,
     command: Vec<String>,
     log: PathBuf,
-    kept: Option<Kept>,
+    kept: Option<Box<dyn Supervised>>,
     frozen: bool,
     started: Instant,
     starts: u64,
@@ -123,31 +124,25 @@ impl Programs {
             .open(&program.log)
             .map_err(cannot)?;
         let disk = self.disks.then_some(&*program.process.data);
-        let mut command = keeper::command(self.this.as_deref(), disk).map_err(cannot)?;
-        command
-            .args(&program.command)
-            .current_dir(&self.folder)
-            .stderr(log);
-        let mut kept = Kept::new(net.spawn(program.process.node, command).map_err(cannot)?);
-        let keeper = kept.id();
-        let reports = kept.reports();
-        let happened = happened.clone();
-        std::thread::spawn(move || {
-            let lines = reports.map(BufReader::new).into_iter().flat_map(BufRead::lines);
-            for report in lines
-                .map_while(Result::ok)
-                .filter_map(|line| Report::parse(&line))
-            {
-                let event = Happened::Reported {
-                    place,
-                    keeper,
-                    report,
-                };
-                if happened.send(event).is_err() {
-                    return;
-                }
+        let (happened, start) = (happened.clone(), program.starts + 1);
+        // Sending fails only if the run is over.
+        let on_report =
+            Box::new(move |report| drop(happened.send(Happened::Reported { place, start, report })));
+        let kept = match net.remote_host(program.process.node) {
+            Some(host) => host
+                .start(&program.command, disk, log, on_report)
+                .map_err(cannot)?,
+            None => {
+                let mut command = keeper::command(self.this.as_deref(), disk).map_err(cannot)?;
+                command
+                    .args(&program.command)
+                    .current_dir(&self.folder)
+                    .stderr(log);
+                let mut kept = Kept::new(net.spawn(program.process.node, command).map_err(cannot)?);
+                kept.forward_reports(on_report);
+                Box::new(kept)
             }
-        });
+        };
         program.kept = Some(kept);
         program.frozen = false;
         program.started = Instant::now();
@@ -157,13 +152,7 @@ impl Programs {
 
     /// Kills a program with all that it started; says whether there was anything to kill.
     pub fn kill(&mut self, place: usize) -> bool {
-        match self.all[place].kept.take() {
-            Some(mut kept) => {
-                kept.kill();
-                true
-            }
-            None => false,
-        }
+        self.all[place].kept.take().is_some()
     }
 
     pub fn kill_all(&mut self) {
@@ -189,15 +178,12 @@ impl Programs {
     pub fn thaw(&mut self, place: usize) -> std::io::Result<usize> {
         let program = &mut self.all[place];
         program.frozen = false;
-        program.kept.as_ref().map_or(Ok(0), Kept::thaw)
+        program.kept.as_ref().map_or(Ok(0), |kept| kept.thaw())
     }
 
     /// Whether this report is of the program that runs now, and not of one that was killed.
-    pub fn is_current(&self, place: usize, keeper: u32) -> bool {
-        self.all[place]
-            .kept
-            .as_ref()
-            .is_some_and(|kept| kept.id() == keeper)
+    pub fn is_current(&self, place: usize, start: u64) -> bool {
+        self.all[place].kept.is_some() && self.all[place].starts == start
     }
 
     /// Whether it can answer.
@@ -271,9 +257,12 @@ impl Program {
             .join(" ")
     }
 
-    /// The process that keeps it, while it runs.
-    pub fn keeper(&self) -> Option<u32> {
-        self.kept.as_ref().map(Kept::id)
+    /// The addresses that it really listens at.
+    pub fn listeners(&self) -> Vec<String> {
+        self.kept
+            .as_ref()
+            .map(|kept| kept.listeners())
+            .unwrap_or_default()
     }
 
     fn last_lines(&self) -> String {

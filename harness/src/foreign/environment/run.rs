@@ -105,12 +105,8 @@ impl Environment for ForeignCluster {
             Happened::Silent { what, why } => {
                 inbox.push(Input::Trouble(format!("{what} does not answer any more: {why}")));
             }
-            Happened::Reported {
-                place,
-                keeper,
-                report,
-            } => {
-                let current = self.programs.is_current(place, keeper);
+            Happened::Reported { place, start, report } => {
+                let current = self.programs.is_current(place, start);
                 if current && !report.is_end() {
                     self.reported(place, Some(report));
                 } else if current {

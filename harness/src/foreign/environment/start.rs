@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::ForeignCluster;
 use super::ask::{Purpose, says_yes};
-use super::{ForeignCluster, listeners};
 use crate::bundled::environment::StartError;
 use crate::foreign::description::{PATIENCE, Text};
 use crate::foreign::driver::message::{Request, SETUP};
@@ -89,12 +89,21 @@ impl ForeignCluster {
     fn write_files(&mut self, place: usize) -> Result<(), StartError> {
         let process = self.programs.get(place).process.clone();
         let cannot = |path: &Path, error: std::io::Error| StartError(format!("{}: {error}", path.display()));
-        std::fs::create_dir_all(&process.data).map_err(|error| cannot(&process.data, error))?;
+        let host = self.net.remote_host(process.node);
+        let create_dir = |path: &Path| match &host {
+            Some(host) => host.create_dir(path),
+            None => std::fs::create_dir_all(path),
+        };
+        create_dir(&process.data).map_err(|error| cannot(&process.data, error))?;
         for (file, content) in self.files(place)? {
             if let Some(folder) = file.parent() {
-                std::fs::create_dir_all(folder).map_err(|error| cannot(folder, error))?;
+                create_dir(folder).map_err(|error| cannot(folder, error))?;
             }
-            std::fs::write(&file, content).map_err(|error| cannot(&file, error))?;
+            let written = match &host {
+                Some(host) => host.write_file(&file, content.as_bytes(), 0o666),
+                None => std::fs::write(&file, content),
+            };
+            written.map_err(|error| cannot(&file, error))?;
         }
         Ok(())
     }
@@ -154,7 +163,7 @@ impl ForeignCluster {
             .iter()
             .map(|(name, address)| format!("{name} = {}", address.listen))
             .collect();
-        let real = program.keeper().map(listeners::of).unwrap_or_default();
+        let real = program.listeners();
         let instead = match real.first() {
             Some(_) => format!("it listens at {} instead", real.join(", ")),
             None => "it listens nowhere".to_owned(),

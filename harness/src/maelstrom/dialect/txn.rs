@@ -43,10 +43,11 @@ pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
         if step[0] != *f || read(&step[1]) != Value::Int(number(key)) || step.get(2).is_none() {
             return Err(EXPECTED);
         }
-        let value = if *f == "r" {
-            read(&step[2])
-        } else {
-            (*written).clone()
+        let value = match read(&step[2]) {
+            _ if *f != "r" => (*written).clone(),
+            // Nobody writes 0. Many nodes begin their registers with it, and Maelstrom accepts that.
+            Value::Int(0) => Value::Nil,
+            value => value,
         };
         result.push(vec![(*f).into(), (*key).into(), value].into());
     }

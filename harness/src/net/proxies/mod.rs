@@ -11,7 +11,7 @@ mod owner;
 mod server;
 mod sockets;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener, TcpStream};
 use std::process::{Child, Command};
@@ -40,7 +40,8 @@ pub struct Proxies {
     thread: Option<JoinHandle<()>>,
     /// The number that a port has on every node.
     ports: BTreeMap<String, u16>,
-    served: BTreeSet<(Node, u16)>,
+    /// The ports that have a proxy, and whose they are.
+    served: BTreeMap<SocketAddrV4, Node>,
 }
 
 /// Where a node listens. Everything that begins with 127 is this machine.
@@ -61,10 +62,20 @@ impl Proxies {
     /// # Errors
     /// If this machine cannot do it, and why.
     pub fn start(nodes: u16, seed: u64) -> io::Result<Self> {
+        Self::start_for(None, nodes, seed)
+    }
+
+    /// Proxies for the outgoing connections of the only node on this machine.
+    pub(crate) fn start_outgoing(node: Node, nodes: u16, seed: u64) -> io::Result<Self> {
+        Self::start_for(Some(node), nodes, seed)
+    }
+
+    fn start_for(only_node: Option<Node>, nodes: u16, seed: u64) -> io::Result<Self> {
         let sockets = Sockets::open()?;
         knows_callers(&sockets)?;
         let shared = Arc::new(Shared {
             links: Links::new(nodes),
+            only_node,
             roots: Roots::default(),
             stop: AtomicBool::new(false),
         });
@@ -85,7 +96,7 @@ impl Proxies {
             waker,
             thread: Some(thread),
             ports: BTreeMap::new(),
-            served: BTreeSet::new(),
+            served: BTreeMap::new(),
         })
     }
 
@@ -103,6 +114,26 @@ impl Proxies {
         })?;
         self.ports.insert(name.to_owned(), port);
         Ok(port)
+    }
+
+    /// Puts a proxy before a node's port, and returns the proxy's address.
+    pub(crate) fn forward(&mut self, node: Node, target: SocketAddrV4) -> io::Result<SocketAddrV4> {
+        let announced = SocketAddrV4::new(announces(node), target.port());
+        if self.served.insert(target, node).is_none() {
+            // Linux lets a closed door keep its port only if it was asked for by number.
+            let listener = mio::net::TcpListener::bind(announced.into())?;
+            let door = Door {
+                node,
+                listener,
+                at: announced,
+                target,
+                open: true,
+            };
+            let gone = |_| io::Error::other("the thread that serves the proxies is gone");
+            self.doors.send(door).map_err(gone)?;
+            self.wake();
+        }
+        Ok(announced)
     }
 
     fn wake(&self) {
@@ -134,27 +165,12 @@ impl Net for Proxies {
     }
 
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
-        let port = self.port(port)?;
-        let address = Address {
-            listen: SocketAddrV4::new(listens_at(node), port),
-            announced: SocketAddrV4::new(announces(node), port),
-            direct: SocketAddrV4::new(listens_at(node), port),
-        };
-        if self.served.insert((node, port)) {
-            // Linux lets a closed door keep its port only if it was asked for by number.
-            let listener = mio::net::TcpListener::bind(address.announced.into())?;
-            let door = Door {
-                node,
-                listener,
-                at: address.announced,
-                target: address.listen,
-                open: true,
-            };
-            let gone = |_| io::Error::other("the thread that serves the proxies is gone");
-            self.doors.send(door).map_err(gone)?;
-            self.wake();
-        }
-        Ok(address)
+        let listen = SocketAddrV4::new(listens_at(node), self.port(port)?);
+        Ok(Address {
+            listen,
+            announced: self.forward(node, listen)?,
+            direct: listen,
+        })
     }
 
     fn spawn(&mut self, node: Node, command: Command) -> io::Result<Child> {
@@ -181,19 +197,13 @@ impl Net for Proxies {
     }
 
     fn leaks(&mut self) -> Vec<String> {
-        let found = owner::leaks(&self.shared.roots, &self.sockets);
+        let remote = self.shared.only_node.map(|_| &self.served);
+        let found = owner::leaks(&self.shared.roots, &self.sockets, remote);
         found.unwrap_or_else(|error| vec![format!("nobody knows what connections there are: {error}")])
     }
 
     fn cannot(&self, how: Mistreatment) -> Option<String> {
-        let Mistreatment::Packets(packets) = how else {
-            return None;
-        };
-        (packets.loss_percent + packets.duplicate_percent + packets.reorder_percent > 0).then(|| {
-            "nodes talk through proxies here, which see streams, not packets: data can be late, but not lost, doubled \
-             or overtaken"
-                .to_owned()
-        })
+        how.refusal_by_proxies()
     }
 }
 

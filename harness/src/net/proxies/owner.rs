@@ -113,8 +113,13 @@ impl Callers {
     }
 }
 
-/// Connections between nodes that no proxy sees, a sentence each: what a cut would not touch.
-pub fn leaks(roots: &Roots, sockets: &Sockets) -> io::Result<Vec<String>> {
+/// Connections between nodes that no proxy sees, a sentence each: what a cut would not touch. `remote` has the
+/// ports of all nodes if the others are on other hosts, so that only one end of a connection is seen here.
+pub fn leaks(
+    roots: &Roots,
+    sockets: &Sockets,
+    remote: Option<&BTreeMap<SocketAddrV4, Node>>,
+) -> io::Result<Vec<String>> {
     let mut found = Vec::new();
     let mut owners: BTreeMap<Inode, Node> = BTreeMap::new();
     for (process, node) in roots.processes()?.into_iter().filter(|(_, node)| node.0 > 0) {
@@ -132,8 +137,14 @@ pub fn leaks(roots: &Roots, sockets: &Sockets) -> io::Result<Vec<String>> {
         let Some(&node) = owners.get(&socket.inode) else {
             continue;
         };
+        // What comes in at the node's own ports is judged by the host that it comes from.
+        let mut outgoing = remote
+            .filter(|ports| !ports.contains_key(&socket.near))
+            .into_iter()
+            .flatten();
         let other = ends
             .get(&(socket.far, socket.near))
+            .or_else(|| Some(outgoing.find(|(port, _)| port.ip() == socket.far.ip())?.1))
             .filter(|other| **other != node);
         if let Some(other) = other {
             let (near, far) = (socket.near.port(), socket.far.port());

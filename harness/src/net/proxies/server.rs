@@ -34,6 +34,9 @@ const BACKLOG: i32 = 1024;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub links: Links,
+    /// The only node on this machine, if the others are on other hosts: all calls are its own, and whether the others listen
+    /// cannot be seen from here.
+    pub only_node: Option<Node>,
     pub roots: Roots,
     pub stop: AtomicBool,
 }
@@ -167,7 +170,9 @@ impl Server {
             if looked.elapsed() >= LOOK {
                 looked = Instant::now();
                 for token in self.doors.keys().copied().collect::<Vec<_>>() {
-                    if let Some(door) = self.doors.get_mut(&token) {
+                    if self.shared.only_node.is_none()
+                        && let Some(door) = self.doors.get_mut(&token)
+                    {
                         door.follow(&self.callers);
                     }
                     // Of callers that could not be accepted, for want of descriptors, the poll does not tell again.
@@ -202,7 +207,10 @@ impl Server {
             && let Ok((near, SocketAddr::V4(caller))) = door.listener.accept()
         {
             let (node, target) = (door.node, door.target);
-            let who = self.callers.who(&self.shared.roots, caller, door.at);
+            let who = match self.shared.only_node {
+                Some(node) => Ok(Caller::Node(node)),
+                None => self.callers.who(&self.shared.roots, caller, door.at),
+            };
             let who = who.unwrap_or(Caller::Gone);
             // What was written and closed before anybody could look may have come from any node.
             if who == Caller::Gone && !self.shared.ways(who, node)[0].is_empty() {
