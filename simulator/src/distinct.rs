@@ -49,7 +49,7 @@ pub fn distinct(
     Ok(kinds)
 }
 
-/// The kinds of a run's faults, those that come at their times first.
+/// The kinds of a run's faults, each once, those that come at their times first.
 fn shape(setup: &Setup) -> Vec<String> {
     let timed = setup.plan.steps.iter().filter_map(|step| match &step.what {
         StepKind::Inject(fault) => Some(fault.kind().to_owned()),
@@ -67,5 +67,10 @@ fn shape(setup: &Setup) -> Vec<String> {
             Blow::Stall { .. } => Some("stall".to_owned()),
             Blow::Start => None,
         });
-    timed.chain(triggered).chain(befell).collect()
+    let mut seen = std::collections::BTreeSet::new();
+    timed
+        .chain(triggered)
+        .chain(befell)
+        .filter(|kind| seen.insert(kind.clone()))
+        .collect()
 }

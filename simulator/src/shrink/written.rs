@@ -158,6 +158,10 @@ impl Shrinker<'_> {
 
     fn remove_items(&mut self) {
         ddmin(items(&self.setup).len(), &mut |range| {
+            // Making a candidate takes as long as the run is: trying all in vain would take its square.
+            if self.spent() {
+                return None;
+            }
             let gone = items(&self.setup)[range].iter().copied().collect();
             let candidate = without(&self.setup, &gone);
             // A single thing is worth other noise; it is cheap by now.
@@ -206,6 +210,9 @@ impl Shrinker<'_> {
             let moments = moments(&self.setup).len();
             let mut pressed = vec![false; moments];
             ddmin(moments, &mut |range| {
+                if self.spent() {
+                    return None;
+                }
                 let mut all = pressed.clone();
                 all[range].fill(true);
                 let mut candidate = self.setup.clone();
