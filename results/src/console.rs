@@ -131,6 +131,10 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Paint) -> std::f
     if let Some(agreement) = &evidence.agreement {
         return writeln!(out, "  {} {}", paint.dim("tried    "), agreement.tried.told());
     }
+    let coverage = evidence.verdict.as_ref().map(|verdict| &verdict.coverage);
+    if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
+        writeln!(out, "  {} {sides}", paint.dim("coverage "))?;
+    }
     let [ok, fail, info] = evidence.outcomes();
     let injected = evidence
         .faults

@@ -255,6 +255,18 @@ pub(crate) fn exit_meaning(code: u8) -> &'static str {
     }
 }
 
+/// The requests that went to each side of partitions; none if there were no such requests.
+pub(crate) fn sides_of_partitions(coverage: &perjury_workloads::Coverage) -> Option<String> {
+    let (majority, minority) = (coverage.requests_to_majority, coverage.requests_to_minority);
+    (majority > 0 || minority > 0).then(|| {
+        format!(
+            "during partitions, {} went to a majority and {} to a minority",
+            plural(majority, "request"),
+            count(minority)
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

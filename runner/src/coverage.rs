@@ -36,6 +36,8 @@ pub(crate) struct Counter {
     active: [Active; KINDS],
     leader: Option<(perjury_nemesis::Node, u64)>,
     leader_changes: u64,
+    requests_to_majority: u64,
+    requests_to_minority: u64,
 }
 
 fn place(kind: &str) -> Option<usize> {
@@ -59,6 +61,17 @@ impl Counter {
         if let Some(place) = place(kind) {
             let active = &mut self.active[place];
             active.faults = active.faults.saturating_sub(1);
+        }
+    }
+
+    /// A request was sent. `has_majority` tells on which side of a partition, and is asked only during one.
+    pub(crate) fn sent(&mut self, has_majority: impl FnOnce() -> bool) {
+        if place(kinds::PARTITION).is_some_and(|place| self.active[place].faults > 0) {
+            if has_majority() {
+                self.requests_to_majority += 1;
+            } else {
+                self.requests_to_minority += 1;
+            }
         }
     }
 
@@ -114,6 +127,8 @@ impl Counter {
     ) -> Coverage {
         let mut coverage = Coverage {
             leader_changes: self.leader_changes,
+            requests_to_majority: self.requests_to_majority,
+            requests_to_minority: self.requests_to_minority,
             ..Coverage::default()
         };
         for row in &self.rows {

@@ -47,6 +47,8 @@ impl Runner {
             return;
         };
         open.attempt = Some(id);
+        self.counter
+            .sent(|| self.faults.has_majority(open.node, self.options.nodes));
         let left_ms = open.deadline_ns.saturating_sub(self.now_ns).div_ceil(MS);
         out.push(Action::Send(Attempt {
             id,

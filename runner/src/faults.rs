@@ -1,6 +1,6 @@
 //! Carries out a plan: which fault comes now, what became of it, and what is still to be mended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, Resolved, Situation, StepKind, describe, kinds};
@@ -64,6 +64,12 @@ pub(crate) struct Faults {
     nodes: u16,
 }
 
+fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
+    [(one, other), (other, one)]
+        .iter()
+        .any(|&(from, to)| cut.contains(&Link { from, to }))
+}
+
 impl Faults {
     pub(crate) fn new(plan: Plan, nodes: u16) -> Self {
         Faults {
@@ -104,15 +110,26 @@ impl Faults {
 
     /// Whether a fault in force cuts a link between two nodes.
     pub(crate) fn separate(&self, one: Node, other: Node) -> bool {
-        let cuts = |course: &Course| match &self.records[course.record].fault {
-            Resolved::Cut { links } => {
-                let between = |from, to| links.contains(&Link { from, to });
-                between(one, other) || between(other, one)
-            }
-            _ => false,
-        };
+        self.cuts().any(|links| severs(links, one, other))
+    }
+
+    /// Whether a node is connected in both directions with a majority of the cluster, itself included.
+    pub(crate) fn has_majority(&self, node: Node, nodes: u16) -> bool {
+        let cuts: Vec<_> = self.cuts().collect();
+        let connected = |other: &u16| !cuts.iter().any(|links| severs(links, node, Node(*other)));
+        (1..=nodes).filter(connected).count() > usize::from(nodes / 2)
+    }
+
+    /// The links of each cut that is in force.
+    fn cuts(&self) -> impl Iterator<Item = &BTreeSet<Link>> {
         let in_force = |course: &&Course| matches!(course.state, State::Broken | State::Healing);
-        self.courses.values().filter(in_force).any(cuts)
+        self.courses
+            .values()
+            .filter(in_force)
+            .filter_map(|course| match &self.records[course.record].fault {
+                Resolved::Cut { links } => Some(links),
+                _ => None,
+            })
     }
 
     pub(crate) fn see_leader(&mut self, leader: Option<Node>) {

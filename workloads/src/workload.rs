@@ -85,6 +85,12 @@ pub struct Coverage {
     pub links_cut: u64,
     /// Of these, how many dropped at least one packet.
     pub links_cut_with_traffic: u64,
+    /// Requests during partitions to nodes that were connected with a majority.
+    #[serde(default)]
+    pub requests_to_majority: u64,
+    /// Requests during partitions to nodes that were not.
+    #[serde(default)]
+    pub requests_to_minority: u64,
     /// What is missing, a sentence each; empty when the coverage is sufficient.
     pub missing: Vec<String>,
 }

@@ -149,6 +149,9 @@ fn coverage(evidence: &Evidence, verdict: &VerdictRecord) -> Judgement {
                 words::plural(injected, "fault"),
             ));
         }
+        if let Some(sides) = words::sides_of_partitions(coverage) {
+            sentence.push_str(&format!("; {sides}"));
+        }
         if evidence.was_led() {
             let changes = words::plural(coverage.leader_changes, "new leader");
             sentence.push_str(&format!("; {changes}"));

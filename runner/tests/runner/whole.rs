@@ -357,6 +357,7 @@ fn every_kind_of_fault_is_covered_and_recovery_is_measured() {
         assert!(summary.coverage.during[kind].values().sum::<u64>() > 0, "{kind}");
     }
     assert!(summary.coverage.leader_changes > 0 && summary.coverage.links_cut > 0);
+    assert!(summary.coverage.requests_to_majority > 0 && summary.coverage.requests_to_minority > 0);
     assert_eq!(finished.recovery.len(), 5);
     assert!(finished.recovery.iter().all(|recovery| recovery.after.is_some()));
     let phases: Vec<Phase> = finished.phases.iter().map(|(phase, _)| *phase).collect();
