@@ -65,7 +65,7 @@ pub fn examine(args: &TryArgs) -> Outcome {
     cluster.bring_up().map_err(failed)?;
     writeln!(
         out,
-        "ok       {nodes} nodes are ready after {:.1} s",
+        "ok       the cluster is ready after {:.1} s",
         began.elapsed().as_secs_f64()
     )?;
     let examined = Examination::new(&description, cluster, nodes, &mut out).carry_out();

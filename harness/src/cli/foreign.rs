@@ -111,6 +111,10 @@ pub fn workload<'a>(
     promise: Promise,
 ) -> Result<&'a str, Trouble> {
     let Some(name) = given else {
+        if description.clients.driver.is_some() {
+            // A driver tells its operations only once it runs.
+            return Ok("register");
+        }
         let usual = [
             "txn-append",
             "cas",
@@ -181,7 +185,8 @@ pub fn run(
     folder.clone_into(&mut config.folder);
     let claims = config.description.clients.fail.is_some() || config.description.clients.driver.is_some();
     let (file, system) = (config.description.file.clone(), config.description.name.clone());
-    say!("starting {system}, {} nodes", config.nodes);
+    let plural = if config.nodes == 1 { "" } else { "s" };
+    say!("starting {system}, {} node{plural}", config.nodes);
     let (net, why) = match feasible::network(record, &config.description) {
         Ok(network) => network,
         Err(error) => return Ok(Ran::not_started(runner, &error)),
@@ -276,7 +281,9 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         program: None,
     };
     let net = feasible::direct_network(&config.description, config.nodes)?;
-    let cluster = ForeignCluster::start(config, net).map_err(|error| Trouble::Harness(error.to_string()))?;
+    let failed = |error: crate::StartError| Trouble::Harness(error.to_string());
+    let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
+    cluster.bring_up().map_err(failed)?;
     let interrupter = cluster.interrupter();
     let _armed = Armed::new(move || interrupter.interrupt())?;
     let mut out = std::io::stdout().lock();

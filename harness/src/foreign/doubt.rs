@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use perjury_checker::history::Key;
 use perjury_checker::{Function, History, Operation, Outcome, Value};
 
 /// Takes every change that is said to have failed for unknown if one of them was read; says how many were.
@@ -21,14 +22,18 @@ pub fn doubt(history: &mut History) -> usize {
             && operation.f != Function::Read
             && !operation.precondition_failed()
     };
+    // Where values repeat, a read may have seen another operation's.
+    for operation in history
+        .operations
+        .iter()
+        .filter(|one| one.completion.outcome != Outcome::Fail)
+    {
+        if let Some(written) = written_by(operation) {
+            read.remove(&written);
+        }
+    }
     let was_read = |operation: &&Operation| {
-        let written = match (&operation.f, &operation.argument) {
-            (Function::Cas, Value::List(pair)) => pair.get(1).cloned().unwrap_or_default(),
-            (Function::Write | Function::Append | Function::Add, value) => value.clone(),
-            // Increments and removals leave nothing that could be told from what another did.
-            _ => return false,
-        };
-        claimed(operation) && read.contains(&(operation.key.clone(), written))
+        claimed(operation) && written_by(operation).is_some_and(|written| read.contains(&written))
     };
     let wrong = history.operations.iter().filter(was_read).count();
     if wrong > 0 {
@@ -41,6 +46,17 @@ pub fn doubt(history: &mut History) -> usize {
         }
     }
     wrong
+}
+
+/// The key that an operation changes, and the value by which a read shows that.
+fn written_by(operation: &Operation) -> Option<(Option<Key>, Value)> {
+    let value = match (&operation.f, &operation.argument) {
+        (Function::Cas, Value::List(pair)) => pair.get(1)?,
+        (Function::Write | Function::Append | Function::Add, value) => value,
+        // Increments and removals leave nothing that could be told from what another did.
+        _ => return None,
+    };
+    Some((operation.key.clone(), value.clone()))
 }
 
 #[cfg(test)]
@@ -64,6 +80,19 @@ mod tests {
         let wrong = doubt(&mut history);
         let of = |operation: &Operation| operation.completion.outcome;
         (wrong, history.operations.iter().map(of).collect())
+    }
+
+    #[test]
+    fn a_value_that_another_operation_wrote_too_refutes_no_claim() {
+        let lines = r#"{"process":0,"type":"invoke","f":"write","value":1}
+{"process":0,"type":"ok","f":"write","value":1}
+{"process":0,"type":"invoke","f":"write","value":1}
+{"process":0,"type":"fail","f":"write","value":1}
+{"process":0,"type":"invoke","f":"read","value":null}
+{"process":0,"type":"ok","f":"read","value":1}
+"#;
+        let mut history = formats::read(lines.as_bytes(), None).expect("a history").history;
+        assert_eq!(doubt(&mut history), 0);
     }
 
     #[test]

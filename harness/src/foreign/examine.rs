@@ -199,6 +199,7 @@ impl<'a> Examination<'a> {
         self.show("a read of what nobody wrote", &nothing)?;
         match &nothing {
             Understood::Done(Json::Null) => {}
+            Understood::Done(Json::Array(list)) if list.is_empty() && !self.has("write") => {}
             Understood::Done(value) => self.mistake(&format!(
                 "`read` of a key that nobody wrote gives {value}: say where the value stands in the answer, such as read = \
                  [\"GET /kv/{{{{ key }}}}\", \"json.value\"]"

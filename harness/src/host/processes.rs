@@ -3,10 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
+
+/// More descriptors than this no run needs (and some systems refuse to grant "all").
+const MAX_DESCRIPTORS: u64 = 1 << 16;
+
+/// Asks for as many descriptors as this user may have, for this process and those that it starts: every client may have a
+/// connection to every node, and a keeper holds every file of the disk that it serves.
+pub(crate) fn raise_descriptor_limit() {
+    if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        // If it is not granted, connections beyond the limit fail, and say so.
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, most.min(MAX_DESCRIPTORS), most);
+    }
+}
 
 /// The parent of every process that there is.
 ///
@@ -14,13 +27,23 @@ use nix::unistd::Pid;
 /// If neither `/proc` nor `ps` tells.
 pub fn parents() -> io::Result<BTreeMap<u32, u32>> {
     if !cfg!(target_os = "linux") {
-        let listed = Command::new("ps").args(["-A", "-o", "pid=,ppid="]).output()?;
+        let ps = Command::new("ps")
+            .args(["-A", "-o", "pid=,ppid="])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        // It lists itself, as a new child of ours each time.
+        let itself = ps.id();
+        let listed = ps.wait_with_output()?;
         let lines = String::from_utf8_lossy(&listed.stdout);
         let pair = |line: &str| {
             let (process, parent) = line.trim().split_once(' ')?;
             Some((process.parse().ok()?, parent.trim().parse().ok()?))
         };
-        return Ok(lines.lines().filter_map(pair).collect());
+        return Ok(lines
+            .lines()
+            .filter_map(pair)
+            .filter(|(process, _)| *process != itself)
+            .collect());
     }
     let mut parents = BTreeMap::new();
     for entry in fs::read_dir("/proc")? {

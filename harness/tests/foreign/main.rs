@@ -9,6 +9,11 @@ use std::process::{Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use perjury::foreign::description::Description;
+use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury::net::Plain;
+use perjury_nemesis::{Bend, Crash, Node, Resolved};
+use perjury_runner::{Action, Input};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -22,6 +27,15 @@ fn main() -> ExitCode {
         Trial::test("what_a_workload_lacks_is_said_with_the_line_to_add", lacking),
         Trial::test("a_good_description_stands_the_examination", stands),
         Trial::test("no_program_outlives_a_control_node_that_is_killed", outlived),
+        Trial::test(
+            "a_fault_that_is_healed_while_it_is_injected_is_undone",
+            healed_at_once,
+        ),
+        Trial::test(
+            "a_driver_that_lacks_operations_is_told_a_workload_that_it_serves",
+            driver_lacking,
+        ),
+        Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("examined: {}", mistake.name);
@@ -204,6 +218,89 @@ fn lacking() -> Result<(), Failed> {
         254,
         &["members = [\"GET /set/{{ key }}\", \"json\"]", "add "],
     )
+}
+
+fn driver_lacking() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let welcome = r#"read hello; echo '{"hello":1,"ops":["read","add"]}'; read end"#;
+    std::fs::write(folder.path().join("driver.sh"), welcome)?;
+    let good = described("none")?;
+    let (nodes, _) = good.split_once("[client]").ok_or("no clients")?;
+    write(
+        folder.path(),
+        &format!("{nodes}[client]\ndriver = \"sh driver.sh\""),
+    )?;
+    let found = perjury(folder.path(), &["test", "--system", "./mykv.toml"])?;
+    expect(found, 255, &["register also needs write: try --workload set"])
+}
+
+fn clock_jump() -> Resolved {
+    Resolved::Clock {
+        nodes: [Node(1)].into(),
+        bend: Bend::Jump { offset_ms: 5_000 },
+    }
+}
+
+fn healed_at_once() -> Result<(), Failed> {
+    let actions = vec![
+        Action::Inject {
+            id: 1,
+            fault: clock_jump(),
+        },
+        Action::Heal { id: 1 },
+    ];
+    assert_eq!(reports_on(actions)?, ["injected 1", "healed 1"]);
+    Ok(())
+}
+
+fn overlapping() -> Result<(), Failed> {
+    let inject = |id, fault| Action::Inject { id, fault };
+    let kill = Resolved::Kill {
+        nodes: [Node(1)].into(),
+        crash: Crash::Kill,
+    };
+    for second in [clock_jump(), kill] {
+        assert_eq!(
+            reports_on(vec![inject(2, clock_jump()), inject(1, second)])?,
+            ["injected 2", "injected 1"]
+        );
+    }
+    Ok(())
+}
+
+/// Has a cluster of one node carry out these actions all at once, and returns what it reports of faults.
+fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
+    let folder = tempfile::tempdir()?;
+    let config = ForeignConfig {
+        description: Description::parse(
+            "mykv.toml",
+            folder.path(),
+            &described("none")?,
+            &Default::default(),
+        )?,
+        nodes: 1,
+        workload: "register".to_owned(),
+        folder: folder.path().to_owned(),
+        disks: false,
+        program: Some(env!("CARGO_BIN_EXE_perjury").into()),
+    };
+    let mut reported = Vec::new();
+    let expected = asked.len();
+    asked.push(Action::Wake(20_000_000_000));
+    let mut step = |_: u64, input: Input, actions: &mut Vec<Action>| {
+        match input {
+            Input::Started => actions.append(&mut asked),
+            Input::Injected { id, .. } => reported.push(format!("injected {id}")),
+            Input::Healed { id, .. } => reported.push(format!("healed {id}")),
+            Input::Woke => actions.push(Action::Finish),
+            _ => {}
+        }
+        if reported.len() == expected {
+            actions.push(Action::Finish);
+        }
+    };
+    ForeignCluster::start(config, Box::new(Plain::default()))?.run(&mut step, &mut |_| {});
+    Ok(reported)
 }
 
 fn examined(mistake: &str, written: (&str, &str)) -> Result<(Option<i32>, String), Failed> {

@@ -19,6 +19,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     active: BTreeMap<u32, Active>,
+    /// The orders that are not reported on yet, as program and fault, oldest first: a keeper reports in this order.
+    orders: Vec<(usize, u32)>,
     done: Vec<Input>,
 }
 
@@ -26,11 +28,11 @@ pub(super) struct Faults {
 struct Active {
     fault: Resolved,
     since: Instant,
-    /// The programs whose keepers have to report until it is injected, or healed.
-    asked: BTreeSet<usize>,
-    /// What they have reported.
+    /// The keepers' reports on their last order.
     reports: Vec<Report>,
-    /// Whether it is being healed, or to be healed as soon as it is injected.
+    /// Healing was asked for before the keepers had reported the injection.
+    heal_next: bool,
+    /// The keepers were told to undo it.
     healing: bool,
     /// What it did when it was injected.
     bite: Bite,
@@ -44,6 +46,10 @@ impl Faults {
     /// What came to its end since the last call.
     pub fn done(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
+    }
+
+    fn awaits_reports(&self, id: u32) -> bool {
+        self.orders.iter().any(|(_, fault)| *fault == id)
     }
 
     /// When [`ForeignCluster::look_at_restarted`] has something to do.
@@ -141,8 +147,8 @@ impl ForeignCluster {
         let active = Active {
             fault: fault.clone(),
             since: now,
-            asked: BTreeSet::new(),
             reports: Vec::new(),
+            heal_next: false,
             healing: false,
             bite: Bite::default(),
             waiting: BTreeSet::new(),
@@ -157,7 +163,7 @@ impl ForeignCluster {
             } => {
                 let mut killed = 0;
                 for place in self.places(nodes) {
-                    killed += usize::from(self.programs.kill(place));
+                    killed += usize::from(self.kill_program(place));
                 }
                 Ok(bite(killed > 0, format!("killed {}", list(nodes))))
             }
@@ -191,35 +197,50 @@ impl ForeignCluster {
         };
         let mut asked = self.places(&nodes);
         asked.retain(|place| self.programs.tell(*place, order));
+        self.faults
+            .orders
+            .extend(asked.into_iter().map(|place| (place, id)));
         if let Some(active) = self.faults.active.get_mut(&id) {
-            active.asked = asked;
             active.reports.clear();
         }
         self.all_reported(id);
     }
 
-    /// A keeper has done what it was told, or cannot any more.
-    pub(super) fn reported(&mut self, place: usize, report: Option<Report>) {
-        if matches!(report, Some(Report::Crashed(_))) {
+    /// A keeper has carried out its oldest order.
+    pub(super) fn reported(&mut self, place: usize, report: Report) {
+        let Some(oldest) = self.faults.orders.iter().position(|(asked, _)| *asked == place) else {
+            return;
+        };
+        let (_, id) = self.faults.orders.remove(oldest);
+        if matches!(report, Report::Crashed(_)) {
             // The keeper itself has ended, too.
-            self.programs.kill(place);
+            self.kill_program(place);
         }
-        let asked = |(_, active): &(&u32, &mut Active)| active.asked.contains(&place);
-        if let Some((id, active)) = self.faults.active.iter_mut().find(asked) {
-            let id = *id;
-            active.asked.remove(&place);
-            active.reports.extend(report);
+        if let Some(active) = self.faults.active.get_mut(&id) {
+            active.reports.push(report);
+        }
+        self.all_reported(id);
+    }
+
+    /// Kills a program, and waits for no report of its keeper any more. Says whether it ran.
+    pub(super) fn kill_program(&mut self, place: usize) -> bool {
+        let ran = self.programs.kill(place);
+        let unanswered: Vec<_> = self
+            .faults
+            .orders
+            .extract_if(.., |(asked, _)| *asked == place)
+            .collect();
+        for (_, id) in unanswered {
             self.all_reported(id);
         }
+        ran
     }
 
     fn all_reported(&mut self, id: u32) {
-        let Some(active) = self
-            .faults
-            .active
-            .get_mut(&id)
-            .filter(|active| active.asked.is_empty())
-        else {
+        if self.faults.awaits_reports(id) {
+            return;
+        }
+        let Some(active) = self.faults.active.get_mut(&id) else {
             return;
         };
         let result = active.reported();
@@ -228,7 +249,7 @@ impl ForeignCluster {
             (_, Resolved::Clock { .. } | Resolved::Disk { .. }) if active.healing => self.healed(id, result),
             _ => {
                 active.bite = result.clone().unwrap_or_default();
-                let heal = std::mem::take(&mut active.healing);
+                let heal = std::mem::take(&mut active.heal_next);
                 self.faults.done.push(Input::Injected { id, result });
                 if heal {
                     self.heal(id);
@@ -264,6 +285,7 @@ impl ForeignCluster {
 
     /// Mends a fault; that it is done, or why not, is among [`Faults::done`] then or later.
     pub(super) fn heal(&mut self, id: u32) {
+        let awaits_reports = self.faults.awaits_reports(id);
         let Some(active) = self.faults.active.get_mut(&id) else {
             self.faults.done.push(Input::Healed {
                 id,
@@ -271,8 +293,8 @@ impl ForeignCluster {
             });
             return;
         };
-        if !active.asked.is_empty() {
-            active.healing = true;
+        if awaits_reports {
+            active.heal_next = true;
             return;
         }
         let lasted = active.since.elapsed().as_secs_f64();

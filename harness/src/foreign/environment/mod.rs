@@ -19,7 +19,6 @@ use std::process::Command;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex};
 
-use perjury_checker::Function;
 use perjury_nemesis::Node;
 
 use super::description::{Description, needed};
@@ -101,6 +100,9 @@ impl ForeignCluster {
     /// If the machine does not give what is needed, or the system does not come up: nothing is left running then.
     pub fn start(config: ForeignConfig, net: Box<dyn Net>) -> Result<Self, StartError> {
         let mut cluster = Self::prepare(config, net)?;
+        if let Some(driver) = &cluster.clients {
+            check_operations(&driver.operations, &cluster.workload)?;
+        }
         cluster.bring_up()?;
         Ok(cluster)
     }
@@ -122,6 +124,7 @@ impl ForeignCluster {
         if let Some(missing) = description.missing_programs().first() {
             return Err(StartError(missing.to_string()));
         }
+        crate::host::processes::raise_descriptor_limit();
         let mut guard =
             Guard::start(program.as_deref()).map_err(|error| cannot("cannot start the guard", error))?;
         let data = tempfile::Builder::new()
@@ -187,7 +190,6 @@ impl ForeignCluster {
                 let driver = Driver::start(&mut *net, command, &hello, hear("the driver"));
                 let driver = driver.map_err(|why| StartError(format!("the driver: {why}")))?;
                 guard.watch(driver.id());
-                check_operations(&driver.operations, &workload)?;
                 Some(driver)
             }
             None => None,
@@ -292,17 +294,26 @@ fn addresses(
 
 /// A driver has to know what clients will ask of it.
 fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> {
-    let asked = needed(workload).iter().map(|key| match *key {
-        "members" => Function::Read.name().to_owned(),
-        key => key.to_owned(),
-    });
-    let missing: Vec<String> = asked.filter(|key| !known.contains(key)).collect();
-    if missing.is_empty() {
+    let missing = |workload: &str| -> Vec<&str> {
+        // Drivers are asked to read a list as they are to read a register.
+        let asked = needed(workload)
+            .iter()
+            .map(|key| if *key == "members" { "read" } else { key });
+        asked
+            .filter(|key| !known.iter().any(|known| known == key))
+            .collect()
+    };
+    if missing(workload).is_empty() {
         return Ok(());
     }
+    let mut names = perjury_workloads::MENU.iter().map(|entry| entry.name);
+    let served = names.find(|name| !needed(name).is_empty() && missing(name).is_empty());
     Err(StartError(format!(
-        "the driver says that it can {}, and the workload {workload} needs {}",
+        "the driver offers {}, and the workload {workload} also needs {}{}",
         known.join(", "),
-        missing.join(", ")
+        missing(workload).join(", "),
+        served
+            .map(|name| format!(": try --workload {name}"))
+            .unwrap_or_default()
     )))
 }

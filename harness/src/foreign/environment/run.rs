@@ -108,13 +108,12 @@ impl Environment for ForeignCluster {
             Happened::Reported { place, start, report } => {
                 let current = self.programs.is_current(place, start);
                 if current && !report.is_end() {
-                    self.reported(place, Some(report));
+                    self.reported(place, report);
                 } else if current {
                     let reason = self.programs.obituary(place, &report);
                     let process = self.programs.get(place).process.clone();
-                    self.programs.kill(place);
                     self.listens(place);
-                    self.reported(place, None);
+                    self.kill_program(place);
                     let reason = if process.name == process.node.to_string() {
                         reason
                     } else {

@@ -87,7 +87,8 @@ impl Changed {
         // From here on everything is as it was.
         let cut = match tail {
             Tail::Lost => 0,
-            Tail::Torn => self.from.midpoint(self.to) / SECTOR * SECTOR,
+            // Not past the end of a file that was cut short: the gap would hold zeros that nobody wrote.
+            Tail::Torn => self.from.midpoint(self.to).min(now) / SECTOR * SECTOR,
         };
         for (page, bytes) in &self.pages {
             let at = page * PAGE;
@@ -95,7 +96,7 @@ impl Changed {
             self.file.write_all_at(&bytes[kept..], at + kept as u64)?;
         }
         // What it had grown by stays as far as it reached the disk.
-        self.file.set_len(self.length.max(cut.min(now)))?;
+        self.file.set_len(self.length.max(cut))?;
         Ok(self.to - self.from.max(cut).min(self.to))
     }
 }
@@ -155,6 +156,19 @@ mod tests {
             crash(&[], &[(0, &[2; 10])], Tail::Lost).is_empty(),
             "never fsynced"
         );
+    }
+
+    #[test]
+    fn a_torn_truncation_invents_no_bytes() {
+        let file = Arc::new(tempfile::tempfile().expect("a file"));
+        file.write_all_at(&[1; 8192], 0).expect("written");
+        let unsynced = Unsynced::default();
+        unsynced.changes(7, &file, 100, 8192).expect("remembered");
+        file.set_len(100).expect("cut short");
+        unsynced.lose(Tail::Torn).expect("undone");
+        let mut left = [0; 8192];
+        read_at(&file, &mut left, 0).expect("read");
+        assert_eq!(left, [1; 8192]);
     }
 
     #[test]
