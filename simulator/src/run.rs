@@ -118,6 +118,14 @@ impl Violation {
         }
     }
 
+    /// The transaction that it is about, if an invariant names one.
+    pub fn subject(&self) -> Option<&str> {
+        match self {
+            Violation::Invariant(breach) => breach.subject.as_deref(),
+            _ => None,
+        }
+    }
+
     /// What convicts.
     pub fn kind(&self) -> Kind {
         match self {
@@ -232,7 +240,8 @@ fn declared_marks(system: &str) -> &'static [Mark] {
 
 /// Everything that runs of this system should reach.
 pub fn all_marks(system: &str) -> impl Iterator<Item = &'static Mark> {
-    let leads = registry::system(system).is_none_or(|known| !known.leaderless);
+    // Systems whose first node always coordinates declare no marks, and cannot reach this one.
+    let leads = registry::system(system).is_none_or(|known| !known.leaderless && !known.marks.is_empty());
     declared_marks(system).iter().chain(leads.then_some(&TWO_LEADERS))
 }
 

@@ -56,7 +56,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
         .map(|line| Sentence {
             at_ns: line.at_ns,
             text: match line.topic {
-                Topic::Step => format!("{}: {}", line.node, spoken(&line.text)),
+                Topic::Step => step(line),
                 Topic::Message => message(line),
                 _ => format!("{} {}", line.node, line.text),
             },
@@ -80,13 +80,60 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     }
     // One sentence says what is left out.
     let room = most.saturating_sub(told.len() + 1);
-    let (chosen, left_out) = that_led_there(sentences, &told, room);
+    let (chosen, left_out) = match outcome.violations.iter().find_map(Violation::subject) {
+        Some(subject) if sentences.len() > room => {
+            let chosen = of_transaction(&lines, subject, room);
+            let others = sentences.len() - chosen.len();
+            (chosen, Some(format!("left out: {others} other steps")))
+        }
+        _ => that_led_there(sentences, &told, room),
+    };
     told.extend(chosen);
     told.extend(left_out.map(|text| Sentence {
         at_ns: outcome.virtual_ns,
         text,
     }));
     Ok(told)
+}
+
+/// The story of one transaction: its steps at all nodes, and the restarts of these nodes that may have cost them a step. Of more
+/// than `most` sentences the middle is left out.
+pub fn of_transaction(lines: &[Line], subject: &str, most: usize) -> Vec<Sentence> {
+    // The nodes that took a step of it since they last started.
+    let mut exposed = BTreeSet::new();
+    let mut sentences = Vec::new();
+    for line in lines {
+        let Some(narration) = &line.narration else {
+            continue;
+        };
+        let belongs = match &narration.subject {
+            Some(own) if own == subject => {
+                exposed.insert(line.node);
+                true
+            }
+            Some(_) => false,
+            None => exposed.remove(&line.node),
+        };
+        if belongs {
+            sentences.push(Sentence {
+                at_ns: line.at_ns,
+                text: step(line),
+            });
+        }
+    }
+    let surplus = sentences.len().saturating_sub(most);
+    if surplus > 0 {
+        sentences.drain(most / 2..most / 2 + surplus);
+    }
+    sentences
+}
+
+/// A step of a protocol as a sentence.
+fn step(line: &Line) -> String {
+    match &line.narration {
+        Some(narration) => format!("{} {}", line.node, narration.predicate),
+        None => format!("{}: {}", line.node, spoken(&line.text)),
+    }
 }
 
 /// The sentences that name what the violation names, a rare name saying more than one that many have; and of those that say
@@ -171,7 +218,15 @@ fn names(text: &str) -> impl Iterator<Item = String> {
 
 /// What kind of sentence it is: `requested` of `n2: requested (id 4)`.
 fn kind(text: &str) -> String {
-    let (_, what) = text.split_once(": ").unwrap_or(("", text));
+    let is_node = |word: &str| {
+        word.trim_end_matches(':')
+            .parse::<perjury_nemesis::Node>()
+            .is_ok()
+    };
+    let what = text
+        .split_once(' ')
+        .filter(|(first, _)| is_node(first))
+        .map_or(text, |(_, rest)| rest);
     what.split([' ', '(']).next().unwrap_or(what).to_owned()
 }
 

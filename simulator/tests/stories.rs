@@ -2,10 +2,6 @@
 
 mod campaigns;
 
-use campaigns::{campaign, hunt};
-use perjury_simulator::{Swarm, story};
-use perjury_systems::registry;
-
 /// A planted bug, and what the first lines of its story have to say.
 const STORIES: [(&str, &[&str]); 10] = [
     ("raft/double-vote", &["voted"]),
@@ -32,13 +28,7 @@ const STORIES: [(&str, &[&str]); 10] = [
 #[test]
 fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
     for (name, wanted) in STORIES {
-        let info = registry::mutant(name).expect("it is planted");
-        let (system, _) = name.split_once('/').expect("a system before it");
-        let mut campaign = campaign(system, 400);
-        campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
-        let found = hunt(&campaign).found.into_iter().next().expect(name);
-        let told = story(&found.setup, true, 40).expect("it can be run");
-        let lines: Vec<String> = told.iter().map(ToString::to_string).collect();
+        let lines = campaigns::story_of(name);
         println!("\n{name}\n{}", lines.join("\n"));
         assert!(lines.len() <= 40, "{name}: {}", lines.len());
         let beginning = lines[..lines.len().min(10)].join("\n");

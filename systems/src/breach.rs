@@ -19,6 +19,18 @@ pub struct Breach {
     pub node: NodeId,
     /// What was seen.
     pub what: String,
+    /// The transaction that it is about, as [`Narration::subject`] names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+}
+
+/// A step of a protocol as a story tells it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Narration {
+    /// The transaction that the step belongs to; none if it concerns all that are under way at the node, as a restart does.
+    pub subject: Option<String>,
+    /// The sentence, without the node that it begins with: `votes yes on transaction 1.4`.
+    pub predicate: String,
 }
 
 impl Breach {
@@ -29,7 +41,14 @@ impl Breach {
             name: name.to_owned(),
             node,
             what,
+            subject: None,
         }
+    }
+
+    /// Names the transaction whose steps tell the story of this breach.
+    pub(crate) fn about(self, subject: impl fmt::Display) -> Self {
+        let subject = Some(subject.to_string());
+        Breach { subject, ..self }
     }
 }
 

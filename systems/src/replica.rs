@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::Request;
-use crate::breach::Judge;
+use crate::breach::{Judge, Narration};
 use crate::context::Context;
 use crate::marks::Marks;
 use crate::traitor::Lie;
@@ -327,6 +327,11 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     /// whose reads may be old promises no time, or if its reads are never old.
     fn agrees_within(cluster: &Cluster) -> Option<Duration> {
         let _ = cluster;
+        None
+    }
+
+    /// Puts a recorded step into words. None leaves it to stories to list its fields.
+    fn narrate(_: &Self::Trace) -> Option<Narration> {
         None
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
-use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord};
+use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
 use perjury_runner::{Finished, Messages, Notice, Options, Runner};
 use perjury_simulator::{Case, Comparison, Expected, Score, Setup, Violation, Wanted, Weather, Work};
 use perjury_systems::replica::{ConfigError, NodeId};
@@ -208,6 +208,9 @@ impl Ready {
             }
         };
         progress.finish();
+        if record.environment != "sim" {
+            recorder.correct_start(record);
+        }
         ran.finished
             .trouble
             .extend(recorder.failed.map(|error| error.to_string()));
@@ -418,16 +421,32 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ra
         // The breach ended the run before clients could see what comes of it. The same run again, without looking
         // inside, shows that; and this time with what the nodes did before.
         let at = outcome.events;
+        let subject = outcome
+            .violations
+            .iter()
+            .find_map(Violation::subject)
+            .map(str::to_owned);
+        // A transaction that is found half done in the end may have begun at any time.
+        let from = if subject.is_some() {
+            0
+        } else {
+            at.saturating_sub(DESCRIBED)
+        };
         let wanted = Wanted {
             invariants: false,
-            transcript: Some((at.saturating_sub(DESCRIBED), at + 1)),
+            transcript: Some((from, at + 1)),
             ..wanted
         };
         outcome = perjury_simulator::run_until(setup, &wanted, &stop).map_err(usage)?;
         if let Some(finding) = more.first_mut()
             && let Some(witness) = finding.witnesses.first_mut()
         {
-            let story = traces::retold(&setup.system, &outcome.transcript, &finding.sentence);
+            let story = traces::retold(
+                &setup.system,
+                &outcome.transcript,
+                subject.as_deref(),
+                &finding.sentence,
+            );
             witness.story.splice(0..0, story);
         }
     }
@@ -491,6 +510,8 @@ struct Recorder<'a> {
     writer: &'a mut RunWriter,
     flushed: Instant,
     failed: Option<StoreError>,
+    /// The wall clock at time zero of the history, which comes only after the cluster's processes were started.
+    time_zero: Option<Timestamp>,
 }
 
 impl<'a> Recorder<'a> {
@@ -499,10 +520,27 @@ impl<'a> Recorder<'a> {
             writer,
             flushed: Instant::now(),
             failed: None,
+            time_zero: None,
+        }
+    }
+
+    /// Records time zero as the start of the run: the nodes' logs are put beside the operations by it.
+    fn correct_start(&mut self, record: &TestRecord) {
+        if let (Some(started_at), None) = (self.time_zero, &self.failed) {
+            self.failed = self
+                .writer
+                .write_test(&TestRecord {
+                    started_at,
+                    ..record.clone()
+                })
+                .err();
         }
     }
 
     fn notice(&mut self, notice: &Notice) {
+        if let (None, Notice::Phase { at, .. }) = (self.time_zero, notice) {
+            self.time_zero = Timestamp::now().checked_sub(Duration::from_nanos(*at)).ok();
+        }
         if self.failed.is_some() {
             return;
         }

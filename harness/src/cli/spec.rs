@@ -279,6 +279,8 @@ pub fn workload<'a>(
             let mut fit = known.workloads.iter().filter(|name| judges(name));
             Ok(fit.next().copied().unwrap_or(ANY_WORKLOAD))
         }
+        // Where accounts belong to different participants, this is the bank.
+        Some("bank") if known.workloads.contains(&"transfers") => Ok("transfers"),
         // An unknown workload is reported with the list of known ones.
         Some(name) if perjury_workloads::build(name, &<_>::default()).is_err() => Ok(name),
         Some(name) if !known.workloads.contains(&name) => Err(Trouble::Usage(format!(

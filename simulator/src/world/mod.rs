@@ -451,14 +451,20 @@ impl<R: Replica, A> World<R, A> {
     #[inline]
     fn describe(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
         if self.transcript.is_some() {
-            self.take_down(place, topic, text);
+            self.take_down(place, topic, None, text);
         }
     }
 
     /// Hardly anybody wants it, so that it is kept out of the way of what every event runs through.
     #[cold]
     #[inline(never)]
-    fn take_down(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
+    fn take_down(
+        &mut self,
+        place: usize,
+        topic: Topic,
+        step: Option<&R::Trace>,
+        text: impl FnOnce(&Self) -> String,
+    ) {
         let wanted = |transcript: &Transcript| (transcript.from..transcript.to).contains(&self.events);
         if !self.transcript.as_ref().is_some_and(wanted) {
             return;
@@ -469,6 +475,7 @@ impl<R: Replica, A> World<R, A> {
             node: Node(place as u16 + 1),
             topic,
             text: text(self),
+            narration: step.and_then(R::narrate),
         };
         if let Some(transcript) = &mut self.transcript {
             transcript.lines.push(line);

@@ -389,7 +389,9 @@ impl<R: Replica, A> World<R, A> {
             }
             Output::Trace(trace) => {
                 self.hash.mix(&trace);
-                self.describe(place, Topic::Step, |_| format!("{trace:?}"));
+                if self.transcript.is_some() {
+                    self.take_down(place, Topic::Step, Some(&trace), |_| format!("{trace:?}"));
+                }
             }
         }
     }

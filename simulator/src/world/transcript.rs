@@ -3,6 +3,7 @@
 use std::fmt;
 
 use perjury_nemesis::Node;
+use perjury_systems::breach::Narration;
 
 /// Descriptions of some events.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +27,8 @@ pub struct Line {
     pub topic: Topic,
     /// What.
     pub text: String,
+    /// A step in its protocol's own words, if the protocol has any.
+    pub narration: Option<Narration>,
 }
 
 /// What a line is about.

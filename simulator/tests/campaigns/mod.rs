@@ -108,3 +108,14 @@ pub fn found<'a>(bugs: impl IntoIterator<Item = &'a str>, runs: u64) {
     }
     assert!(unfound.is_empty(), "{unfound:?}");
 }
+
+/// The story of the first run in which a planted bug is found.
+pub fn story_of(bug: &str) -> Vec<String> {
+    let info = registry::mutant(bug).expect("it is planted");
+    let (system, _) = bug.split_once('/').expect("a system before it");
+    let mut campaign = campaign(system, 400);
+    campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
+    let found = hunt(&campaign).found.into_iter().next().expect(bug);
+    let told = perjury_simulator::story(&found.setup, true, 40).expect("it can be run");
+    told.iter().map(ToString::to_string).collect()
+}

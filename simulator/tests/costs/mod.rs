@@ -22,7 +22,7 @@ pub const SCHEMES: &[(&str, &str, &str)] = &[
     ("Transactional messages", "mq", ""),
 ];
 
-pub const FAULTS: &[&str] = &["none", "kill", "partition", "packets"];
+pub const FAULTS: &[&str] = &["none", "kill", "pause", "partition", "packets", "disk-crash"];
 
 fn setup(system: &str, setting: &str, nemesis: &str, seed: u64) -> Setup {
     let options = Options {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::types::Message;
+use super::types::{Message, Record};
 use super::{Commit, Cx};
 use crate::replica::NodeId;
 
@@ -86,10 +86,11 @@ impl Commit {
         }
     }
 
-    /// A producer takes no new orders. It does not close twice for the same reason: it may have taken some in between.
+    /// A producer takes no new orders. It never closes twice for one round, not after a restart either: it may have taken
+    /// orders in between.
     pub(super) fn on_close(&mut self, round: u64, cx: &mut Cx) {
-        if round > self.last_closed {
-            self.last_closed = round;
+        if round > self.state.last_closed {
+            self.write(Record::Closed(round), cx);
             let until = cx.now + self.books_last();
             self.closed = Some(Closed {
                 round,

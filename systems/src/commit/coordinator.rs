@@ -225,7 +225,7 @@ impl Commit {
         }
     }
 
-    /// Nothing is said of a decision before it is durable, unless it is the one that everybody presumes.
+    /// Nothing is said of a decision before it is durable. The one that everybody presumes needs no record.
     pub(super) fn decide(&mut self, tx: Tx, commit: bool, because: Because, cx: &mut Cx) {
         let open = self.open.remove(&tx);
         self.doubts.remove(&tx);
@@ -239,7 +239,8 @@ impl Commit {
             self.log_decision(tx, commit, &branches, cx);
             self.rules.decision_gate()
         } else {
-            Gate::Open
+            // Nothing is written, but the name of the transaction has to be durable: the next life would use it again.
+            Gate::Durable
         };
         self.tell(tx, commit, &branches, gate, cx);
         if !commit {

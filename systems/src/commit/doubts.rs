@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::settings::{Scheme, Termination};
-use super::telling::outcome;
+use super::telling::{back_off, outcome};
 use super::types::{Because, Message, Record, Stage, Trace, Tx};
 use super::{Commit, Cx};
-use crate::replica::NodeId;
+use crate::replica::{Lsn, NodeId};
 
 /// A transaction whose outcome a node does not know.
 #[derive(Clone, Debug)]
@@ -16,7 +16,11 @@ pub(super) struct Doubt {
     since: Duration,
     /// When it asks next.
     pub(super) at: Duration,
+    /// The last pause between two questions.
+    pause: Duration,
     asked: bool,
+    /// 3PC: the record of its own stage, which counts towards a quorum only once it is durable.
+    moved: Lsn,
     /// It has restarted since it voted.
     restarted: bool,
     /// 3PC: this is the coordinator, and all voted yes.
@@ -31,7 +35,9 @@ impl Doubt {
         Doubt {
             since: now,
             at: now + patience,
+            pause: Duration::ZERO,
             asked: false,
+            moved: Lsn(0),
             restarted: false,
             agreed: false,
             answers: BTreeMap::new(),
@@ -79,7 +85,8 @@ impl Commit {
             let Some(doubt) = self.doubts.get_mut(&tx) else {
                 continue;
             };
-            doubt.at = cx.now + self.settings.retry;
+            doubt.pause = back_off(doubt.pause, self.settings.retry);
+            doubt.at = cx.now + doubt.pause;
             let alone = own.and_then(|stage| self.rules.decides_alone(stage, doubt.restarted));
             let uncertain = doubt.answers.len();
             let together = || self.rules.decides_among_the_uncertain(uncertain);
@@ -210,6 +217,8 @@ impl Commit {
         });
         if let Some(doubt) = self.doubts.get_mut(&tx) {
             doubt.at = cx.now + self.settings.doubt_timeout;
+            doubt.pause = Duration::ZERO;
+            doubt.moved = cx.written();
         }
     }
 
@@ -222,7 +231,7 @@ impl Commit {
             return;
         };
         let stages: Vec<Stage> = doubt.answers.values().copied().chain(own).collect();
-        if stages.is_empty() {
+        if stages.is_empty() || doubt.moved > cx.durable() {
             return;
         }
         let to_commit = self.rules.commit_quorum(party.len());

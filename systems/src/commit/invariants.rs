@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::narration::list;
 use super::types::{Trace, Tx};
 use super::{Commit, State};
 use crate::breach::{self, Breach, Judge};
@@ -19,6 +20,14 @@ const UNANIMOUS: (&str, &str) = ("C-I3", "all agreed");
 const KNOWN: (&str, &str) = ("C-I4", "everything ends");
 /// C-I5: steps are compensated in reverse order (Garcia-Molina and Salem 1987, §2).
 const REVERSE: (&str, &str) = ("C-I5", "compensation in reverse order");
+/// C-I6: a participant applies each phase of a transaction at most once (Helland 2007, idempotence).
+const ONCE: (&str, &str) = ("C-I6", "each phase once");
+/// C-I7: a participant takes back only what it did (Seata, empty rollback).
+const EMPTY_ROLLBACK: (&str, &str) = ("C-I7", "only what was done is undone");
+/// C-I8: no consumer applies the event of an order that was rolled back (Pritchett 2008).
+const NO_PHANTOM: (&str, &str) = ("C-I8", "no event without its order");
+/// C-I9: in the end a transaction is in effect at all of its participants, or at none.
+const WHOLE: (&str, &str) = ("C-I9", "all or nothing");
 
 /// Within this time everything ends, once all is healed and nobody asks for anything.
 const SOON: Duration = Duration::from_secs(10);
@@ -28,6 +37,8 @@ const SOON: Duration = Duration::from_secs(10);
 pub struct Facts {
     transactions: BTreeMap<Tx, Fact>,
     doubts: BTreeMap<Tx, Doubted>,
+    /// How often each node has started.
+    lives: BTreeMap<NodeId, u32>,
 }
 
 /// A transaction that somebody voted for and did not know the outcome of.
@@ -46,6 +57,10 @@ struct Fact {
     settled: BTreeMap<NodeId, bool>,
     /// The steps of a saga that are done and not compensated, in order.
     executed: Vec<NodeId>,
+    /// The phases that each node applied, and in which of its lives: a crash may undo one that was not durable.
+    applied: Vec<(NodeId, u32, &'static str)>,
+    /// The producer rolled its order back.
+    rolled_back: bool,
 }
 
 impl Fact {
@@ -57,7 +72,7 @@ impl Fact {
                 did(commit),
                 did(!commit)
             );
-            return Err(Breach::new(FINAL, node, what));
+            return Err(Breach::new(FINAL, node, what).about(tx));
         }
         self.settled.insert(node, commit);
         match self.settled.iter().find(|(_, known)| **known != commit) {
@@ -67,9 +82,62 @@ impl Fact {
                     did(commit),
                     did(!commit)
                 );
-                Err(Breach::new(AGREEMENT, node, what))
+                Err(Breach::new(AGREEMENT, node, what).about(tx))
             }
             None => Ok(()),
+        }
+    }
+
+    fn apply_once(&mut self, tx: Tx, node: NodeId, life: u32, phase: &'static str) -> Result<(), Breach> {
+        if self.applied.contains(&(node, life, phase)) {
+            let what = format!("{node} {phase} transaction {tx} a second time");
+            return Err(Breach::new(ONCE, node, what).about(tx));
+        }
+        self.applied.push((node, life, phase));
+        Ok(())
+    }
+
+    fn undo(&mut self, tx: Tx, node: NodeId, life: u32, phase: &'static str) -> Result<(), Breach> {
+        self.apply_once(tx, node, life, phase)?;
+        if !self.agreed.contains(&node) {
+            let what = format!("{node} {phase} transaction {tx}, for which it had done nothing");
+            return Err(Breach::new(EMPTY_ROLLBACK, node, what).about(tx));
+        }
+        if let Some(place) = self.executed.iter().position(|one| *one == node) {
+            self.executed.remove(place);
+            if let Some(later) = self.executed.get(place) {
+                let what =
+                    format!("{node} took back its step of saga {tx} before {later}, whose step came later");
+                return Err(Breach::new(REVERSE, node, what).about(tx));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_no_phantom(&self, tx: Tx) -> Result<(), Breach> {
+        match self.executed.first() {
+            Some(consumer) if self.rolled_back => {
+                let producer = NodeId(tx.node);
+                let what =
+                    format!("{consumer} applied the event of transaction {tx}, which {producer} rolled back");
+                Err(Breach::new(NO_PHANTOM, *consumer, what).about(tx))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_whole(&self, tx: Tx) -> Result<(), Breach> {
+        let is_done = |node: &&NodeId| self.executed.contains(node) || self.settled.get(node) == Some(&true);
+        let done = || self.participants.iter().filter(is_done);
+        match self.participants.iter().find(|node| !is_done(node)) {
+            Some(missing) if done().next().is_some() => {
+                let what = format!(
+                    "transaction {tx} ended in effect at {} and not at {missing}",
+                    list(done())
+                );
+                Err(Breach::new(WHOLE, *missing, what).about(tx))
+            }
+            _ => Ok(()),
         }
     }
 }
@@ -82,7 +150,7 @@ impl Facts {
     fn take(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         match trace {
             Trace::Began { tx, participants } => self.of(*tx).participants.clone_from(participants),
-            Trace::Prepared { tx, .. } | Trace::Tried { tx, .. } => {
+            Trace::Prepared { tx, .. } | Trace::Tried { tx, .. } | Trace::Executed { tx, .. } => {
                 self.of(*tx).agreed.insert(node);
             }
             Trace::InDoubt { tx } => {
@@ -100,48 +168,50 @@ impl Facts {
         Ok(())
     }
 
-    /// What only the order of steps on different nodes shows.
+    /// Checks what needs every step of every node, in their true order: only a simulation has that.
     fn in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        match trace {
-            Trace::Decided { tx, commit: true, .. } => self.all_agreed(*tx),
+        let life = self.lives.get(&node).copied().unwrap_or_default();
+        match *trace {
+            Trace::Recovered { .. } => *self.lives.entry(node).or_default() += 1,
+            // A life that never became durable leaves its names to the next.
+            Trace::Ordered { tx } => self.of(tx).rolled_back = false,
+            Trace::Decided { tx, commit: true, .. } => self.all_agreed(tx)?,
+            Trace::Decided { tx, .. } if tx.node == node.0 => {
+                let fact = self.of(tx);
+                fact.rolled_back = true;
+                fact.check_no_phantom(tx)?;
+            }
             Trace::Executed { tx, .. } => {
-                let executed = &mut self.of(*tx).executed;
-                if !executed.contains(&node) {
-                    executed.push(node);
+                let fact = self.of(tx);
+                fact.apply_once(tx, node, life, "applied its step of")?;
+                if !fact.executed.contains(&node) {
+                    fact.executed.push(node);
                 }
-                Ok(())
+                fact.check_no_phantom(tx)?;
             }
-            Trace::Compensated { tx } => {
-                let executed = &mut self.of(*tx).executed;
-                let Some(place) = executed.iter().position(|one| *one == node) else {
-                    return Ok(());
-                };
-                executed.remove(place);
-                match executed.get(place) {
-                    Some(later) => {
-                        let what = format!(
-                            "{node} took back its step of saga {tx} before {later}, whose step came later"
-                        );
-                        Err(Breach::new(REVERSE, node, what))
-                    }
-                    None => Ok(()),
-                }
+            // If it had executed the step, a crash undid that before anybody was told.
+            Trace::Barred { tx } | Trace::Refused { tx, .. } => {
+                self.of(tx).executed.retain(|one| *one != node)
             }
-            _ => Ok(()),
+            Trace::Committed { tx } => self.of(tx).apply_once(tx, node, life, "committed")?,
+            Trace::Confirmed { tx } => self.of(tx).apply_once(tx, node, life, "confirmed")?,
+            Trace::Cancelled { tx } => self.of(tx).undo(tx, node, life, "cancelled")?,
+            Trace::Compensated { tx } => self.of(tx).undo(tx, node, life, "compensated")?,
+            _ => {}
         }
+        Ok(())
     }
 
     /// How long participants were blocked.
     fn blocked(&self) -> Option<String> {
         let (tx, longest) = self.doubts.iter().max_by_key(|(_, doubted)| doubted.held_ms)?;
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
-        let by: Vec<String> = longest.by.iter().map(NodeId::to_string).collect();
         let all = self.doubts.values().map(|doubted| doubted.held_ms).sum();
         Some(format!(
             "Blocked for {}: {} had voted yes on transaction {tx} and could not know its outcome; rows of {} transactions were held \
              like this, for {} in all.",
             seconds(longest.held_ms),
-            by.join(" and "),
+            list(&longest.by),
             self.doubts.len(),
             seconds(all),
         ))
@@ -155,7 +225,7 @@ impl Facts {
         match (fact.committed_by, silent) {
             (Some(coordinator), Some(silent)) => {
                 let what = format!("{coordinator} commits transaction {tx}, to which {silent} did not agree");
-                Err(Breach::new(UNANIMOUS, coordinator, what))
+                Err(Breach::new(UNANIMOUS, coordinator, what).about(tx))
             }
             _ => Ok(()),
         }
@@ -210,9 +280,11 @@ impl breach::Invariants<Commit> for Facts {
         for (node, commit) in nodes {
             if let Some(tx) = unfinished(commit.state()) {
                 let what = format!("transaction {tx} is not over at {node}, though all is healed");
-                return Err(Breach::new(KNOWN, *node, what));
+                return Err(Breach::new(KNOWN, *node, what).about(tx));
             }
         }
-        Ok(())
+        self.transactions
+            .iter()
+            .try_for_each(|(tx, fact)| fact.check_whole(*tx))
     }
 }

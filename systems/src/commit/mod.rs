@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::Judge;
+use crate::breach::{Judge, Narration};
 use crate::context::Context;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, Role, Status,
@@ -33,6 +33,7 @@ mod coordinator;
 mod doubts;
 pub mod invariants;
 pub mod mutants;
+mod narration;
 mod orders;
 mod participant;
 mod recovery;
@@ -42,6 +43,8 @@ mod saga;
 pub mod settings;
 mod state;
 mod telling;
+#[cfg(test)]
+mod tests;
 pub mod types;
 mod work;
 
@@ -102,6 +105,8 @@ pub struct Commit {
     queue: VecDeque<(Duration, Asked)>,
     /// Decisions that some participant may not know.
     telling: BTreeMap<Tx, Telling>,
+    /// When they are looked through for those that are due.
+    retell_at: Option<Duration>,
     /// Transactions whose outcome this node does not know, though it has to.
     doubts: BTreeMap<Tx, Doubt>,
     /// Local transactions under way.
@@ -114,8 +119,6 @@ pub struct Commit {
     books: Option<Books>,
     /// This producer's are.
     closed: Option<Closed>,
-    /// The last time that they were.
-    last_closed: u64,
     /// Clients that wait for a row.
     readers: Vec<Reader>,
     /// When the timer runs out.
@@ -147,6 +150,10 @@ impl Replica for Commit {
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
         Some(Box::new(invariants::Facts::default()))
+    }
+
+    fn narrate(trace: &Trace) -> Option<Narration> {
+        narration::narrate(trace)
     }
 
     fn promise(cluster: &Cluster) -> Promise {
@@ -261,7 +268,7 @@ impl Commit {
             self.runs.values().map(|run| run.due).min(),
             self.later.iter().map(|(at, ..)| *at).min(),
             self.queue.iter().map(|(at, _)| *at).min(),
-            self.telling.values().map(|telling| telling.at).min(),
+            self.retell_at,
             self.doubts.values().map(|doubt| doubt.at).min(),
             self.readers.iter().map(|reader| reader.deadline).min(),
             self.orders.values().map(|order| order.due).min(),

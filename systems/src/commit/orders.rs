@@ -146,7 +146,8 @@ impl Commit {
             because,
         });
         if self.settings.scheme == Scheme::Mq && !order.steps.is_empty() {
-            cx.send_now(
+            // Until this life is durable, the next one may give the same name to an order that commits.
+            cx.send(
                 self.coordinator,
                 Message::Abort {
                     tx,
@@ -169,17 +170,20 @@ impl Commit {
             return self.give_up_order(tx, failure, because, cx);
         }
         self.orders.remove(&tx);
+        let is_outbox = self.settings.scheme == Scheme::Outbox;
+        let published = is_outbox && self.rules.publishes_early();
+        let has_event = !order.steps.is_empty() && !published;
         // Events are called by the order in which their transactions committed; half messages have their names already.
-        let tx = match self.settings.scheme {
-            Scheme::Mq => tx,
-            _ => Tx {
+        let tx = if is_outbox && has_event {
+            Tx {
                 number: self.state.events + 1,
                 life: 0,
                 node: self.me.0,
-            },
+            }
+        } else {
+            tx
         };
-        let published = self.settings.scheme == Scheme::Outbox && self.rules.publishes_early();
-        let event = (!order.steps.is_empty() && !published).then_some(Event {
+        let event = has_event.then_some(Event {
             tx,
             row: order.row,
             steps: order.steps,

@@ -63,14 +63,24 @@ impl Commit {
                     self.write_outcome(tx, false, cx);
                     cx.trace(Trace::Refused { tx, why });
                 }
-                cx.send_now(self.coordinator, Message::No { tx, why });
+                let no = Message::No { tx, why };
+                if self.settings.scheme == Scheme::Saga {
+                    // If a crash undid the refusal, a copy of the request could execute a step that cannot be compensated.
+                    cx.send(self.coordinator, no);
+                } else {
+                    cx.send_now(self.coordinator, no);
+                }
             }
         }
     }
 
-    fn promise(&mut self, tx: Tx, floor: Tx, branch: Branch, cx: &mut Cx) {
+    fn promise(&mut self, tx: Tx, floor: Tx, mut branch: Branch, cx: &mut Cx) {
         let mut rows: Vec<Key> = branch.reads.clone();
         rows.extend(branch.writes.iter().map(|(key, _)| key.clone()));
+        if !matches!(branch.kind, Kind::Hold | Kind::Restore) {
+            // The parts say what to do; copies of whole rows would only fill the log and every snapshot.
+            branch.writes = Vec::new();
+        }
         let read = branch.read.clone();
         let kind = branch.kind;
         let parts = branch.parts.clone();

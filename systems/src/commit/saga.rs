@@ -47,14 +47,22 @@ fn pivot(steps: &Steps) -> usize {
     steps.iter().rposition(refusable).map_or(0, |place| place + 1)
 }
 
+/// Whether a step pays money in. Others may spend that at once, so such a step cannot be compensated.
+fn pays_in((_, parts): &(NodeId, Vec<MicroOp>)) -> bool {
+    parts
+        .iter()
+        .any(|part| matches!(part, MicroOp::Add { amount: 1.., .. }))
+}
+
 impl Commit {
-    pub(super) fn begin_saga(&mut self, tx: Tx, asked: Asked, steps: Steps, cx: &mut Cx) {
+    pub(super) fn begin_saga(&mut self, tx: Tx, asked: Asked, mut steps: Steps, cx: &mut Cx) {
         // What it read may be undone before its client sees it, and what it overwrote could not be put back.
         let odd = |part: &MicroOp| matches!(part, MicroOp::Read { .. } | MicroOp::Write { .. });
         if asked.parts.iter().any(odd) {
             let reason = "a saga appends and adds; one that reads does nothing else".to_owned();
             return self.answer_now(asked.id, Err(Failure::Invalid { reason }), cx);
         }
+        steps.sort_by_key(pays_in);
         let run = Run {
             client: Some(asked.id),
             parts: asked.parts.len(),
@@ -202,7 +210,8 @@ impl Commit {
             };
             run.tries += 1;
             let in_vain = run.tries >= self.settings.attempts;
-            let past_pivot = saga.at >= pivot(&saga.steps);
+            // A participant that is silent may have done its step.
+            let past_pivot = saga.at >= pivot(&saga.steps) || saga.steps.get(saga.at).is_some_and(pays_in);
             if saga.back && !saga.is_over() {
                 if self.rules.tells_again() {
                     self.ask_for_step(tx, cx);

@@ -21,6 +21,8 @@ pub struct State {
     pub events: u64,
     /// Those that the broker may not have.
     pub outbox: BTreeMap<Tx, Event>,
+    /// The last round for which this producer closed its books.
+    pub last_closed: u64,
     /// Events that the broker has and that may never happen.
     pub halves: BTreeMap<Tx, Steps>,
     /// The rows that a participant owns. What is frozen is not in them.
@@ -62,6 +64,7 @@ impl State {
                     self.outbox.insert(event.tx, event.clone());
                 }
             }
+            Record::Closed(round) => self.last_closed = *round,
             Record::Relayed(tx) => {
                 self.outbox.remove(tx);
             }
@@ -124,6 +127,8 @@ impl State {
         }
         if what != Settling::Rows {
             branch.stage = if commit { Stage::Committed } else { Stage::Aborted };
+            // The vote is never repeated from now on.
+            branch.read = Vec::new();
         }
         self.branches.insert(tx, branch);
     }

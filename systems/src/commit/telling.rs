@@ -13,6 +13,11 @@ use crate::rules::Gate;
 /// meanwhile, again and again.
 const LONGEST: Duration = Duration::from_millis(500);
 
+/// The pause before the next attempt: twice the last one, from `retry` up to a limit.
+pub(super) fn back_off(last: Duration, retry: Duration) -> Duration {
+    (last * 2).clamp(retry, LONGEST.max(retry))
+}
+
 /// A decision that some participant may not know.
 #[derive(Clone, Debug)]
 pub(super) struct Telling {
@@ -20,7 +25,7 @@ pub(super) struct Telling {
     participants: usize,
     left: BTreeMap<NodeId, Vec<MicroOp>>,
     /// When they are told again.
-    pub(super) at: Duration,
+    at: Duration,
     /// How long after that once more.
     pause: Duration,
 }
@@ -56,6 +61,7 @@ impl Commit {
             pause: self.settings.retry,
         };
         self.telling.insert(tx, telling);
+        self.retell_at.get_or_insert(at);
     }
 
     pub(super) fn tell(&self, tx: Tx, commit: bool, branches: &Steps, gate: Gate, cx: &mut Cx) {
@@ -88,6 +94,13 @@ impl Commit {
 
     /// Tells those again that have not done as was decided.
     pub(super) fn tell_again(&mut self, cx: &mut Cx) {
+        if self.retell_at.is_none_or(|at| at > cx.now) {
+            return;
+        }
+        // Thousands pile up while a participant is away: the more there are, the less often they are looked through.
+        let retry = self.settings.retry;
+        let pause = back_off(retry * (self.telling.len() / 32) as u32, retry);
+        self.retell_at = (!self.telling.is_empty()).then_some(cx.now + pause);
         let late = |(tx, telling): (&Tx, &Telling)| (telling.at <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.telling.iter().filter_map(late).collect();
         for tx in late {
@@ -97,7 +110,7 @@ impl Commit {
                 continue;
             }
             if let Some(telling) = self.telling.get_mut(&tx) {
-                telling.pause = (telling.pause * 2).min(LONGEST.max(self.settings.retry));
+                telling.pause = back_off(telling.pause, self.settings.retry);
                 telling.at = cx.now + telling.pause;
                 for (node, parts) in &telling.left {
                     cx.send(*node, outcome(tx, telling.commit, parts));

@@ -295,6 +295,8 @@ pub enum Record {
         /// The event, if there is one.
         event: Option<Event>,
     },
+    /// A producer closed its books for this round of the broker.
+    Closed(u64),
     /// The broker has the event.
     Relayed(
         /// The event.

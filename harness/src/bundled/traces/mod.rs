@@ -5,15 +5,15 @@
 
 mod proof;
 
-use std::fmt::Debug;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_nemesis::Node;
 use perjury_simulator::{Line as Described, Topic};
-use perjury_systems::breach::Judge;
+use perjury_systems::breach::{Breach, Judge};
 use perjury_systems::registry;
 use perjury_systems::replica::{Cluster, NodeId, Replica};
 use perjury_systems::with_system;
@@ -24,6 +24,9 @@ use self::proof::{Step, chosen};
 
 /// The property's name in verdicts.
 pub const PROPERTY: &str = perjury_results::INVARIANTS;
+
+/// The most steps that are told of one transaction.
+const TRANSACTION_STEPS: usize = 20;
 
 /// Judges the traces of a cluster's nodes, in `folder`. None for a system that has no invariants over traces.
 ///
@@ -56,7 +59,7 @@ fn judge_as<R: Replica>(
     }
     // A stable sort: what one node wrote stays in its order.
     lines.sort_by_key(|line| line.at);
-    Ok(Some(judged(&mut *judge, &lines, began, story)))
+    Ok(Some(judged::<R>(&mut *judge, &lines, began, story)))
 }
 
 /// The names of the steps that belong in a story of this system.
@@ -64,7 +67,12 @@ fn story_of(system: &str) -> &'static [&'static str] {
     registry::system(system).map_or(&[], |system| system.story)
 }
 
-fn judged<T: Debug>(judge: &mut dyn Judge<T>, lines: &[Line<T>], began: Duration, story: &[&str]) -> Finding {
+fn judged<R: Replica>(
+    judge: &mut dyn Judge<R::Trace>,
+    lines: &[Line<R::Trace>],
+    began: Duration,
+    story: &[&str],
+) -> Finding {
     let broken = |sentence: String, steps: usize, story: Vec<String>| {
         let witness = Witness {
             key: None,
@@ -79,12 +87,17 @@ fn judged<T: Debug>(judge: &mut dyn Judge<T>, lines: &[Line<T>], began: Duration
         if let Err(breach) = judge.observe(line.node, &line.trace) {
             let seconds = Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64();
             let sentence = format!("At {seconds:.3} s {breach}.");
-            let told = told_of(&lines[..=position], began, story, &sentence);
+            let told = told_of::<R>(&lines[..=position], began, story, &breach, &sentence);
             return broken(sentence, position + 1, told);
         }
     }
     if let Err(breach) = judge.finish() {
-        return broken(format!("{breach}."), lines.len(), vec![format!("{breach}.")]);
+        let sentence = format!("{breach}.");
+        let told = match breach.subject {
+            Some(_) => told_of::<R>(lines, began, story, &breach, &sentence),
+            None => vec![sentence.clone()],
+        };
+        return broken(sentence, lines.len(), told);
     }
     if lines.is_empty() {
         let sentence = "The nodes wrote down nothing of themselves, so nothing can be said.".to_owned();
@@ -115,7 +128,25 @@ fn finding(verdict: Verdict, sentence: String, steps: usize, witnesses: Vec<Witn
 }
 
 /// What the nodes did before the breach, as far as a story tells it, and what broke it.
-fn told_of<T: Debug>(lines: &[Line<T>], began: Duration, story: &[&str], sentence: &str) -> Vec<String> {
+fn told_of<R: Replica>(
+    lines: &[Line<R::Trace>],
+    began: Duration,
+    story: &[&str],
+    breach: &Breach,
+    sentence: &str,
+) -> Vec<String> {
+    if let Some(subject) = &breach.subject {
+        let describe = |(event, line): (u64, &Line<R::Trace>)| Described {
+            event,
+            at_ns: line.at.saturating_sub(began.as_nanos() as u64),
+            node: Node(line.node.0),
+            topic: Topic::Step,
+            text: String::new(),
+            narration: R::narrate(&line.trace),
+        };
+        let lines: Vec<Described> = (0..).zip(lines).map(describe).collect();
+        return tell_transaction(&lines, subject);
+    }
     let steps = lines.iter().enumerate().rev().map(|(position, line)| Step {
         event: position as u64,
         seconds: Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64(),
@@ -125,8 +156,20 @@ fn told_of<T: Debug>(lines: &[Line<T>], began: Duration, story: &[&str], sentenc
     chosen(steps, story, sentence)
 }
 
-/// The same for a simulated run, from the description of its last events, and the sentence that says what was broken.
-pub fn retold(system: &str, lines: &[Described], sentence: &str) -> Vec<String> {
+/// The steps of the transaction that a breach is about.
+fn tell_transaction(lines: &[Described], subject: &str) -> Vec<String> {
+    let sentences = perjury_simulator::story::of_transaction(lines, subject, TRANSACTION_STEPS);
+    sentences
+        .iter()
+        .map(|sentence| sentence.to_string().trim_start().to_owned())
+        .collect()
+}
+
+/// The story of a breach in a simulated run, from the description of its last events, and the sentence that says what was broken.
+pub fn retold(system: &str, lines: &[Described], subject: Option<&str>, sentence: &str) -> Vec<String> {
+    if let Some(subject) = subject {
+        return tell_transaction(lines, subject);
+    }
     let steps = lines
         .iter()
         .rev()

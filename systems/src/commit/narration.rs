@@ -1,0 +1,91 @@
+//! The steps of a transaction in words.
+
+use std::fmt::Display;
+
+use super::types::{Because, Refusal, Trace};
+use crate::breach::Narration;
+
+/// A step as a story tells it; none for bookkeeping.
+pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
+    let (tx, predicate) = match trace {
+        Trace::Recovered { in_doubt, unfinished } => {
+            let open = [&in_doubt[..], unfinished].concat();
+            let predicate = match open.len() {
+                0 => "comes up, with no unfinished transaction on its disk".to_owned(),
+                1..=4 => format!("comes up, with {} unfinished on its disk", list(&open)),
+                many => format!("comes up, with {many} unfinished transactions on its disk"),
+            };
+            return Some(Narration {
+                subject: None,
+                predicate,
+            });
+        }
+        Trace::Ordered { tx } => (tx, format!("takes an order, transaction {tx}")),
+        // Only producers put their own names into those of transactions.
+        Trace::Began { tx, participants } if tx.node > 0 => (
+            tx,
+            format!(
+                "begins to deliver the event of transaction {tx} to {}",
+                list(participants)
+            ),
+        ),
+        Trace::Began { tx, participants } => {
+            (tx, format!("begins transaction {tx} with {}", list(participants)))
+        }
+        Trace::Prepared { tx, rows } => (tx, format!("votes yes on {tx} and locks {}", list(rows))),
+        Trace::Refused { tx, why } => (tx, format!("refuses {tx}: {}", explain_refusal(*why))),
+        Trace::Decided { tx, commit, because } => {
+            let verb = if *commit { "commit" } else { "abort" };
+            (
+                tx,
+                format!("decides to {verb} {tx}{}", explain_decision(*because)),
+            )
+        }
+        Trace::PreCommitted { tx } => (tx, format!("pre-commits {tx}")),
+        Trace::PreAborted { tx } => (tx, format!("pre-aborts {tx}")),
+        Trace::Tried { tx, rows } => (tx, format!("accepts the try of {tx} on {}", list(rows))),
+        Trace::Confirmed { tx } => (tx, format!("confirms {tx}")),
+        Trace::Cancelled { tx } => (tx, format!("cancels {tx}")),
+        Trace::Executed { tx, rows } => (tx, format!("applies its step of {tx} to {}", list(rows))),
+        Trace::Compensated { tx } => (tx, format!("compensates its step of {tx}")),
+        Trace::Committed { tx } => (tx, format!("commits {tx}")),
+        Trace::Aborted { tx } => (tx, format!("aborts {tx}")),
+        Trace::Barred { tx } => (
+            tx,
+            format!("has done nothing for {tx}, and will refuse it from now on"),
+        ),
+        Trace::InDoubt { tx } => (tx, format!("has heard no outcome of {tx}, and is in doubt")),
+        Trace::Forgotten { tx } => (tx, format!("considers {tx} finished and forgets it")),
+        Trace::VoteCounted { .. } | Trace::Resolved { .. } | Trace::Halted { .. } => return None,
+    };
+    let subject = Some(tx.to_string());
+    Some(Narration { subject, predicate })
+}
+
+fn explain_refusal(why: Refusal) -> &'static str {
+    match why {
+        Refusal::Overdrawn => "an account would be overdrawn",
+        Refusal::Invalid => "a row cannot be changed like this",
+        Refusal::Locked => "another transaction has locked a row",
+        Refusal::Over => "it is over",
+    }
+}
+
+fn explain_decision(because: Because) -> String {
+    match because {
+        Because::AllAgreed => String::new(),
+        Because::Refused(node, why) => format!(": at {node} {}", explain_refusal(why)),
+        Because::Silence => " after a time-out".to_owned(),
+        Because::Restart => ", which was undecided when it restarted".to_owned(),
+        Because::Others => ", as the participants did without it".to_owned(),
+    }
+}
+
+/// `n2, n3 and n4`.
+pub(super) fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
+    let words: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    match words.split_last() {
+        Some((last, before)) if !before.is_empty() => format!("{} and {last}", before.join(", ")),
+        _ => words.concat(),
+    }
+}
