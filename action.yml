@@ -29,7 +29,7 @@ runs:
         echo "folder=$RUNNER_TEMP/perjury-$sources" >> "$GITHUB_OUTPUT"
         echo "key=perjury-$RUNNER_OS-$RUNNER_ARCH-$sources" >> "$GITHUB_OUTPUT"
     - name: Keep the program for later jobs
-      uses: actions/cache@v4
+      uses: actions/cache@v6
       with:
         path: ${{ steps.program.outputs.folder }}
         key: ${{ steps.program.outputs.key }}

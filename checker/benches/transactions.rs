@@ -1,21 +1,24 @@
 //! How fast histories of transactions are read and judged: `cargo bench -p perjury-checker --bench transactions`.
 //!
-//! Prints a table in Markdown: the fastest of several goes, in CPU time, and the most memory that the process ever took, rows
-//! growing. The histories are strictly serializable lists and registers, written as Elle's command line reads them, and those of
-//! a ring of transactions that only one long way leads around. `ADYA` names the program of the crate adya, a port of Elle; then
-//! it judges the same files. `PERJURY_LARGEST` is the size of the largest history.
+//! Prints a table in Markdown: the fastest of several goes in CPU time, and the peak memory of each row. The histories are
+//! strictly serializable lists and registers, written as Elle's command line reads them.
+//!
+//! - `PERJURY_LARGEST`: the size of the largest history.
+//! - `PERJURY_HISTORIES`: a folder of recorded histories, for the two in which Elle's search finds no cycle in time.
+//! - `ADYA`: the program of the crate adya, a port of Elle, which then judges the same files.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::hint::black_box;
-use std::io::BufReader;
+use std::io::{BufReader, BufWriter, Write as _};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 use nix::time::{ClockId, clock_gettime};
-use perjury_checker::Verdict;
-use perjury_checker::transactions::{Facts, Level, Order, analyse, analyse_with, read};
+use perjury_checker::transactions::{Facts, Level, Object, Order, analyse, analyse_with, read};
 
 fn cpu() -> Duration {
     Duration::from(clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).expect("every system has this clock"))
@@ -23,16 +26,14 @@ fn cpu() -> Duration {
 
 /// The fastest of some goes.
 fn fastest<T>(goes: usize, mut work: impl FnMut() -> T) -> (Duration, T) {
-    let mut best = None;
+    let (mut least, mut result) = (Duration::MAX, None);
     for _ in 0..goes {
+        drop(result.take());
         let before = cpu();
-        let result = black_box(work());
-        let took = cpu() - before;
-        if best.as_ref().is_none_or(|(least, _)| took < *least) {
-            best = Some((took, result));
-        }
+        result = Some(black_box(work()));
+        least = least.min(cpu() - before);
     }
-    best.expect("at least one go")
+    (least, result.expect("at least one go"))
 }
 
 /// The most memory that the process has taken, in megabytes; 0 where the system does not tell.
@@ -61,11 +62,11 @@ const CLIENTS: u64 = 10;
 const KEYS: u64 = 10;
 const WRITES_PER_KEY: usize = 32;
 
-/// A strictly serializable history: each transaction takes effect at an instant while it runs. With `versions` its end tells its
+/// Writes a strictly serializable history: each transaction takes effect at an instant while it runs. With `versions` its end tells its
 /// place in their order.
-fn serializable(transactions: u64, lists: bool, versions: bool) -> String {
+fn write_serializable(file: &Path, transactions: u64, lists: bool, versions: bool) {
     let mut rng = Rng(0x9e37_79b9_7f4a_7c15);
-    let mut text = String::new();
+    let mut text = BufWriter::new(fs::File::create(file).expect("a temporary file"));
     let mut state: Vec<Vec<u64>> = vec![Vec::new(); KEYS as usize];
     let mut names: Vec<u64> = (0..KEYS).collect();
     let mut next_name = KEYS;
@@ -73,12 +74,12 @@ fn serializable(transactions: u64, lists: bool, versions: bool) -> String {
     let (mut begun, mut index) = (0, 0u64);
     while begun < transactions || open.iter().any(Option::is_some) {
         let client = rng.below(CLIENTS) as usize;
-        let event = |text: &mut String, kind: &str, told: &str, value: &str, index: &mut u64| {
+        let event = |text: &mut BufWriter<fs::File>, kind: &str, told: &str, value: &str, index: &mut u64| {
             let time = *index * 1000;
-            let _ = writeln!(
+            writeln!(
                 text,
                 r#"{{"index":{index},"type":"{kind}","f":"txn","process":{client},"time":{time},{told}"value":[{value}]}}"#
-            );
+            ).expect("room for the history");
             *index += 1;
         };
         if let Some((done, place)) = open[client].take() {
@@ -128,174 +129,103 @@ fn serializable(transactions: u64, lists: bool, versions: bool) -> String {
         event(&mut text, "invoke", "", &asked, &mut index);
         open[client] = Some((done, begun));
     }
-    text
+    text.flush().expect("room for the history");
 }
 
-/// Transactions that each depend on the one before, the last of which missed what the first wrote; around them others that depend
-/// on each other in all ways but that.
-fn ring(size: u64, noise: u64) -> String {
-    let mut text = String::new();
-    let mut index = 0u64;
-    let mut one = |value: String| {
-        for kind in ["invoke", "ok"] {
-            let _ = writeln!(
-                text,
-                r#"{{"index":{index},"type":"{kind}","f":"txn","process":0,"time":{index},"value":[{value}]}}"#
-            );
-            index += 1;
-        }
-    };
-    let mut ends = Vec::new();
-    for member in 0..size {
-        let before = if member == 0 {
-            r#"["append","end",1]"#.to_owned()
-        } else {
-            format!(r#"["r","r{}",[1]]"#, member - 1)
-        };
-        let last = if member + 1 == size {
-            r#",["r","end",null]"#
-        } else {
-            ""
-        };
-        one(format!(r#"{before},["append","r{member}",1]{last}"#));
-        for other in 0..noise {
-            one(format!(r#"["r","n{member}-{other}",null],["r","r{member}",[1]]"#));
-            ends.push(format!("n{member}-{other}"));
-        }
-    }
-    // What the others missed was written by the first of the ring's followers: rw edges that lead nowhere.
-    ends.iter()
-        .for_each(|end| one(format!(r#"["append","{end}",1]"#)));
-    one(r#"["r","end",[1]]"#.to_owned());
-    text
-}
-
-fn row(name: &str, folder: &Path, text: &str, transactions: u64, facts: Option<Facts>, level: Level) {
-    let file = folder.join("history.json");
-    fs::write(&file, text).expect("a temporary file can be written");
-    let goes = if transactions > 2_000_000 { 1 } else { 5 };
-    let open = || BufReader::with_capacity(1 << 18, fs::File::open(&file).expect("it was just written"));
+fn print_row(name: &str, file: &Path, facts: Option<Facts>, level: Level, with_adya: bool) {
+    // Resets the peak of memory, on Linux.
+    let _ = fs::write("/proc/self/clear_refs", "5");
+    let megabytes = fs::metadata(file).expect("it was just written").len() as f64 / 1e6;
+    let goes = if megabytes > 1_000.0 { 2 } else { 5 };
+    let open = || BufReader::with_capacity(1 << 18, fs::File::open(file).expect("it was just written"));
     let (reading, history) = fastest(goes, || {
         read(open()).expect("what was written can be read").transactions
     });
-    let judge = || match facts {
-        Some(facts) => analyse_with(&history, facts).verdict(level),
-        None => analyse(&history).verdict(level),
-    };
-    let (judging, verdict) = fastest(goes, judge);
+    let (judging, verdict) = fastest(goes, || match facts {
+        Some(facts) => analyse_with(&history, facts).finding(level).verdict,
+        None => analyse(&history).finding(level).verdict,
+    });
     let memory = most_memory();
-    let adya = match std::env::var_os("ADYA") {
-        Some(program) if transactions <= 1_000_000 => {
-            let model = if text.contains("append") {
-                "list-append"
-            } else {
-                "rw-register"
-            };
-            let mut command = Command::new(program);
-            command
-                .args(["check", "--model", model, "--consistency-models", level.name()])
-                .arg(&file);
-            command.args(facts.map(|_| "--linearizable-keys"));
-            other(&mut command)
-        }
-        _ => String::new(),
-    };
-    let ms = |time: Duration| format!("{:.1}", time.as_secs_f64() * 1e3);
-    let size = text.len() / 1_000_000;
+    let adya = std::env::var_os("ADYA").filter(|_| with_adya).map(|program| {
+        let model = match history.object() {
+            Object::Lists => "list-append",
+            Object::Registers => "rw-register",
+        };
+        let mut command = Command::new(program);
+        command.args(["check", "-m", model, "-c", level.name()]).arg(file);
+        measure_program(command.args(facts.map(|_| "--linearizable-keys")))
+    });
+    let [reading, judging] = [reading, judging].map(|time| time.as_secs_f64() * 1e3);
     println!(
-        "| {name} | {transactions} | {size} MB | {} | {} | {memory} MB | {verdict} | {adya} |",
-        ms(reading),
-        ms(judging)
+        "| {name} | {} | {megabytes:.1} MB | {reading:.1} | {judging:.1} | {memory} MB | {verdict} | {} |",
+        history.len(),
+        adya.unwrap_or_default()
     );
-    if verdict == Verdict::Unknown {
-        eprintln!("{name}: {}", analyse(&history).finding(level).sentence);
-    }
 }
 
-/// What another program took for all, with its exit code.
-fn other(command: &mut Command) -> String {
-    let children = || {
-        let text = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let fields: Vec<&str> = text
-            .rsplit(')')
-            .next()
-            .unwrap_or_default()
-            .split_whitespace()
-            .collect();
-        let ticks = |at: usize| {
-            fields
-                .get(at)
-                .and_then(|field| field.parse::<u64>().ok())
-                .unwrap_or(0)
-        };
-        (ticks(13) + ticks(14)) * 10
+/// The CPU time and the verdict of another program.
+fn measure_program(command: &mut Command) -> String {
+    let cpu_ms = || {
+        let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("every system counts this");
+        (usage.user_time() + usage.system_time()).num_milliseconds()
     };
-    let before = children();
-    let output = command.output();
-    let took = children() - before;
-    match output {
-        Ok(output) => {
-            let answer = ["valid", "invalid", "unknown"];
-            let code = output
-                .status
-                .code()
-                .and_then(|code| answer.get(usize::try_from(code).ok()?));
-            format!("{took} ms, {}", code.unwrap_or(&"error"))
-        }
-        Err(error) => error.to_string(),
-    }
+    let before = cpu_ms();
+    let verdict = match command.output().expect("ADYA names a program").status.code() {
+        Some(0) => "valid",
+        Some(1) => "invalid",
+        Some(2) => "unknown",
+        _ => "error",
+    };
+    format!("{}, {verdict}", cpu_ms() - before)
 }
 
 fn main() {
-    let largest = std::env::var("PERJURY_LARGEST")
-        .ok()
-        .and_then(|size| size.parse().ok())
-        .unwrap_or(1_000_000);
-    let folder = std::env::temp_dir().join(format!("perjury-bench-{}", std::process::id()));
-    fs::create_dir_all(&folder).expect("a temporary folder can be made");
+    let largest = std::env::var("PERJURY_LARGEST").map_or(1_000_000, |size| size.parse().expect("a number"));
+    let file = std::env::temp_dir().join(format!("perjury-bench-{}.jsonl", std::process::id()));
     println!(
-        "| history | transactions | file | read, CPU ms | judge, CPU ms | memory at most | | adya, CPU |"
+        "| history | transactions | file | read, CPU ms | judge, CPU ms | peak memory | verdict | adya, CPU ms |"
     );
-    println!("|---|--:|--:|--:|--:|--:|---|---|");
+    println!("|---|--:|--:|--:|--:|--:|---|--:|");
+    if let Some(folder) = std::env::var_os("PERJURY_HISTORIES") {
+        for name in ["unfindable-100-10.jsonl", "unfindable-1000-30.jsonl.gz"] {
+            let source = Path::new(&folder).join("elle/stress").join(name);
+            let unpacked = Command::new("gzip")
+                .arg("-dcf")
+                .arg(source)
+                .output()
+                .expect("gzip");
+            fs::write(&file, unpacked.stdout).expect("a temporary file");
+            print_row(
+                name,
+                &file,
+                None,
+                "snapshot-isolation".parse().expect("a level"),
+                true,
+            );
+        }
+    }
     let strict = Level::STRICT_SERIALIZABLE;
-    let snapshots = "snapshot-isolation".parse().expect("a level");
-    row(
-        "a ring of 100, 10 beside each",
-        &folder,
-        &ring(100, 10),
-        2_100,
-        None,
-        snapshots,
-    );
-    row(
-        "a ring of 1,000, 30 beside each",
-        &folder,
-        &ring(1_000, 30),
-        61_000,
-        None,
-        snapshots,
-    );
     let linearizable = Facts {
         writes_follow_reads: false,
         keys: Order::Realtime,
         versions: false,
     };
-    row(
+    write_serializable(&file, 20_000, false, false);
+    print_row(
         "registers, linearizable keys",
-        &folder,
-        &serializable(20_000, false, false),
-        20_000,
+        &file,
         Some(linearizable),
         strict,
+        true,
     );
-    let mut size = 10_000;
-    while size <= largest {
-        let history = serializable(size, true, false);
-        row("lists", &folder, &history, size, None, strict);
-        size *= 10;
+    write_serializable(&file, 20_000, false, true);
+    print_row("registers with versions", &file, None, strict, false);
+    for size in (4..)
+        .map(|power| 10u64.pow(power))
+        .take_while(|size| *size <= largest)
+    {
+        write_serializable(&file, size, true, false);
+        print_row("lists", &file, None, strict, size <= 1_000_000);
     }
-    let size = 1_000_000.min(largest);
-    let history = serializable(size, false, true);
-    row("registers with versions", &folder, &history, size, None, strict);
-    let _ = fs::remove_dir_all(&folder);
+    let _ = fs::remove_file(&file);
 }

@@ -118,22 +118,34 @@ pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Resul
         return Ok(judgement);
     }
     let strict = by_keys(in_order, question, options)?.finding;
+    Ok(Judgement {
+        finding: reconcile_orders(reading, judgement.finding, strict),
+        ..judgement
+    })
+}
+
+/// Combines the findings on both readings of a file whose order is open: `loose` on [`Reading::history`], `strict` on
+/// [`Reading::in_order`]. Where they differ, the result is unknown and names the option that decides.
+pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> Finding {
     let why = match reading.completions_only {
         true => "no operation tells when it began",
         false => "some events have the same time",
     };
-    Ok(match strict.verdict {
-        Verdict::Valid => judgement,
-        Verdict::Unknown => undecided(judgement, strict.sentence),
-        Verdict::Invalid => undecided(
-            judgement,
-            format!(
-                "Not decided: {why}. If they happened in the order in which they stand, this is a violation: {} If they \
-                 overlapped, all is well. --in-order says that they did not.",
-                strict.sentence
-            ),
+    let sentence = match (loose.verdict, strict.verdict) {
+        (Verdict::Unknown, Verdict::Valid) => return strict,
+        (Verdict::Valid, Verdict::Unknown) => strict.sentence,
+        (Verdict::Valid, Verdict::Invalid) => format!(
+            "Not decided: {why}. If they happened in the order in which they stand, this is a violation: {} If they \
+             overlapped, all is well. --in-order says that they did not.",
+            strict.sentence
         ),
-    })
+        _ => return loose,
+    };
+    Finding {
+        verdict: Verdict::Unknown,
+        sentence,
+        ..loose
+    }
 }
 
 /// Judges a history whose values may begin with keys.

@@ -117,6 +117,13 @@ fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
             .unwrap_or_else(|error| panic!("{name}: {error}\n{told}"))
     };
     assert!(here("summary.md").contains("INVALID"));
+    assert!(!here("summary.md").contains("healthy"), "no system was observed");
+    assert!(here("runs/latest/junit.xml").contains("read by client 1"));
+    ends_with(
+        &mut perjury(folder.path(), "check bad.edn --store bad.edn/runs"),
+        1,
+        &["phantom", "error: bad.edn/runs"],
+    );
     assert!(here("page.html").contains("phantom"));
     for name in ["report.html", "junit.xml", "history.jsonl", "verdict.json"] {
         assert!(here(&format!("runs/latest/{name}")).len() > 100, "{name}");

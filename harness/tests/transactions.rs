@@ -96,3 +96,97 @@ fn a_run_that_breaks_isolation_is_told_in_its_report_and_judged_again() {
     let weaker = perjury(folder.path(), &weaker);
     assert_eq!(weaker.status.code(), Some(0), "{}", both(&weaker));
 }
+
+/// An append, and a later read that returns `list`. The read begins at `begin`.
+fn append_then_read(list: &str, begin: u64) -> String {
+    format!(
+        r#"{{"process":0,"time":10,"type":"invoke","f":"txn","value":[["append","x",7]]}}
+{{"process":0,"time":20,"type":"ok","f":"txn","value":[["append","x",7]]}}
+{{"process":1,"time":{begin},"type":"invoke","f":"txn","value":[["r","x",null]]}}
+{{"process":1,"time":40,"type":"ok","f":"txn","value":[["r","x",{list}]]}}
+"#
+    )
+}
+
+/// A report needs the whole history, and so another reader than the verdict alone.
+#[test]
+fn the_verdict_is_the_same_with_and_without_a_report() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let stale = append_then_read("[]", 30);
+    let completions: Vec<&str> = stale.lines().skip(1).step_by(2).collect();
+    for (text, options, code, said) in [
+        (FORK.to_owned(), "", 1, "format edn · model long-fork"),
+        (append_then_read("[7.0]", 30), "", 0, "model list-append"),
+        (
+            append_then_read("7", 30).replace("append", "w"),
+            "",
+            0,
+            "model rw-register",
+        ),
+        (
+            stale.to_uppercase().replace("NULL", "null"),
+            "",
+            1,
+            "G-single-item-realtime",
+        ),
+        (
+            stale.replace("value", "Value"),
+            "--model list-append",
+            1,
+            "G-single-item-realtime",
+        ),
+        (
+            stale.replace(":0,", ":\"0\",").replace(":1,", ":\"1\","),
+            "",
+            1,
+            "G-single-item-realtime",
+        ),
+        (append_then_read("[]", 20), "", 2, "--in-order"),
+        (
+            append_then_read("[]", 20),
+            "--in-order",
+            1,
+            "G-single-item-realtime",
+        ),
+        (completions.join("\n"), "", 2, "no operation tells when it began"),
+        (
+            stale.replace("\"ok\"", "\"fail\""),
+            "",
+            2,
+            "no transaction that succeeded",
+        ),
+        (
+            BANK.to_owned(),
+            "--model list-append",
+            2,
+            "no transaction that succeeded",
+        ),
+    ] {
+        fs::write(folder.path().join("history"), &text).expect("written");
+        for report in ["", "--report page.html"] {
+            let output = perjury(folder.path(), &format!("check history {options} {report}"));
+            let context = format!("{options} {report}\n{text}\n{}", both(&output));
+            assert_eq!(output.status.code(), Some(code), "{context}");
+            assert!(both(&output).contains(said), "{context}");
+        }
+    }
+}
+
+#[test]
+fn the_report_of_a_write_skew_explains_it_with_steps_in_their_own_order() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    fs::write(folder.path().join("skew.jsonl"), WRITE_SKEW).expect("written");
+    perjury(folder.path(), "check skew.jsonl --report page.html --store runs");
+    for page in ["page.html", "runs/latest/report.html"] {
+        let page = fs::read_to_string(folder.path().join(page)).expect("a report");
+        for said in [
+            "read ann = [], then appended 1 to bob",
+            "read bob = [], then appended 1 to ann",
+            "T2 comes before T1",
+            "SERIALIZABLE has to abort",
+            "Client 1",
+        ] {
+            assert!(page.contains(said), "{said}");
+        }
+    }
+}

@@ -122,7 +122,9 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
         .map(|finding| finding.property.as_str())
         .partition(|property| *property == INVARIANTS);
     let bit: u64 = verdict.coverage.faults.values().map(|bites| bites.bit).sum();
-    let under = if evidence.faults.is_empty() {
+    let under = if verdict.is_check_only() {
+        "checked".to_owned()
+    } else if evidence.faults.is_empty() {
         "without faults".to_owned()
     } else {
         format!("during {} that took effect", words::plural(bit, "fault"))
@@ -204,6 +206,20 @@ fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
 /// The circumstances of the lie, in one sentence: who answered, who led, what was broken.
 pub(crate) fn circumstances(evidence: &Evidence) -> Option<String> {
     let witness = evidence.verdict.as_ref()?.violation()?.witnesses.first()?;
+    if let Some(level) = evidence
+        .test
+        .sql_isolation()
+        .filter(|level| level != "SERIALIZABLE")
+    {
+        return Some(format!(
+            "The test asked for {}, which promises less than SERIALIZABLE. An anomaly that the database's manual allows at \
+             this level is documented behaviour, not a bug.",
+            words::tame(&level, 40)
+        ));
+    }
+    if evidence.test.is_recorded() {
+        return None;
+    }
     let Some(operation) = culprit(witness) else {
         return surroundings(evidence, witness);
     };

@@ -37,9 +37,9 @@ pub fn render(evidence: &Evidence) -> String {
     let cases = Cases {
         class: format!("perjury.{}", words::tame(&test.name, 200)),
         // Files of several runs are shown as one, in which cases of the same name are taken for the same.
-        run: match test.environment.as_str() {
-            "recorded" => String::new(),
-            _ => format!(" (seed {})", test.seed),
+        run: match test.is_recorded() {
+            true => String::new(),
+            false => format!(" (seed {})", test.seed),
         },
         headline: headline::sentence(evidence),
         again: format!("Again: {}", words::tame(&test.command, 4_000)),
@@ -56,9 +56,11 @@ pub fn render(evidence: &Evidence) -> String {
                 status.set_message("nothing was judged");
                 suite.add_test_case(cases.named("properties", status));
             }
-            suite.add_test_case(cases.case("coverage", coverage(verdict)));
-            suite.add_test_case(cases.case("system", system(verdict)));
-            suite.add_test_case(cases.case("harness", harness(verdict)));
+            if !verdict.is_check_only() {
+                suite.add_test_case(cases.case("coverage", coverage(verdict)));
+                suite.add_test_case(cases.case("system", system(verdict)));
+                suite.add_test_case(cases.case("harness", harness(verdict)));
+            }
         }
         None => {
             let trouble = Trouble {

@@ -9,9 +9,9 @@ use perjury_checker::{Finding, Witness};
 use crate::evidence::Evidence;
 use crate::record::TestRecord;
 
-/// The client that a process belongs to.
+/// The client that a process belongs to; the process itself if the number of clients is not known.
 pub(crate) fn client(process: u64, test: &TestRecord) -> u64 {
-    process % test.concurrency.max(1) as u64
+    process.checked_rem(test.concurrency as u64).unwrap_or(process)
 }
 
 impl Evidence {

@@ -103,6 +103,42 @@ pub struct DescriptionRecord {
 }
 
 impl TestRecord {
+    /// The environment of a history that another tool recorded.
+    pub const RECORDED: &str = "recorded";
+
+    /// Whether another tool recorded the history, so that nothing is known of the system or the test.
+    pub fn is_recorded(&self) -> bool {
+        self.environment == Self::RECORDED
+    }
+
+    /// The SQL isolation level that transactions asked for: the setting `isolation`, or else the level in the description's SQL.
+    pub(crate) fn sql_isolation(&self) -> Option<String> {
+        const LEVELS: [&str; 4] = [
+            "READ UNCOMMITTED",
+            "READ COMMITTED",
+            "REPEATABLE READ",
+            "SERIALIZABLE",
+        ];
+        let text = self
+            .description
+            .as_ref()
+            .filter(|_| self.judges_isolation())?
+            .text
+            .to_uppercase();
+        if let Some(level) = self.settings.get("isolation") {
+            return Some(level.to_uppercase());
+        }
+        let statement = text.split_once("ISOLATION LEVEL")?.1.lines().next()?;
+        LEVELS
+            .into_iter()
+            .find(|level| statement.contains(level))
+            .map(str::to_owned)
+    }
+
+    fn judges_isolation(&self) -> bool {
+        self.workload.starts_with("txn-") || self.workload == "long-fork"
+    }
+
     /// What a violation of the clients' histories refutes, and who claimed it; none if it is what a bundled system promises.
     pub fn claim(&self) -> Option<String> {
         if self.workload == "bank" {
@@ -111,15 +147,13 @@ impl TestRecord {
                 .as_ref()
                 .map(|_| "no money is lost or made, which is expected of every system".to_owned());
         }
-        if self.workload.starts_with("txn-") || self.workload == "long-fork" {
-            let asked = match self.settings.get("isolation") {
-                Some(isolation) => format!("which is more than the {isolation} that it was asked for"),
-                None => "which is expected of every system".to_owned(),
-            };
-            return self
-                .description
-                .as_ref()
-                .map(|_| format!("transactions are strictly serializable, {asked}"));
+        if self.judges_isolation() {
+            return self.description.as_ref().map(|_| match self.sql_isolation() {
+                Some(level) => format!("transactions at {level} are strictly serializable"),
+                None => {
+                    "transactions are strictly serializable, which is expected of every system".to_owned()
+                }
+            });
         }
         let (promise, who) = match (self.expected, &self.description) {
             (Some(promise), _) => (promise, "--expect asked for".to_owned()),
@@ -277,6 +311,15 @@ pub struct VerdictRecord {
 }
 
 impl VerdictRecord {
+    /// Whether only a history was checked: nothing ran, so nothing is known of coverage, system and harness.
+    pub(crate) fn is_check_only(&self) -> bool {
+        self.ran_ns == 0
+            && !self.findings.is_empty()
+            && self.coverage == Coverage::default()
+            && self.troubles.is_empty()
+            && self.system_failures.is_empty()
+    }
+
     /// The merged verdict of all properties: `unknown` if none was judged.
     pub fn verdict(&self) -> Verdict {
         self.findings

@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use super::edn::{Edn, Next, Notation, Reader};
 use super::order::Sequence;
-use super::record::{Clock, Record, value};
+use super::record::{Record, value};
 use super::{FormatError, Raw};
 use crate::history::Event;
 
@@ -47,8 +47,8 @@ pub(super) fn told(
 ) -> Result<super::order::Entry, FormatError> {
     let clock = record.clock;
     let entry = record.event(pairs, line)?;
-    if clock != record.clock && record.clock == Clock::Seconds {
-        sequence.were_seconds();
+    if clock != record.clock {
+        sequence.rescale(record.clock);
     }
     Ok(entry)
 }

@@ -10,6 +10,7 @@
 //! | `drain` → `[1 2]` | a dequeue of each, at some time while it ran |
 
 use super::order::{Sequenced, renumber};
+use super::record::lower;
 use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED, Value};
 
 /// Names of what a compare-and-set expects, each with that of what it sets.
@@ -54,6 +55,10 @@ pub(super) fn settle(sequenced: &mut Sequenced) -> usize {
                 operation.f = Function::Increment;
             }
             Function::Other(name) if &**name == "drain" => drains = true,
+            Function::Txn => {
+                lower_step_names(&mut operation.argument);
+                lower_step_names(&mut operation.completion.value);
+            }
             _ => {}
         }
     }
@@ -62,6 +67,27 @@ pub(super) fn settle(sequenced: &mut Sequenced) -> usize {
     }
     let operations = &sequenced.history.operations;
     operations.iter().filter(|operation| is_blind(operation)).count()
+}
+
+/// Turns `["APPEND", key, value]` into `["append", key, value]` in the steps of a transaction.
+fn lower_step_names(value: &mut Value) {
+    let lowered = |step: &Value| match step {
+        Value::List(parts) => match &**parts {
+            [Value::Text(name), rest @ ..] if lower(name) != *name => {
+                Some(Value::from([&[Value::Text(lower(name))], rest].concat()))
+            }
+            _ => None,
+        },
+        _ => None,
+    };
+    if let Value::List(steps) = value
+        && steps.iter().any(|step| lowered(step).is_some())
+    {
+        *steps = steps
+            .iter()
+            .map(|step| lowered(step).unwrap_or_else(|| step.clone()))
+            .collect();
+    }
 }
 
 /// Takes the word `precondition-failed` for what it is in files of others: a failure, and no evidence of a value, unless

@@ -20,6 +20,7 @@
 //!
 //! [`open`] reads a file of others as its recorder meant it, and says what was a choice.
 
+mod clock;
 mod edn;
 mod etcd;
 mod input;
@@ -136,6 +137,8 @@ impl Format {
         } else if line.starts_with('#') && table::separator(text).is_some() {
             // A comment above a table.
             Some(Format::Csv)
+        } else if line.starts_with("# ") && text.lines().any(log::is_event) {
+            Some(Format::EtcdLog)
         } else if line.starts_with(['[', '(', '{', '#']) {
             let porcupine = line.starts_with("{:") && kv_log::detect(text);
             Some(if porcupine { Format::KvLog } else { Format::Edn })

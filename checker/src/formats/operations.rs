@@ -9,12 +9,16 @@ use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::sync::Arc;
 
+use super::clock::Clock;
 use super::edn::{Edn, Notation};
 use super::maps::{Pairs, each};
 use super::order::by_time;
-use super::record::{Clock, Record, function, text, value, whole};
+use super::record::{Record, function, text, value, whole};
 use super::{FormatError, Raw};
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
+
+/// The client of operations that name none, until all are read.
+const ANONYMOUS: u64 = u64::MAX;
 
 /// What a field of a record tells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,10 +126,13 @@ impl Operations {
         };
         let f = function(name);
         let before = self.clock;
-        let mut time = |field: Field| told.get(&field).and_then(|datum| self.clock.read(datum));
-        let (begin, end) = (time(Field::Begin), time(Field::End));
+        let time = |clock: &mut Clock, field| clock.read(told.get(&field).unwrap_or(&Edn::Nil), line);
+        let mut begin = time(&mut self.clock, Field::Begin)?;
+        let end = time(&mut self.clock, Field::End)?;
         if before != self.clock {
-            self.were_seconds();
+            self.rescale();
+            // The end may have been the first time with a fraction.
+            begin = time(&mut self.clock, Field::Begin)?;
         }
         let Some(begin) = begin else {
             return Err(wrong("this operation does not say when it began".to_owned()));
@@ -134,8 +141,7 @@ impl Operations {
             return Err(wrong("this operation ended before it began".to_owned()));
         }
         let client = match told.get(&Field::Client) {
-            // Nobody else's, so that nothing follows from whose it is.
-            None | Some(Edn::Nil) => u64::MAX - self.operations.len() as u64,
+            None | Some(Edn::Nil) => ANONYMOUS,
             Some(datum) => self.client(datum),
         };
         let carried = |field: Field| told.get(&field).map(value);
@@ -207,11 +213,12 @@ impl Operations {
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));
     }
 
-    fn were_seconds(&mut self) {
+    /// Converts all times so far, which turned out not to be nanoseconds.
+    fn rescale(&mut self) {
         for operation in &mut self.operations {
             let moments = [Some(&mut operation.invoked), operation.completion.at.as_mut()];
             for moment in moments.into_iter().flatten() {
-                moment.time = moment.time.saturating_mul(super::record::SECOND);
+                moment.time = self.clock.scale(moment.time).unwrap_or(u64::MAX);
             }
         }
     }
@@ -225,7 +232,14 @@ impl Operations {
         *self.clients.entry(self.record.name(&text(datum))).or_insert(next)
     }
 
-    pub(super) fn finish(self) -> Raw {
+    pub(super) fn finish(mut self) -> Raw {
+        // Each gets a process of its own, so that nothing follows from whose it is.
+        let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
+        let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
+        let anonymous = self.operations.iter_mut().filter(|one| one.process == ANONYMOUS);
+        for (operation, process) in anonymous.zip(unused..ANONYMOUS) {
+            operation.process = process;
+        }
         Raw::of(by_time(self.operations, self.lines))
     }
 }

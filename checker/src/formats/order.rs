@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::FormatError;
-use super::record::SECOND;
+use super::clock::Clock;
 use crate::history::{
     Event, EventKind, Function, History, HistoryBuilder, Moment, Operation, Problem, Process,
 };
@@ -118,13 +118,13 @@ impl Sequence {
         self.had.is_none()
     }
 
-    /// Takes all times so far for seconds, as it turned out that they are.
-    pub(super) fn were_seconds(&mut self) {
+    /// Converts all times so far, which turned out not to be nanoseconds.
+    pub(super) fn rescale(&mut self, clock: Clock) {
         if let (None, Some(had)) = (&self.kept, self.had) {
             self.unpair(had);
         }
         for entry in self.kept.iter_mut().flatten() {
-            entry.event.time = entry.event.time.saturating_mul(SECOND);
+            entry.event.time = clock.scale(entry.event.time).unwrap_or(u64::MAX);
         }
     }
 
@@ -208,6 +208,14 @@ impl Sequence {
             });
         };
         let order = order_of(&entries);
+        if order == Order::Lines {
+            refuse_gaps(&entries, Order::Index, |entry| {
+                entry.indexed.then_some(entry.event.index)
+            })?;
+            refuse_gaps(&entries, Order::Time, |entry| {
+                entry.timed.then_some(entry.event.time)
+            })?;
+        }
         let sorted_by = sort(&mut entries, order)?;
         let invokes =
             |entry: &Entry| entry.event.kind == EventKind::Invoke && entry.event.process != Process::Nemesis;
@@ -281,6 +289,27 @@ fn order_of(entries: &[Entry]) -> Order {
         Order::Time
     } else {
         Order::Lines
+    }
+}
+
+/// Refuses an event without a position if the others show that the lines are not in order: nothing says where it belongs.
+fn refuse_gaps(
+    entries: &[Entry],
+    order: Order,
+    position: fn(&Entry) -> Option<u64>,
+) -> Result<(), FormatError> {
+    let clients = || {
+        entries
+            .iter()
+            .filter(|entry| entry.event.process != Process::Nemesis)
+    };
+    match clients().find(|entry| position(entry).is_none()) {
+        Some(gap) if !clients().filter_map(position).is_sorted() => Err(FormatError::new(
+            gap.line,
+            format!("this event has no {order}, and the others do not stand in the order of theirs"),
+            format!("give every event its {order}"),
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::FormatError;
+use super::clock::Clock;
 use super::edn::Edn;
 use super::order::Entry;
 use crate::history::{Event, EventKind, Function, Process, Value};
@@ -25,7 +26,7 @@ impl Record {
     pub(super) fn event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<Entry, FormatError> {
         let wrong = |problem: String| FormatError::new(line, problem, "an event needs process, type and f");
         let (mut process, mut kind, mut f, mut key) = (None, None, None, None);
-        let (mut index, mut time) = (None, None);
+        let (mut index, mut time) = (None, Ok(None));
         let (mut carried, mut error, mut node, mut observed, mut version) =
             (Value::Nil, None, None, None, None);
         for (name, datum) in pairs {
@@ -61,14 +62,24 @@ impl Record {
                 ("version", datum) => {
                     version = whole_in_words(datum).and_then(|number| u64::try_from(number).ok())
                 }
+                ("index", Edn::Nil) => {}
                 ("index", datum) => {
-                    index = whole_in_words(datum).and_then(|number| u64::try_from(number).ok())
+                    let number = whole_in_words(datum).ok_or_else(|| {
+                        let problem = format!("the index {} is no whole number", value(datum));
+                        FormatError::new(line, problem, "count events from 0, without separators")
+                    })?;
+                    index = u64::try_from(number).ok();
                 }
-                ("time", datum) => time = self.clock.read(datum),
+                ("time", datum) => time = self.clock.read(datum, line),
                 ("perjury", Edn::Int(_)) => self.own = true,
                 _ => {}
             }
         }
+        // A time that decides no order may be anything.
+        let time = match index.is_some() || process == Some(Process::Nemesis) {
+            true => time.unwrap_or_default(),
+            false => time?,
+        };
         // Elle's histories of transactions may go without.
         let f = f
             .map(|name| match process {
@@ -199,37 +210,9 @@ fn whole_in_words(datum: &Edn) -> Option<i128> {
     }
 }
 
-fn whole_float(digits: &str) -> Option<i64> {
+pub(super) fn whole_float(digits: &str) -> Option<i64> {
     let number: f64 = digits.parse().ok()?;
     (number.fract() == 0.0 && number.abs() <= EXACT).then_some(number as i64)
-}
-
-/// In which unit a file tells times: in nanoseconds, unless one of them has a fraction. Then they are seconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Clock {
-    #[default]
-    Nanoseconds,
-    Seconds,
-}
-
-/// How many nanoseconds a second has.
-pub(super) const SECOND: u64 = 1_000_000_000;
-
-impl Clock {
-    /// A time in nanoseconds.
-    pub(super) fn read(&mut self, datum: &Edn) -> Option<u64> {
-        let whole = whole_in_words(datum).map(|whole| u64::try_from(whole).unwrap_or(0));
-        if let (Some(whole), Clock::Nanoseconds) = (whole, *self) {
-            return Some(whole);
-        }
-        if let Some(whole) = whole {
-            return Some(whole.saturating_mul(SECOND));
-        }
-        let Edn::Number(digits) = datum else { return None };
-        let seconds: f64 = digits.parse().ok()?;
-        *self = Clock::Seconds;
-        seconds.is_finite().then_some((seconds * SECOND as f64) as u64)
-    }
 }
 
 /// A datum as a value. A number that is whole is the same with and without a point.

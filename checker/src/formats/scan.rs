@@ -1,5 +1,6 @@
 //! A quick scanner for JSON and EDN alike, for as much of them as transactions need.
 
+use super::record::whole_float;
 use crate::history::Value;
 
 /// Why scanning stopped.
@@ -21,7 +22,15 @@ pub(super) enum Scalar<'a> {
     Text(&'a [u8]),
 }
 
-impl Scalar<'_> {
+impl<'a> Scalar<'a> {
+    pub(super) fn text(self) -> Option<&'a [u8]> {
+        match self {
+            Scalar::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    #[inline]
     pub(super) fn value(self) -> Value {
         match self {
             Scalar::Nil => Value::Nil,
@@ -55,6 +64,14 @@ const fn ends(byte: u8) -> bool {
     )
 }
 
+/// The change in depth that each byte makes outside of quotes. Brackets come too irregularly for a branch to be predicted.
+const NESTING: [i8; 256] = {
+    let mut table = [0; 256];
+    (table[b'[' as usize], table[b'(' as usize], table[b'{' as usize]) = (1, 1, 1);
+    (table[b']' as usize], table[b')' as usize], table[b'}' as usize]) = (-1, -1, -1);
+    table
+};
+
 impl<'a> Scanner<'a> {
     pub(super) fn new(text: &'a [u8]) -> Self {
         Scanner { text, at: 0 }
@@ -65,8 +82,16 @@ impl<'a> Scanner<'a> {
     }
 
     /// The next byte that is neither white space nor a comma nor in a comment.
-    #[inline]
+    #[inline(always)]
     fn peek(&mut self) -> Option<u8> {
+        self.at += usize::from(*self.text.get(self.at)? == b',');
+        match *self.text.get(self.at)? {
+            ..=b' ' | b',' | b';' | b'#' => self.skip_space(),
+            byte => Some(byte),
+        }
+    }
+
+    fn skip_space(&mut self) -> Option<u8> {
         loop {
             let byte = *self.text.get(self.at)?;
             match byte {
@@ -105,6 +130,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The next name in a map; none at its end. What follows is its datum.
+    #[inline(always)]
     pub(super) fn name(&mut self) -> Result<Option<&'a [u8]>, Trouble> {
         if self.peek().ok_or(Trouble::Short)? == b'}' {
             self.at += 1;
@@ -144,42 +170,54 @@ impl<'a> Scanner<'a> {
     }
 
     /// The next datum, which must be no collection.
-    #[inline]
+    #[inline(always)]
     pub(super) fn scalar(&mut self) -> Result<Scalar<'a>, Trouble> {
-        let first = self.peek().ok_or(Trouble::Short)?;
-        if first.is_ascii_digit() || first == b'-' {
-            let from = self.at;
-            let mut at = from + usize::from(first == b'-');
-            let mut number = 0i64;
-            while let Some(digit) = self.text.get(at).filter(|byte| byte.is_ascii_digit()) {
-                number = number.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'));
-                at += 1;
+        match self.peek() {
+            None => Err(Trouble::Short),
+            Some(b'"') => self.quoted(),
+            Some(first) => match self.natural() {
+                Some(number) => Ok(Scalar::Int(number)),
+                None => self.word(first),
+            },
+        }
+    }
+
+    /// Takes a number of up to 18 digits that stands right here, with the comma or space behind it.
+    #[inline(always)]
+    pub(super) fn natural(&mut self) -> Option<i64> {
+        let mut number = 0i64;
+        for (length, &byte) in self.text[self.at..].iter().enumerate() {
+            if !byte.is_ascii_digit() {
+                let separated = matches!(byte, b',' | b' ');
+                if !(1..19).contains(&length) || !(separated || ends(byte)) {
+                    return None;
+                }
+                self.at += length + usize::from(separated);
+                return Some(number);
             }
-            if self.text.get(at).is_some_and(|byte| ends(*byte))
-                && at - from < 19
-                && at > from + usize::from(first == b'-')
-            {
-                self.at = at;
-                return Ok(Scalar::Int(if first == b'-' { -number } else { number }));
+            number = number.wrapping_mul(10).wrapping_add(i64::from(byte - b'0'));
+        }
+        None
+    }
+
+    #[inline(always)]
+    fn quoted(&mut self) -> Result<Scalar<'a>, Trouble> {
+        let rest = &self.text[self.at..];
+        let mut end = 1;
+        loop {
+            match rest.get(end) {
+                None => return Err(Trouble::Short),
+                Some(b'"') => break,
+                Some(b'\\') => end += 2,
+                Some(_) => end += 1,
             }
         }
-        self.word(first)
+        self.at += end + 1;
+        Ok(Scalar::Text(&rest[1..end]))
     }
 
     fn word(&mut self, first: u8) -> Result<Scalar<'a>, Trouble> {
         let rest = &self.text[self.at..];
-        if first == b'"' {
-            let mut end = 1;
-            loop {
-                match rest.get(end).ok_or(Trouble::Short)? {
-                    b'"' => break,
-                    b'\\' => end += 2,
-                    _ => end += 1,
-                }
-            }
-            self.at += end + 1;
-            return Ok(Scalar::Text(&rest[1..end]));
-        }
         let keyword = usize::from(first == b':');
         let length = rest[keyword..].iter().take_while(|byte| !ends(**byte)).count();
         if length == 0 {
@@ -195,10 +233,12 @@ impl<'a> Scanner<'a> {
             b"nil" | b"null" => Scalar::Nil,
             b"true" => Scalar::Bool(true),
             b"false" => Scalar::Bool(false),
-            word => match std::str::from_utf8(word)
-                .ok()
-                .and_then(|word| word.trim_end_matches('N').parse().ok())
-            {
+            word => match std::str::from_utf8(word).ok().and_then(|word| {
+                word.trim_end_matches('N')
+                    .parse()
+                    .ok()
+                    .or_else(|| whole_float(word).filter(|_| word.contains(['.', 'e', 'E'])))
+            }) {
                 Some(number) => Scalar::Int(number),
                 None => Scalar::Text(word),
             },
@@ -213,24 +253,20 @@ impl<'a> Scanner<'a> {
             self.scalar()?;
             return Ok(&self.text[from..self.at]);
         }
-        let mut depth = 0usize;
+        let mut depth = 0isize;
         let mut quoted = false;
-        let mut at = from;
-        loop {
-            match self.text.get(at).ok_or(Trouble::Short)? {
-                b'"' => quoted = !quoted,
-                b'\\' if quoted => at += 1,
-                b'[' | b'(' | b'{' if !quoted => depth += 1,
-                b']' | b')' | b'}' if !quoted => {
-                    depth -= 1;
-                    if depth == 0 {
-                        self.at = at + 1;
-                        return Ok(&self.text[from..=at]);
-                    }
-                }
-                _ => {}
+        let mut bytes = self.text[from..].iter();
+        while let Some(&byte) = bytes.next() {
+            quoted ^= byte == b'"';
+            depth += isize::from(NESTING[usize::from(byte)]) * isize::from(!quoted);
+            if depth == 0 {
+                self.at = self.text.len() - bytes.len();
+                return Ok(&self.text[from..self.at]);
             }
-            at += 1;
+            if byte == b'\\' {
+                bytes.next();
+            }
         }
+        Err(Trouble::Short)
     }
 }

@@ -88,7 +88,7 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
         let pairs: Pairs = names
             .iter()
             .zip(row.iter())
-            .map(|(name, text)| (Edn::Text(Arc::clone(name)), cell(text)))
+            .map(|(name, text)| (Edn::Text(Arc::clone(name)), cell(text, separator)))
             .collect();
         match kind {
             Row::Operation => operations.take(pairs, line)?,
@@ -115,7 +115,7 @@ fn unreadable(error: &csv::Error) -> FormatError {
 }
 
 /// What a cell holds.
-fn cell(text: &str) -> Edn {
+fn cell(text: &str, separator: char) -> Edn {
     match text {
         "" | "NaN" | "nan" | "None" | "null" | "NULL" | "nil" | "NA" | "<NA>" => return Edn::Nil,
         "true" | "True" | "TRUE" => return Edn::Bool(true),
@@ -127,6 +127,15 @@ fn cell(text: &str) -> Edn {
     }
     if text.parse::<f64>().is_ok() && !text.starts_with(|first: char| first.is_alphabetic()) {
         return Edn::Number(text.into());
+    }
+    // Spreadsheets separate by semicolons where the comma is the decimal mark.
+    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    if separator == ';'
+        && text
+            .split_once(',')
+            .is_some_and(|(whole, rest)| digits(whole) && digits(rest))
+    {
+        return Edn::Number(text.replace(',', ".").into());
     }
     if text.starts_with(['[', '{', '(', '"']) {
         let mut reader = Reader::new(text.as_bytes(), Notation::Json);

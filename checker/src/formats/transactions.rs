@@ -19,8 +19,9 @@ use crate::transactions::{Object, Transactions};
 pub struct ReadTransactions {
     /// The transactions.
     pub transactions: Transactions,
-    /// Whether events stand in the order of their index, or else of their time.
-    pub in_order: bool,
+    /// Whether the file can be taken as it stands. It cannot if events are out of order, tie in time, lack their invocations or
+    /// have unusual fields: [`open`](super::open) reads those.
+    pub plain: bool,
     /// The number of the last line if it was cut short and left out.
     pub torn: Option<u64>,
 }
@@ -63,7 +64,7 @@ pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
     let torn = (!open.trim_ascii().is_empty()).then_some(began);
     Ok(ReadTransactions {
         transactions: recorder.transactions,
-        in_order: !recorder.disordered,
+        plain: !recorder.unusual,
         torn,
     })
 }
@@ -112,10 +113,10 @@ struct Event<'a> {
     kind: &'a [u8],
     f: &'a [u8],
     node: Option<&'a [u8]>,
-    index: Option<i64>,
-    time: u64,
-    /// Whether its index or time is no whole number: then the order has to be told elsewhere.
-    unclear: bool,
+    index: Option<u64>,
+    time: Option<u64>,
+    /// Whether a field is spelled in a way that only the general reader understands.
+    unusual: bool,
     version: Option<u64>,
     value: Option<&'a [u8]>,
 }
@@ -130,26 +131,33 @@ impl<'a> Event<'a> {
         while let Some(name) = scanner.name()? {
             match name {
                 b"value" => event.value = Some(scanner.datum()?),
-                b"process" | b"type" | b"f" | b"node" | b"index" | b"time" | b"version" => {
-                    match (name, scanner.scalar()?) {
-                        (b"process", Scalar::Int(number)) => event.process = u64::try_from(number).ok(),
-                        (b"process", Scalar::Text(b"nemesis")) => event.nemesis = true,
-                        (b"type", Scalar::Text(kind)) => event.kind = kind,
-                        (b"f", Scalar::Text(f)) => event.f = f,
-                        (b"node", Scalar::Text(node)) => event.node = Some(node),
-                        (b"index", Scalar::Int(index)) => event.index = Some(index),
-                        (b"version", Scalar::Int(version)) => event.version = u64::try_from(version).ok(),
-                        (b"time", Scalar::Int(time)) => event.time = u64::try_from(time).unwrap_or(0),
-                        (b"index" | b"time", Scalar::Text(_)) => event.unclear = true,
-                        _ => {}
-                    }
-                }
-                _ => {
+                b"process" => match scanner.scalar()? {
+                    Scalar::Text(b"nemesis") => event.nemesis = true,
+                    other => event.process = event.number(other),
+                },
+                b"index" => event.index = event.number(scanner.scalar()?),
+                b"time" => event.time = event.number(scanner.scalar()?),
+                b"version" => event.version = event.number(scanner.scalar()?),
+                b"type" => event.kind = scanner.scalar()?.text().unwrap_or_default(),
+                b"f" => event.f = scanner.scalar()?.text().unwrap_or_default(),
+                b"node" => event.node = scanner.scalar()?.text(),
+                other => {
+                    event.unusual |= other.first().is_some_and(u8::is_ascii_uppercase);
                     scanner.datum()?;
                 }
             }
         }
         Ok(Some(event))
+    }
+
+    /// A field that counts something; none for null and for Jepsen's -1.
+    #[inline(always)]
+    fn number(&mut self, scalar: Scalar) -> Option<u64> {
+        match scalar {
+            Scalar::Int(number @ -1..) => return u64::try_from(number).ok(),
+            other => self.unusual |= other != Scalar::Nil,
+        }
+        None
     }
 }
 
@@ -171,9 +179,11 @@ struct Recorder {
     index: u64,
     time: u64,
     /// The index that the file gave to the last event.
-    last_index: Option<i64>,
-    /// Whether an event stands behind one that came later.
-    disordered: bool,
+    last_index: Option<u64>,
+    /// The time of the last completion.
+    last_end: Option<u64>,
+    /// Whether the file cannot be taken as it stands.
+    unusual: bool,
     /// Whether any event tells its process.
     named: bool,
 }
@@ -190,12 +200,13 @@ impl Recorder {
         if event.nemesis {
             return Ok(true);
         }
-        self.disordered |= event.unclear;
-        self.disordered |= match event.index {
-            Some(index) => self.last_index.replace(index).is_some_and(|last| last >= index),
-            None => event.time < self.time && event.time > 0,
+        self.unusual |= event.unusual;
+        self.unusual |= match (event.index, event.time) {
+            (Some(index), _) => self.last_index.replace(index).is_some_and(|last| last >= index),
+            (None, Some(time)) => time < self.time || event.kind == b"invoke" && self.last_end == Some(time),
+            (None, None) => false,
         };
-        self.time = self.time.max(event.time);
+        self.time = self.time.max(event.time.unwrap_or(0));
         let at = Moment {
             index: self.index,
             time: self.time,
@@ -244,6 +255,8 @@ impl Recorder {
             }
         };
         let pending = self.pending.remove(&process);
+        self.unusual |= pending.is_none();
+        self.last_end = event.time;
         let own = event.value.filter(|value| !matches!(*value, b"null" | b"nil"));
         let asked = pending.as_ref().map(|pending| &*pending.value);
         let (steps, ok) = match outcome {
@@ -337,6 +350,9 @@ fn steps_of(transactions: &mut Transactions, text: &[u8], ended_well: bool) -> R
                         match scanner.scalar()? {
                             Scalar::Int(element) => transactions.element(key, element),
                             other => transactions.odd_element(key, &other.value()),
+                        }
+                        while let Some(element) = scanner.natural() {
+                            transactions.element(key, element);
                         }
                     }
                     transactions.read_list(key);

@@ -215,6 +215,7 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
             Held::Unknown(reason) => Some(format!("{key}{reason}")),
             _ => None,
         });
+        let open = open || judged().count() < keys.len();
         let unknown = unknown.or_else(|| open.then(|| "some keys were not decided".to_owned()));
         let (verdict, reason) = match (broken, unknown) {
             (Some(reason), _) => (Verdict::Invalid, reason),
@@ -233,6 +234,7 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
 /// The greatest of the keys' *k*.
 fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
     let bounds: Vec<(u64, Option<u64>)> = keys.iter().filter_map(|(_, levels)| levels.k).collect();
+    let open = open || bounds.len() < keys.len();
     let low = bounds.iter().map(|(low, _)| *low).max()?;
     let high = bounds
         .iter()
@@ -283,4 +285,30 @@ pub fn strongest(levels: &[Level]) -> Option<String> {
         .map(|level| &*level.name)
         .collect();
     (!names.is_empty()).then(|| names.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_level_holds_while_a_key_was_not_looked_at() {
+        let judged = KeyLevels {
+            held: vec![(Rank::Sequential, Held::Yes), (Rank::Regular, Held::Yes)],
+            k: Some((2, Some(2))),
+        };
+        let skipped = KeyLevels {
+            held: vec![(Rank::Sequential, Held::Unknown("too long".to_owned()))],
+            k: None,
+        };
+        let keys = [(String::new(), judged), (String::new(), skipped)];
+        let verdicts = |keys| {
+            merge(keys, false)
+                .iter()
+                .map(|level| level.verdict)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(verdicts(&keys[..1]), [Verdict::Valid; 3]);
+        assert_eq!(verdicts(&keys), [Verdict::Unknown; 3]);
+    }
 }

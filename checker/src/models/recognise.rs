@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::ModelName;
 use crate::history::{Function, History, Operation, Outcome, Value};
-use crate::transactions::TransactionModel;
+use crate::transactions::{TransactionModel, step_names};
 use crate::words;
 
 /// Models in the order in which they are tried: the first that knows all operations of a history is its own.
@@ -95,7 +95,7 @@ fn transactions(history: &History, functions: &[&Function]) -> Option<(&'static 
             .operations
             .iter()
             .flat_map(|operation| [&operation.argument, &operation.completion.value]);
-        values.filter_map(steps_of).flatten()
+        values.filter_map(step_names).flatten()
     };
     if has("txn") || (has("read") || has("write")) && steps().next().is_some() {
         return Some(if steps().any(|step| step == "append") {
@@ -115,28 +115,6 @@ fn transactions(history: &History, functions: &[&Function]) -> Option<(&'static 
     let reads = matches!(functions, [Function::Read]);
     let of_bank = has("transfer") || reads && history.operations.iter().all(shows_balances);
     (of_bank && !history.operations.is_empty()).then_some(("bank", "balances of accounts and transfers"))
-}
-
-/// The names of the steps of a transaction, `[["r", "x", 1], ["append", "y", 2]]`; none if it is another value.
-fn steps_of(value: &Value) -> Option<impl Iterator<Item = &str>> {
-    let name = |step: &'_ Value| match step {
-        Value::List(parts) => matches!(
-            &**parts,
-            [Value::Text(name), _] | [Value::Text(name), _, _]
-                if matches!(&**name, "r" | "w" | "read" | "write" | "append")
-        ),
-        _ => false,
-    };
-    let Value::List(steps) = value else { return None };
-    (!steps.is_empty() && steps.iter().all(name)).then(|| {
-        steps.iter().filter_map(|step| match step {
-            Value::List(parts) => match parts.first() {
-                Some(Value::Text(name)) => Some(&**name),
-                _ => None,
-            },
-            _ => None,
-        })
-    })
 }
 
 /// Whether a value is a map from accounts to integers, as maps are read: pairs, in the order of the accounts.

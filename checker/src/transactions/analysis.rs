@@ -401,7 +401,16 @@ impl Analysis<'_> {
 
     /// The answer to whether the history has a level.
     pub fn finding(&self, level: Level) -> Finding {
-        let verdict = self.verdict(level);
+        let idle = self
+            .transactions
+            .frames
+            .iter()
+            .all(|frame| frame.outcome != Outcome::Ok);
+        let verdict = if idle {
+            Verdict::Unknown
+        } else {
+            self.verdict(level)
+        };
         let names = |levels: &[Level]| {
             levels
                 .iter()
@@ -420,6 +429,7 @@ impl Analysis<'_> {
             Verdict::Valid => format!("The history is {level}; the strongest that holds: {strongest}."),
             Verdict::Unknown => match &self.fault {
                 Some(fault) => format!("Not decided: {fault}."),
+                None if idle => "Not decided: the history has no transaction that succeeded.".to_owned(),
                 None => format!(
                     "Nothing refutes {level}, and no order was found that shows it; what holds: {strongest}."
                 ),
@@ -488,14 +498,7 @@ impl Analysis<'_> {
             .map(|member| self.transactions.operation(member.number))
             .collect();
         operations.sort_by_key(|operation| operation.id);
-        let plain = words::sentence(evidence.anomaly.plain());
-        let name = Phenomenon {
-            anomaly: evidence.anomaly,
-            order: evidence.order,
-            count: 1,
-        }
-        .name();
-        let mut story = vec![format!("{plain} ({name}):")];
+        let mut story = vec![format!("{}:", evidence.title())];
         let members = evidence
             .members
             .iter()

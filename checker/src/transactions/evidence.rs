@@ -4,7 +4,7 @@ use crate::history::{Outcome, Value};
 use crate::words;
 
 use super::Object;
-use super::analysis::Analysis;
+use super::analysis::{Analysis, Phenomenon};
 use super::cycles::Cycle;
 use super::graph::{Kind, Order, Shape};
 use super::levels::Anomaly;
@@ -27,6 +27,22 @@ pub struct Evidence {
     pub is_whole: bool,
 }
 
+impl Evidence {
+    /// The anomaly by its plain and its technical name: `A write skew (G2-item)`.
+    pub fn title(&self) -> String {
+        let phenomenon = Phenomenon {
+            anomaly: self.anomaly,
+            order: self.order,
+            count: 1,
+        };
+        format!(
+            "{} ({})",
+            words::sentence(self.anomaly.plain()),
+            phenomenon.name()
+        )
+    }
+}
+
 /// A transaction of some evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
@@ -37,7 +53,7 @@ pub struct Member {
     pub label: String,
     /// Who ran it, where and when.
     pub run: String,
-    /// What it did, as far as that matters.
+    /// What it did, in its own order, as far as that matters.
     pub steps: Vec<String>,
 }
 
@@ -63,7 +79,7 @@ type Version = (u32, u32, u32);
 /// Collects the transactions that sentences speak of, and gives them labels.
 pub(super) struct Teller<'a> {
     pub analysis: &'a Analysis<'a>,
-    members: Vec<(u32, Vec<String>)>,
+    members: Vec<(u32, Vec<(Step, String)>)>,
 }
 
 impl<'a> Teller<'a> {
@@ -83,17 +99,18 @@ impl<'a> Teller<'a> {
         format!("T{}", at + 1)
     }
 
-    fn did(&mut self, number: u32, what: String) {
+    fn did(&mut self, number: u32, step: Step, what: String) {
         self.name(number);
-        if let Some((_, steps)) = self.members.iter_mut().find(|(known, _)| *known == number)
-            && !steps.contains(&what)
-        {
-            steps.push(what);
+        if let Some((_, steps)) = self.members.iter_mut().find(|(known, _)| *known == number) {
+            steps.push((step, what));
         }
     }
 
     pub(super) fn key(&self, key: u32) -> String {
-        plain(self.analysis.transactions.key_names.get(key))
+        match self.analysis.transactions.key_names.get(key) {
+            Value::Int(number) => format!("key {number}"),
+            name => plain(name),
+        }
     }
 
     pub(super) fn value(&self, key: u32, value: u32) -> String {
@@ -115,7 +132,7 @@ impl<'a> Teller<'a> {
             other => plain(&other),
         };
         let text = format!("read {} = {version}", self.key(key));
-        self.did(number, text.clone());
+        self.did(number, Step::Read { key, chain, len }, text.clone());
         text
     }
 
@@ -126,7 +143,7 @@ impl<'a> Teller<'a> {
             Object::Registers => "wrote",
         };
         let text = format!("{verb} {} to {}", self.value(key, value), self.key(key));
-        self.did(number, text.clone());
+        self.did(number, Step::Write { key, value }, text.clone());
         text
     }
 
@@ -343,7 +360,10 @@ impl<'a> Teller<'a> {
         conclusion: String,
     ) -> Evidence {
         let transactions = self.analysis.transactions;
-        let members = self.members.into_iter().enumerate().map(|(at, (number, steps))| {
+        let members = self.members.into_iter().enumerate().map(|(at, (number, noted))| {
+            let text_of = |step: &Step| Some(noted.iter().find(|(known, _)| known == step)?.1.clone());
+            let mut steps: Vec<String> = transactions.steps(number).iter().filter_map(text_of).collect();
+            steps.dedup();
             let operation = transactions.operation(number);
             let node = operation
                 .node
@@ -412,8 +432,13 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
         _ => None,
     };
     let is_whole = conclusion.is_some();
+    let next = if count == 2 {
+        "the other"
+    } else {
+        "the next, and the last before the first"
+    };
     let conclusion =
-        conclusion.unwrap_or_else(|| "so each of them would have to come before itself".to_owned());
+        conclusion.unwrap_or_else(|| format!("each would have to come before {next}, which is impossible"));
     Evidence {
         is_whole,
         ..teller.finish(Anomaly::of(cycle.shape), cycle.order, legs, conclusion)

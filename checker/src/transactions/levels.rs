@@ -83,6 +83,49 @@ impl Anomaly {
         }
     }
 
+    /// An explanation for readers who know SQL and not the literature.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Anomaly::GarbageRead => "A read returned a value that no transaction had written.",
+            Anomaly::DuplicateElements => "A write was sent once and applied twice.",
+            Anomaly::CyclicVersions => {
+                "The values of one key were seen in an order in which they cannot have been written."
+            }
+            Anomaly::DirtyWrite => "The writes of these transactions were applied in contradictory orders.",
+            Anomaly::AbortedRead | Anomaly::DirtyUpdate => {
+                "A transaction was recorded as rolled back, and what it wrote was visible all the same. If it only timed out, \
+                 the recorder has to call that `info`, not `fail`."
+            }
+            Anomaly::IncompatibleOrder => {
+                "A list only grows, so of two reads one has to begin with the other. These do not."
+            }
+            Anomaly::IntermediateRead => "A transaction saw the half-done work of another.",
+            Anomaly::FutureRead => "A transaction read a value before it wrote that value itself.",
+            Anomaly::CircularInformation => {
+                "A transaction saw the write of another that cannot have committed before it."
+            }
+            Anomaly::Internal => {
+                "A key changed within one transaction, or the transaction did not see its own write."
+            }
+            Anomaly::LostUpdate => {
+                "Two transactions read the same value, both changed it, and both committed. Had each added 1 to the value it \
+                 read, one of the increments would be lost."
+            }
+            Anomaly::ReadSkew => {
+                "A transaction missed a write that came before it: it read a state that was out of date, or parts of two states."
+            }
+            Anomaly::LongFork => {
+                "Readers disagree about which of two writes came first: each saw one without the other."
+            }
+            Anomaly::WriteSkew => {
+                "Transactions ran at the same time, read keys that the others were changing, and all committed without seeing \
+                 those changes. Run one after the other, the later would have seen the earlier. This breaks rules that a SELECT \
+                 checks before an UPDATE: two doctors each see that the other is on call, and both sign off. Snapshot isolation \
+                 allows it; SERIALIZABLE has to abort one of them."
+            }
+        }
+    }
+
     pub(super) fn of(shape: Shape) -> Self {
         match shape {
             Shape::Writes => Anomaly::DirtyWrite,

@@ -56,6 +56,7 @@ pub use graph::Order;
 pub use levels::{Anomaly, Isolation, Level, UnknownLevel};
 pub use model::{TransactionModel, UnknownTransactionModel};
 pub use online::Online;
+pub(crate) use record::step_names;
 pub use record::{Object, Transactions};
 pub use registers::Facts;
 

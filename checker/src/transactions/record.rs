@@ -26,7 +26,15 @@ impl Names {
         &self.values[number as usize]
     }
 
+    #[inline]
     pub(super) fn int(&mut self, value: i64) -> u32 {
+        match usize::try_from(value).ok().and_then(|at| self.small.get(at)) {
+            Some(&known) if known != NONE => known,
+            _ => self.new_or_large_int(value),
+        }
+    }
+
+    fn new_or_large_int(&mut self, value: i64) -> u32 {
         match usize::try_from(value) {
             Ok(at) if at < 4 * self.values.len() + 64 => {
                 if self.small.len() <= at {
@@ -331,7 +339,7 @@ impl Transactions {
         let mut ended: Vec<&Operation> = history
             .operations
             .iter()
-            .filter(|one| one.f == Function::Txn)
+            .filter(|one| is_transaction(one))
             .collect();
         ended.sort_by_key(|operation| operation.completion.at.map_or(u64::MAX, |at| at.index));
         for operation in ended {
@@ -421,4 +429,32 @@ impl Transactions {
             },
         }
     }
+}
+
+/// Whether an operation is a transaction. Jepsen's test for long forks calls its transactions `read` and `write`.
+fn is_transaction(operation: &Operation) -> bool {
+    let values = [&operation.argument, &operation.completion.value];
+    operation.f == Function::Txn || values.into_iter().any(|value| step_names(value).is_some())
+}
+
+/// The names of the steps of a transaction, `[["r", "x", 1], ["append", "y", 2]]`; none if it is another value.
+pub(crate) fn step_names(value: &Value) -> Option<impl Iterator<Item = &str>> {
+    let name = |step: &'_ Value| match step {
+        Value::List(parts) => matches!(
+            &**parts,
+            [Value::Text(name), _] | [Value::Text(name), _, _]
+                if matches!(&**name, "r" | "w" | "read" | "write" | "append")
+        ),
+        _ => false,
+    };
+    let Value::List(steps) = value else { return None };
+    (!steps.is_empty() && steps.iter().all(name)).then(|| {
+        steps.iter().filter_map(|step| match step {
+            Value::List(parts) => match parts.first() {
+                Some(Value::Text(name)) => Some(&**name),
+                _ => None,
+            },
+            _ => None,
+        })
+    })
 }

@@ -4,9 +4,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use perjury_checker::formats::{Format, Reading};
+use perjury_checker::judging::reconcile_orders;
 use perjury_checker::models::transactions_of;
 use perjury_checker::transactions::{
-    self, Bank, Level, Recognised, TransactionModel, Transactions, long_fork,
+    self, Bank, Level, Object, Recognised, TransactionModel, Transactions, long_fork,
 };
 use perjury_checker::{Finding, History};
 
@@ -83,31 +85,54 @@ impl Question {
         })
     }
 
-    /// Judges a file straight from its bytes, which takes little memory; none if it holds something else, or events that have
-    /// to be put in order first.
-    pub fn of_file(&self, file: &PathBuf, witness: bool, memory: &Memory) -> Result<Option<Found>, Unread> {
+    /// Judges a file straight from its bytes, which takes little memory; none if it holds something else, or needs the
+    /// general reader.
+    pub fn of_file(
+        &self,
+        file: &PathBuf,
+        format: Option<Format>,
+        witness: bool,
+        memory: &Memory,
+    ) -> Result<Option<(Found, Format)>, Unread> {
         if self.elsewhere || file == Path::new("-") || !file.is_file() {
             return Ok(None);
         }
-        let model = match self.model {
-            Some(model) => model,
-            None => match recognised(file)? {
-                Some(model) => model,
-                None => return Ok(None),
-            },
+        let mut head = Vec::new();
+        opened(file)?
+            .take(HEAD_BYTES)
+            .read_to_end(&mut head)
+            .map_err(Trouble::from)?;
+        let detected = Format::detect(&String::from_utf8_lossy(&head))
+            .filter(|detected| format.is_none_or(|format| format == *detected));
+        let (Some(model), Some(detected)) = (self.model.or_else(|| recognised(&head)), detected) else {
+            return Ok(None);
         };
         if model == TransactionModel::Bank {
             return Ok(None);
         }
         let fresh = read(&[file], memory, |input| Ok(transactions::read(input).ok()))?;
-        let Some(fresh) = fresh.filter(|fresh| fresh.in_order && fresh.torn.is_none()) else {
+        let Some(fresh) = fresh.filter(|fresh| fresh.plain && fresh.torn.is_none()) else {
             return Ok(None);
         };
-        Ok(Some(self.judge(model, &fresh.transactions, witness)?))
+        Ok(Some((self.judge(model, &fresh.transactions, witness)?, detected)))
+    }
+
+    /// Judges a file in every order that it leaves open; none if it holds something else.
+    pub fn of_reading(&self, reading: &Reading, witness: bool) -> Result<Option<Found>, Trouble> {
+        let Some(mut found) = self.of_history(&reading.history, witness)? else {
+            return Ok(None);
+        };
+        if let Some(in_order) = &reading.in_order
+            && let Some(strict) = self.of_history(&in_order.history, witness)?
+        {
+            found.finding = reconcile_orders(reading, found.finding, strict.finding);
+            found.order = strict.order;
+        }
+        Ok(Some(found))
     }
 
     /// Judges a history; none if it holds something else.
-    pub fn of_history(&self, history: &History, witness: bool) -> Result<Option<Found>, Trouble> {
+    fn of_history(&self, history: &History, witness: bool) -> Result<Option<Found>, Trouble> {
         if self.elsewhere {
             return Ok(None);
         }
@@ -157,7 +182,11 @@ impl Question {
         let analysis = transactions::analyse(all);
         let order = analysis.serial_order().filter(|_| witness);
         Ok(Found {
-            model,
+            model: match all.object() {
+                _ if all.is_empty() => model,
+                Object::Lists => TransactionModel::ListAppend,
+                Object::Registers => TransactionModel::RwRegister,
+            },
             finding: analysis.finding(self.level.unwrap_or_default()),
             order: order.into_iter().flatten().collect(),
         })
@@ -165,13 +194,11 @@ impl Question {
 }
 
 /// What a file's beginning shows to be in it.
-fn recognised(file: &Path) -> Result<Option<TransactionModel>, Trouble> {
-    let mut head = Vec::new();
-    opened(file)?.take(HEAD_BYTES).read_to_end(&mut head)?;
-    Ok(transactions::recognise(&head).map(|recognised| match recognised {
+fn recognised(head: &[u8]) -> Option<TransactionModel> {
+    transactions::recognise(head).map(|recognised| match recognised {
         // Which of both it is shows when all is read.
         Recognised::Transactions => TransactionModel::ListAppend,
         Recognised::LongFork => TransactionModel::LongFork,
         Recognised::Bank => TransactionModel::Bank,
-    }))
+    })
 }

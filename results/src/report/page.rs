@@ -16,7 +16,7 @@ use super::logs::Logs;
 use super::messages;
 use super::picture::Picture;
 use super::quorum::Quorums;
-use super::ring::{Ring, Rings};
+use super::ring::{self, Proof, Proofs, Ring};
 use super::story::{self, Piece, Sentence};
 use super::tables::{self, FaultRow, Judgement, Table};
 use super::timeline::Timeline;
@@ -140,7 +140,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
     let sentence = headline::sentence(evidence);
     let word = headline::word(evidence);
     let logs = Logs::of(evidence);
-    let rings = Rings::of(evidence);
+    let proofs = Proofs::of(evidence);
     let page = Page {
         policy: policy(SCRIPT, "'none'"),
         style: STYLE,
@@ -174,9 +174,15 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
             .into_iter()
             .take(WITNESSES)
             .enumerate()
-            .map(|(position, (finding, witness))| Case {
-                ring: rings.ring(finding, witness),
-                ..case(evidence, &logs, position + 1, finding, witness)
+            .map(|(position, (finding, witness))| {
+                case(
+                    evidence,
+                    &logs,
+                    position + 1,
+                    finding,
+                    witness,
+                    proofs.find(finding, witness),
+                )
             })
             .collect(),
         message_counts: evidence
@@ -276,6 +282,9 @@ pub(super) fn chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
     ));
     chips.push(("lasted", words::duration(evidence.end())));
     chips.push(("seed", test.seed.to_string()));
+    if test.is_recorded() {
+        chips.retain(|(name, _)| ["system", "operations"].contains(name));
+    }
     for (_, value) in &mut chips {
         *value = words::tame(value, 100);
     }
@@ -288,8 +297,10 @@ fn case(
     number: usize,
     finding: &perjury_checker::Finding,
     witness: &Witness,
+    proof: Option<&Proof>,
 ) -> Case {
-    let (story, untold) = story::tell(evidence, logs, witness);
+    let members = proof.map_or(&[][..], |proof| &proof.members);
+    let (story, untold) = story::tell(evidence, logs, witness, members);
     let small = witness.operations.len() <= DRAWN;
     let mut pictures: Vec<Drawn> = witness
         .orders
@@ -318,8 +329,14 @@ fn case(
         })
         .collect();
     if pictures.is_empty() && small && !witness.operations.is_empty() {
+        let mut picture = Picture::draw(evidence, witness, None);
+        for interval in &mut picture.boxes {
+            if let Some(member) = members.iter().find(|member| member.operation == interval.id) {
+                interval.label.clone_from(&member.label);
+            }
+        }
         pictures.push(Drawn {
-            picture: Some(Picture::draw(evidence, witness, None)),
+            picture: Some(picture),
             steps: Vec::new(),
             stuck: Vec::new(),
         });
@@ -333,10 +350,10 @@ fn case(
             .map(|key| words::tame(key, 60))
             .unwrap_or_default(),
         sentence: words::tame(&finding.sentence, 1_000),
-        argument: story::argument(witness),
+        argument: proof.map_or_else(|| story::argument(witness), story::explain_anomaly),
         story,
         untold,
-        ring: None,
+        ring: proof.filter(|proof| !proof.legs.is_empty()).map(ring::draw),
         pictures,
         rows: witness
             .operations

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use perjury_checker::transactions::{Evidence as Proof, Level, Phenomenon, Transactions, analyse};
-use perjury_checker::{Finding, Function, Operation, Verdict, Witness};
+pub(super) use perjury_checker::transactions::Evidence as Proof;
+use perjury_checker::transactions::{Leg, Level, Transactions, analyse};
+use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
 use crate::{names, words};
@@ -57,13 +58,13 @@ pub(crate) struct Arrow {
     pub label: String,
 }
 
-/// The rings of a run, by the operations that are part of them.
-pub(crate) struct Rings(BTreeMap<(String, Vec<usize>), Proof>);
+/// The proofs of anomalies in a run, by the operations that are part of them.
+pub(crate) struct Proofs(BTreeMap<(String, Vec<usize>), Vec<Proof>>);
 
-impl Rings {
+impl Proofs {
     /// Analyses the history again, if transactions were found to be wrong: a verdict keeps their story, not its parts.
     pub(crate) fn of(evidence: &Evidence) -> Self {
-        let mut rings = BTreeMap::new();
+        let mut proofs: BTreeMap<_, Vec<Proof>> = BTreeMap::new();
         let findings = evidence.verdict.iter().flat_map(|verdict| &verdict.findings);
         let levels = findings
             .filter(|finding| finding.verdict == Verdict::Invalid)
@@ -79,25 +80,32 @@ impl Rings {
                 let proof = named(proof, evidence);
                 let mut members: Vec<usize> = proof.members.iter().map(|member| member.operation).collect();
                 members.sort_unstable();
-                rings.entry((finding.property.clone(), members)).or_insert(proof);
+                proofs
+                    .entry((finding.property.clone(), members))
+                    .or_default()
+                    .push(proof);
             }
         }
-        Rings(rings)
+        Proofs(proofs)
     }
 
-    /// That of a witness, if it has one.
-    pub(crate) fn ring(&self, finding: &Finding, witness: &Witness) -> Option<Ring> {
-        let transaction = |operation: &Operation| operation.f == Function::Txn;
-        if !witness.operations.iter().all(transaction) {
-            return None;
-        }
+    /// The proof behind a witness, if it is small enough to be drawn.
+    pub(crate) fn find(&self, finding: &Finding, witness: &Witness) -> Option<&Proof> {
         let members = witness.operations.iter();
         let mut members: Vec<usize> = members
             .map(|operation| operation.invoked.index as usize)
             .collect();
         members.sort_unstable();
-        let proof = self.0.get(&(finding.property.clone(), members))?;
-        (1..=MOST).contains(&proof.legs.len()).then(|| draw(proof))
+        // The same transactions may show several anomalies, which come in the order of their witnesses.
+        let earlier = finding
+            .witnesses
+            .iter()
+            .take_while(|other| !std::ptr::eq(*other, witness));
+        let place = earlier
+            .filter(|other| other.operations == witness.operations)
+            .count();
+        let proof = self.0.get(&(finding.property.clone(), members))?.get(place)?;
+        (proof.legs.len() <= MOST).then_some(proof)
     }
 }
 
@@ -117,7 +125,8 @@ fn named(mut proof: Proof, evidence: &Evidence) -> Proof {
     proof
 }
 
-fn draw(proof: &Proof) -> Ring {
+/// Lays out the cycle of a proof.
+pub(super) fn draw(proof: &Proof) -> Ring {
     let count = proof.legs.len();
     let mut y = 8.0;
     let (mut boxes, mut arrows) = (Vec::new(), Vec::new());
@@ -163,18 +172,12 @@ fn draw(proof: &Proof) -> Ring {
             y = low + 8.0;
         }
     }
-    let phenomenon = Phenomenon {
-        anomaly: proof.anomaly,
-        order: proof.order,
-        count: 1,
+    let reason = |leg: &Leg| {
+        let [from, to] = [leg.from, leg.to].map(|place| &proof.members[place].label);
+        format!("{from} comes before {to}: {}", words::tame(&leg.reason, 400))
     };
-    let reason = |leg: &perjury_checker::transactions::Leg| words::tame(&leg.reason, 400);
-    let mut conclusion = words::tame(&proof.conclusion, 400);
-    if let Some(first) = conclusion.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
     Ring {
-        name: format!("{} ({})", proof.anomaly.plain(), phenomenon.name()),
+        name: proof.title(),
         width: WIDTH,
         height: y,
         boxes,
@@ -185,6 +188,6 @@ fn draw(proof: &Proof) -> Ring {
             .filter(|_| !proof.is_whole)
             .map(reason)
             .collect(),
-        conclusion,
+        conclusion: words::sentence(&words::tame(&proof.conclusion, 400)),
     }
 }

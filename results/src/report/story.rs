@@ -1,6 +1,7 @@
 //! What happened, in the order in which it happened: who asked what and was told what, what was broken, who led.
 //! Every sentence is made from the evidence, and every name links to what it names.
 
+use perjury_checker::transactions::{Evidence as Proof, Member};
 use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 
@@ -52,8 +53,13 @@ impl Piece {
     }
 }
 
-/// Tells what happened around a witness.
-pub(crate) fn tell(evidence: &Evidence, logs: &Logs, witness: &Witness) -> (Vec<Sentence>, usize) {
+/// Tells what happened around a witness. `members` are its transactions, if it is about isolation.
+pub(crate) fn tell(
+    evidence: &Evidence,
+    logs: &Logs,
+    witness: &Witness,
+    members: &[Member],
+) -> (Vec<Sentence>, usize) {
     let (mut from, to) = span(witness);
     if witness.operations.is_empty() {
         // What the nodes wrote down came of what had been broken and who had led shortly before.
@@ -68,7 +74,10 @@ pub(crate) fn tell(evidence: &Evidence, logs: &Logs, witness: &Witness) -> (Vec<
             format!("Client {}", operation.process),
             format!("op-{}", operation.id),
         )];
-        pieces.extend(linked(operation, alike, witness));
+        match members.iter().find(|member| member.operation == operation.id) {
+            Some(member) => pieces.push(describe_transaction(operation, member)),
+            None => pieces.extend(linked(operation, alike, witness)),
+        }
         let sentence = Sentence {
             when: words::moment(operation.invoked.time),
             kind: if lie { "lie" } else { "op" },
@@ -82,6 +91,40 @@ pub(crate) fn tell(evidence: &Evidence, logs: &Logs, witness: &Witness) -> (Vec<
         told.into_iter().map(|(_, _, sentence)| sentence).collect(),
         untold,
     )
+}
+
+/// A transaction with only the steps that the proof needs.
+fn describe_transaction(operation: &Operation, member: &Member) -> Piece {
+    let end = match operation.completion.outcome {
+        Outcome::Ok => "It committed",
+        Outcome::Fail => "It failed",
+        Outcome::Info => "Its outcome is unknown",
+    };
+    let steps = match member.steps.is_empty() {
+        true => String::new(),
+        false => format!(", which {}", words::tame(&member.steps.join(", then "), 400)),
+    };
+    Piece::plain(format!(
+        " ran transaction {}{steps}. {end}{}.",
+        member.label,
+        why(operation)
+    ))
+}
+
+/// The name of an anomaly and what it means. The conclusion of a cycle stands under its ring instead.
+pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
+    let mut paragraphs = vec![proof.title()];
+    if proof.legs.is_empty() {
+        paragraphs.push(format!(
+            "{}.",
+            words::sentence(&words::tame(&proof.conclusion, 2_000))
+        ));
+    }
+    paragraphs.push(proof.anomaly.explanation().to_owned());
+    paragraphs
+        .into_iter()
+        .map(|text| vec![Piece::plain(text)])
+        .collect()
 }
 
 /// What an operation did, as [`predicate`] tells it; the value that it saw links to the operation that wrote it, if that

@@ -53,6 +53,9 @@ pub(crate) fn judgements(evidence: &Evidence) -> Vec<Judgement> {
         sentence: sentence(finding, verdict),
         method: method(finding),
     }));
+    if verdict.is_check_only() {
+        return rows;
+    }
     rows.push(coverage(evidence, verdict));
     rows.push(system(verdict));
     if !troubled {
@@ -432,6 +435,10 @@ pub(crate) fn facts(evidence: &Evidence) -> Vec<(&'static str, String)> {
                 ),
             ));
         }
+    }
+    if test.is_recorded() {
+        const KNOWN: [&str; 6] = ["run", "test", "operations", "perjury", "checked for", "exit code"];
+        facts.retain(|(name, _)| KNOWN.contains(name));
     }
     for (_, value) in &mut facts {
         *value = words::tame(value, 400);

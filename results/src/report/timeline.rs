@@ -200,11 +200,10 @@ fn lanes(evidence: &Evidence) -> usize {
         .iter()
         .map(|operation| operation.process)
         .max()
-        .map_or(0, |most| most + 1);
-    evidence
-        .test
-        .concurrency
-        .max(1)
+        .map_or(0, |most| most.saturating_add(1));
+    Some(evidence.test.concurrency)
+        .filter(|known| *known > 0)
+        .unwrap_or(usize::MAX)
         .min(usize::try_from(most).unwrap_or(usize::MAX).max(1))
         .min(256)
 }

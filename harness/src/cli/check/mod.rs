@@ -21,7 +21,6 @@ use perjury_runner::exit;
 use super::{Outcome, Trouble, ci, ran, transactions};
 use args::CheckArgs;
 use memory::Memory;
-use record::RECORDED;
 use source::{Source, Unread};
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
@@ -46,6 +45,10 @@ pub fn check(args: &CheckArgs) -> Outcome {
             Err(Trouble::Usage(why)) => {
                 say!("error: {why}");
                 exit::USAGE
+            }
+            Err(Trouble::Harness(why)) => {
+                say!("error: {why}");
+                exit::HARNESS
             }
             code => code?,
         });
@@ -118,7 +121,11 @@ impl<'a> How<'a> {
         drop(out);
         let code = exit::worst(judged.findings.iter().map(code_of));
         if self.keeps() {
-            record::keep(self.args, file, judged, code)?;
+            match record::keep(self.args, file, judged, code) {
+                // A proven violation stands even if it cannot be stored.
+                Err(Trouble::Harness(why)) if code == exit::VIOLATION => say!("error: {why}"),
+                kept => kept?,
+            }
         }
         Ok(code)
     }
@@ -133,9 +140,15 @@ impl<'a> How<'a> {
         let witness = self.args.witness;
         if let Source::Files(files) = &source
             && let ([file], false) = (&files[..], self.keeps())
-            && let Some(found) = self.transactions.of_file(file, witness, &self.memory)?
+            && let Some((found, format)) =
+                self.transactions
+                    .of_file(file, self.format, witness, &self.memory)?
         {
-            return Ok(self.found(found, Reading::default(), None, began));
+            let reading = Reading {
+                format: Some(format),
+                ..Reading::default()
+            };
+            return Ok(self.found(found, reading, None, began));
         }
         let (run, reading) = match source {
             Source::Run(run) => {
@@ -154,11 +167,11 @@ impl<'a> How<'a> {
             Some(run) if self.question.model.is_none() => Some(run.test().map_err(Trouble::from)?),
             _ => None,
         };
-        let promised = record.filter(|record| record.environment != RECORDED);
+        let promised = record.filter(|record| !record.is_recorded());
         let asked = self.transactions.model.is_some() || self.transactions.level.is_some();
         if promised.is_none() || asked {
             let began = Instant::now();
-            if let Some(found) = self.transactions.of_history(&reading.history, witness)? {
+            if let Some(found) = self.transactions.of_reading(&reading, witness)? {
                 return Ok(self.found(found, reading, run, began));
             }
         }
@@ -198,7 +211,7 @@ impl<'a> How<'a> {
             findings: vec![found.finding],
             read_as: ReadAs {
                 format: reading.format.map(Format::name),
-                model: self.args.model.is_none().then(|| found.model.name()),
+                model: (self.transactions.model != Some(found.model)).then(|| found.model.name()),
                 order: reading.sorted_by.map(|order| order.to_string()),
                 completions_only: reading.completions_only,
                 ..ReadAs::default()

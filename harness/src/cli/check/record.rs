@@ -13,9 +13,6 @@ use super::Judged;
 use super::args::CheckArgs;
 use crate::cli::{Trouble, ci, spec, verdict};
 
-/// The environment of runs that are histories from elsewhere.
-pub const RECORDED: &str = "recorded";
-
 /// Keeps a judged history, as far as that was asked for.
 pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(), Trouble> {
     let Judged {
@@ -42,12 +39,12 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
     let evidence = match &run {
         Some(run) => Evidence {
             test,
-            verdict: Some(verdict),
+            verdict: Some(verdict.clone()),
             ..run.evidence()?
         },
         None => Evidence {
             test,
-            verdict: Some(verdict),
+            verdict: Some(verdict.clone()),
             history: reading.history,
             history_problem: None,
             faults: Vec::new(),
@@ -57,7 +54,8 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
             likelihood: None,
             agreement: None,
         },
-    };
+    }
+    .named();
     ci::tell(&evidence);
     if let Some(path) = &args.report {
         let trouble = |why: String| Trouble::Harness(format!("{}: {why}", path.display()));
@@ -66,16 +64,7 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
         say!("report: {}", path.display());
     }
     if let Some(store) = &args.store {
-        let Evidence {
-            test,
-            verdict: Some(verdict),
-            history,
-            ..
-        } = evidence
-        else {
-            return Ok(());
-        };
-        let folder = write(store, &test, &verdict, history.into_events())?;
+        let folder = write(store, &evidence.test, &verdict, evidence.history.into_events())?;
         say!("kept in {}", folder.display());
     }
     Ok(())
@@ -108,7 +97,7 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
         system: "recorded elsewhere".to_owned(),
         workload: args.model.clone().unwrap_or_else(|| "as recorded".to_owned()),
         nemesis: Vec::new(),
-        environment: RECORDED.to_owned(),
+        environment: TestRecord::RECORDED.to_owned(),
         nodes: 0,
         concurrency: 0,
         rate: 0.0,

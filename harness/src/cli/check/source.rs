@@ -8,7 +8,6 @@ use perjury_checker::formats::{self, Format, FormatError, Reading};
 use perjury_results::RunFolder;
 
 use super::memory::{Memory, Watched};
-use super::record::RECORDED;
 use crate::cli::{Trouble, export};
 
 /// Whatever can be judged.
@@ -89,7 +88,7 @@ impl From<Trouble> for Unread {
 /// Reads the history of a run, in which nothing has to be guessed, unless it is one from elsewhere.
 pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
     let file = run.history();
-    if run.test().is_ok_and(|test| test.environment == RECORDED) {
+    if run.test().is_ok_and(|test| test.is_recorded()) {
         let reading = read(&[&file], memory, |input| {
             formats::open(input, Some(Format::Jsonl))
         })?;

@@ -1,5 +1,7 @@
 //! Histories as recorders of all sorts write them, each with the right answer and no option given.
 
+mod times;
+
 use perjury_checker::formats::{Format, open};
 use perjury_checker::judging::{Judgement, Question, judge};
 use perjury_checker::models::NilRead;
@@ -572,29 +574,4 @@ fn a_text_is_the_same_in_whatever_encoding_it_is_saved() {
             "{bytes:?}"
         );
     }
-}
-
-#[test]
-fn times_with_a_fraction_are_seconds_from_the_first_on() {
-    let line = |process: u64, kind: &str, f: &str, value: &str, time: &str| {
-        format!(
-            "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value},\"time\":{time}}}\n"
-        )
-    };
-    let file = [
-        line(0, "invoke", "write", "1", "1"),
-        line(0, "ok", "write", "1", "2"),
-        line(1, "invoke", "read", "null", "2.5"),
-        line(1, "ok", "read", "1", "3"),
-        line(2, "invoke", "write", "2", "0.5"),
-        line(2, "ok", "write", "2", "0.75"),
-    ]
-    .concat();
-    expect(&file, Verdict::Valid, &["order by time"]);
-    assert_eq!(
-        open(file.as_bytes(), None).unwrap().history.operations[1]
-            .invoked
-            .time,
-        1_000_000_000
-    );
 }

@@ -1,0 +1,83 @@
+//! Times as recorders write them, converted to nanoseconds.
+
+use jiff::tz::Offset;
+use jiff::{Timestamp, civil};
+
+use super::FormatError;
+use super::edn::Edn;
+
+/// Nanoseconds in a second, a millisecond and a microsecond.
+const UNITS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
+
+/// The unit of a file's times: nanoseconds, unless one of them has a fraction. Then they are seconds, or the largest smaller
+/// unit in which that time fits: milliseconds since 1970 are too many to be seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Clock {
+    unit_ns: Option<u64>,
+}
+
+impl Clock {
+    /// A time in nanoseconds; none for null and for -1, which Jepsen writes where it has none.
+    ///
+    /// # Errors
+    /// If it is no time. Ignoring it would put events in an order in which they did not happen.
+    pub(super) fn read(&mut self, datum: &Edn, line: u64) -> Result<Option<u64>, FormatError> {
+        let time = match datum {
+            Edn::Nil | Edn::Int(-1) => return Ok(None),
+            Edn::Int(number) => {
+                let time = u64::try_from(*number).ok().and_then(|whole| self.scale(whole));
+                time.ok_or_else(|| unreadable(&number.to_string(), line))
+            }
+            Edn::Number(text) | Edn::Text(text) | Edn::Symbol(text) => {
+                self.parse(text.trim()).ok_or_else(|| unreadable(text, line))
+            }
+            _ => Err(unreadable("…", line)),
+        };
+        time.map(Some)
+    }
+
+    /// A whole number of this clock's units in nanoseconds; none if that is too large.
+    pub(super) fn scale(self, whole: u64) -> Option<u64> {
+        whole.checked_mul(self.unit_ns.unwrap_or(1))
+    }
+
+    fn parse(&mut self, text: &str) -> Option<u64> {
+        if let Ok(whole) = text.parse() {
+            return self.scale(whole);
+        }
+        let Ok(number) = text.parse::<f64>() else {
+            return parse_date(text);
+        };
+        if !(0.0..u64::MAX as f64).contains(&number) {
+            return None;
+        }
+        if number.fract() == 0.0 {
+            return self.scale(number as u64);
+        }
+        let fits = |unit: &u64| number * (*unit as f64) < i64::MAX as f64;
+        let unit = *self
+            .unit_ns
+            .get_or_insert_with(|| UNITS_NS.into_iter().find(fits).unwrap_or(1));
+        self.scale(number as u64)?
+            .checked_add((number.fract() * unit as f64).round() as u64)
+    }
+}
+
+/// Nanoseconds since 1970 of a time in ISO 8601; one without an offset is in UTC.
+fn parse_date(text: &str) -> Option<u64> {
+    let in_utc = || {
+        Offset::UTC
+            .to_timestamp(text.parse::<civil::DateTime>().ok()?)
+            .ok()
+    };
+    let timestamp = text.parse::<Timestamp>().ok().or_else(in_utc)?;
+    u64::try_from(timestamp.as_nanosecond()).ok()
+}
+
+fn unreadable(text: &str, line: u64) -> FormatError {
+    FormatError::new(
+        line,
+        format!("the time {text:?} cannot be read, or is out of range"),
+        "write nanoseconds from 0 up without separators, seconds as 12.5, or 2026-01-31T12:00:00.125Z",
+    )
+}
