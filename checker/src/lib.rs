@@ -153,6 +153,7 @@
 
 pub mod budget;
 pub mod cap;
+mod check;
 mod collections;
 pub mod commitment;
 pub mod convergence;

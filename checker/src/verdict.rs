@@ -4,9 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Key, Operation, Value};
-use crate::levels::{self, Level};
-use crate::linearizability::Linearization;
+use crate::history::{History, Key, Operation, Value};
 use crate::words;
 
 /// What was decided. Merging verdicts takes the greatest: `invalid` over `unknown` over `valid`.
@@ -59,7 +57,7 @@ pub struct Finding {
 impl Finding {
     /// How bad a violation is: `Not linearizable; still: regular, monotonic reads.` None where nothing was asked.
     pub fn still(&self) -> Option<String> {
-        let held = match levels::strongest(&self.levels) {
+        let held = match strongest(&self.levels) {
             _ if self.levels.is_empty() => return None,
             Some(held) => held,
             None if self.levels.iter().any(|level| level.verdict == Verdict::Unknown) => {
@@ -154,4 +152,61 @@ pub struct Stuck {
     pub operation: usize,
     /// Why.
     pub reason: String,
+}
+
+/// A legal order of one key's operations. It holds every operation that constrains the model and happened, and
+/// of those whose outcome is unknown the ones that took effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Linearization {
+    /// The key; none where the model has a single object.
+    pub key: Option<Key>,
+    /// The operations' ids, in the order in which they take effect.
+    pub order: Vec<usize>,
+}
+
+impl Linearization {
+    /// The order in words, a line for each operation of the history that it is of.
+    pub fn in_words<'a>(&'a self, history: &'a History) -> impl Iterator<Item = String> + 'a {
+        let operations = self.order.iter().filter_map(|&id| history.operations.get(id));
+        operations.map(words::did)
+    }
+}
+
+/// One of the weaker properties, judged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Level {
+    /// Its name, as the end of a sentence: `sequentially consistent per key`, `regular`, `2-atomic`, …
+    pub name: String,
+    /// Whether the history has it.
+    pub verdict: Verdict,
+    /// Why it has not, or why that is unknown; empty where it has.
+    pub reason: String,
+}
+
+pub(crate) const SEQUENTIAL: &str = "sequentially consistent per key";
+pub(crate) const REGULAR: &str = "regular";
+pub(crate) const SAFE: &str = "safe";
+const SESSION_GUARANTEES: [&str; 4] = [
+    "monotonic reads",
+    "monotonic writes",
+    "read your writes",
+    "writes follow reads",
+];
+
+/// The strongest levels that still hold, in a few words; none if there are none. What others imply is left out.
+pub fn strongest(levels: &[Level]) -> Option<String> {
+    let holds = |name: &str| {
+        let mut named = levels.iter().filter(|level| level.name == name);
+        named.any(|level| level.verdict == Verdict::Valid)
+    };
+    let implied = |level: &Level| {
+        (level.name == SAFE && holds(REGULAR))
+            || (SESSION_GUARANTEES.contains(&&*level.name) && holds(SEQUENTIAL))
+    };
+    let names: Vec<&str> = levels
+        .iter()
+        .filter(|level| level.verdict == Verdict::Valid && !implied(level))
+        .map(|level| &*level.name)
+        .collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }

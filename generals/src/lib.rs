@@ -1,5 +1,7 @@
 //! The Byzantine generals: loyal nodes have to agree although others lie.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! A *commander* orders to attack or to retreat. All loyal lieutenants have to do the same (IC1), and what a loyal
 //! commander ordered (IC2). One traitor among three generals prevents it:
 //!

@@ -1,5 +1,7 @@
 //! The control node: it runs a test's cluster as real processes, breaks it, and asks it questions.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! [`bundled`] runs the systems that come with the program, [`foreign`] those that others wrote, on a network of [`net`];
 //! [`host`] starts processes and sees to it that they end.
 //! [`subprocess`] is to be called first thing in `main`, since nodes and the guard are this same program.

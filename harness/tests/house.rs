@@ -1,6 +1,6 @@
 //! The rules of the house that no compiler checks: which crate may know of which, and habits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 fn root() -> PathBuf {
@@ -172,5 +172,74 @@ fn what_decides_takes_time_and_chance_as_inputs() {
         for banned in BANNED {
             assert!(!text.contains(banned), "{} uses {banned}", file.display());
         }
+    }
+}
+
+#[test]
+fn every_crate_but_the_checker_says_that_it_is_internal() {
+    for (folder, _) in STANDS_ON {
+        let page = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).expect("a library");
+        assert_eq!(
+            page.contains("This crate is internal"),
+            folder != "checker",
+            "{folder}"
+        );
+    }
+}
+
+/// The names that follow `crate::` in a file's code. Comments, unit tests and re-exports do not count.
+fn imported_modules(text: &str) -> Vec<String> {
+    let lines = text
+        .lines()
+        .take_while(|line| *line != "#[cfg(test)]")
+        .map(str::trim);
+    let code: String = lines
+        .filter(|line| !line.starts_with("//") && !line.starts_with("pub use"))
+        .collect();
+    let head = |path: &str| {
+        path.trim()
+            .chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect()
+    };
+    let mut names = Vec::new();
+    for path in code.split("crate::").skip(1) {
+        match path.strip_prefix('{').and_then(|group| group.split_once(';')) {
+            Some((group, _)) => names.extend(group.split(',').map(head)),
+            None => names.push(head(path)),
+        }
+    }
+    names
+}
+
+#[test]
+fn modules_import_each_other_in_no_circle() {
+    // `models` holds the trait that every method takes, and also the catalogue that calls the methods by a model's name.
+    for (folder, exempt) in [("checker", &["models"][..]), ("results", &[])] {
+        let source = root().join(folder).join("src");
+        let mut files = Vec::new();
+        sources(&source, &mut files);
+        let mut imports: BTreeSet<(String, String)> = BTreeSet::new();
+        for file in files {
+            let path = file
+                .strip_prefix(&source)
+                .expect("a file of the crate")
+                .with_extension("");
+            let module = path.iter().next().expect("a name").to_string_lossy().into_owned();
+            let text = std::fs::read_to_string(&file).expect("a source file");
+            imports.extend(
+                imported_modules(&text)
+                    .into_iter()
+                    .map(|other| (module.clone(), other)),
+            );
+        }
+        imports.retain(|(from, to)| from != to && !exempt.contains(&from.as_str()));
+        assert!(imports.len() > 20, "only {imports:?} were found in {folder}");
+        // Imports are peeled off at both ends until only circles are left.
+        for _ in 0..imports.len() {
+            let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
+            imports.retain(|(from, to)| imported.contains(from) && importers.contains(to));
+        }
+        assert!(imports.is_empty(), "a circle in {folder}: {imports:?}");
     }
 }

@@ -1,5 +1,7 @@
 //! What proof of work buys: how probable it is that a payment is undone after so many confirmations.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! [`race`] lets honest miners and an attacker find blocks, with a network that delays blocks or is partitioned for a
 //! while; [`formula`] says what is expected of a network that does neither. Time is counted in mean intervals between two
 //! blocks.

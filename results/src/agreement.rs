@@ -6,13 +6,7 @@ use perjury_generals::{Messages, Order, Told};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
-use crate::error::StoreError;
-use crate::files::{read_versioned, write_json};
-use crate::folder::RunFolder;
-use crate::record::SCHEMA;
 use crate::words;
-
-const AGREEMENT: &str = "agreement.json";
 
 /// `agreement.json`: how many agreements were tried, and one of them whole: the smallest that broke a promise, or one that
 /// held against traitors.
@@ -70,27 +64,5 @@ impl TriedRecord {
             words::plural(self.agreements, "agreement"),
             words::plural(self.lies, "lie")
         )
-    }
-}
-
-impl RunFolder {
-    /// The agreement that the run is about, if it is about generals.
-    ///
-    /// # Errors
-    /// If it is there, but damaged or of a newer schema.
-    pub fn agreement(&self) -> Result<Option<AgreementRecord>, StoreError> {
-        match read_versioned(&self.path().join(AGREEMENT), SCHEMA) {
-            Ok(record) => Ok(Some(record)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Keeps it, for the reports that are written from then on.
-    ///
-    /// # Errors
-    /// If it cannot be written.
-    pub fn write_agreement(&self, record: &AgreementRecord) -> Result<(), StoreError> {
-        write_json(&self.path().join(AGREEMENT), record)
     }
 }

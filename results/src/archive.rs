@@ -8,7 +8,8 @@ use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 use crate::error::StoreError;
-use crate::folder::{LOCK, RunFolder, TEST};
+use crate::folder::RunFolder;
+use crate::layout::{LOCK, TEST};
 
 /// The ending of an archive's name.
 pub(crate) const ENDING: &str = "zip";

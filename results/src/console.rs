@@ -192,7 +192,7 @@ fn write_story(out: &mut String, finding: &Finding, witness: &Witness, paint: Pa
     if let Some(order) = witness
         .orders
         .iter()
-        .find(|order| crate::report::says_something(order, witness))
+        .find(|order| crate::witness::says_something(order, witness))
     {
         let steps: Vec<_> = order
             .steps

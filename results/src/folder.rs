@@ -7,23 +7,16 @@ use std::path::{Path, PathBuf};
 use perjury_nemesis::Node;
 use perjury_runner::{FaultRecord, Notice};
 
+use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
 use crate::evidence::{Evidence, NodeLog};
-use crate::files::{read_json, read_versioned, write_atomically};
+use crate::files::{read_json, read_versioned, write_json};
 use crate::history::read_history;
+use crate::layout::{
+    AGREEMENT, CLUSTER, FAULTS, HISTORY, JUNIT, LIKELIHOOD, MESSAGES, NODES, REPORT, RunLock, TEST, VERDICT,
+};
+use crate::likelihood::LikelihoodRecord;
 use crate::record::{RunOutcome, SCHEMA, TestRecord, VerdictRecord};
-use crate::run::RunLock;
-
-pub(crate) const TEST: &str = "test.json";
-pub(crate) const HISTORY: &str = "history.jsonl";
-pub(crate) const CLUSTER: &str = "cluster.jsonl";
-pub(crate) const FAULTS: &str = "faults.json";
-pub(crate) const MESSAGES: &str = "messages.jsonl";
-pub(crate) const VERDICT: &str = "verdict.json";
-pub(crate) const REPORT: &str = "report.html";
-pub(crate) const JUNIT: &str = "junit.xml";
-pub(crate) const NODES: &str = "nodes";
-pub(crate) const LOCK: &str = ".lock";
 
 /// Bytes of each node's log that a report looks at, from its end.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;
@@ -110,11 +103,7 @@ impl RunFolder {
     /// # Errors
     /// If it is there, but damaged or of a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
-        match read_versioned(&self.path.join(VERDICT), SCHEMA) {
-            Ok(verdict) => Ok(Some(verdict)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
+        self.read_optional(VERDICT)
     }
 
     /// Where it stands.
@@ -166,17 +155,45 @@ impl RunFolder {
         .named())
     }
 
-    /// Writes `report.html` and `junit.xml` from what is left of the run, anew if they are there.
+    /// How probable its failure had become, if that was estimated.
     ///
     /// # Errors
-    /// If one of them cannot be written.
-    pub fn write_reports(&self, evidence: &Evidence) -> Result<(), StoreError> {
-        let path = self.report();
-        let page = crate::report::render(evidence).map_err(|error| {
-            StoreError::new(&path, format!("cannot be made: {error}"), "please report this")
-        })?;
-        write_atomically(&path, page.as_bytes())?;
-        write_atomically(&self.junit(), crate::junit::render(evidence).as_bytes())
+    /// If it is there, but damaged or of a newer schema.
+    pub fn likelihood(&self) -> Result<Option<LikelihoodRecord>, StoreError> {
+        self.read_optional(LIKELIHOOD)
+    }
+
+    /// Keeps it, for the reports that are written from then on.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_likelihood(&self, record: &LikelihoodRecord) -> Result<(), StoreError> {
+        write_json(&self.path().join(LIKELIHOOD), record)
+    }
+
+    /// The agreement that the run is about, if it is about generals.
+    ///
+    /// # Errors
+    /// If it is there, but damaged or of a newer schema.
+    pub fn agreement(&self) -> Result<Option<AgreementRecord>, StoreError> {
+        self.read_optional(AGREEMENT)
+    }
+
+    /// Keeps it, for the reports that are written from then on.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_agreement(&self, record: &AgreementRecord) -> Result<(), StoreError> {
+        write_json(&self.path().join(AGREEMENT), record)
+    }
+
+    /// Reads a file that not every run has.
+    fn read_optional<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<Option<T>, StoreError> {
+        match read_versioned(&self.path.join(name), SCHEMA) {
+            Ok(record) => Ok(Some(record)),
+            Err(error) if error.is_not_found() => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// The notices of `cluster.jsonl`, and the faults that they tell of. A torn or unreadable line ends them.

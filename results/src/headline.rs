@@ -1,10 +1,11 @@
 //! The one sentence that says what a run came to.
 
-use perjury_checker::{Finding, Operation, Verdict, Witness};
+use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
 use crate::record::{RunOutcome, VerdictRecord};
 use crate::told::INVARIANTS;
+use crate::witness::culprit;
 use crate::words;
 
 /// Characters of a headline.
@@ -68,15 +69,6 @@ pub(crate) fn word(evidence: &Evidence) -> &'static str {
         .verdict
         .as_ref()
         .map_or("no verdict", |verdict| verdict.outcome.word())
-}
-
-/// The operation that lied, if the witness names it.
-pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
-    let culprit = witness.culprit?;
-    witness
-        .operations
-        .iter()
-        .find(|operation| operation.id == culprit)
 }
 
 /// The sentence: what lied, what is missing, or what is broken.

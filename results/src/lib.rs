@@ -1,5 +1,7 @@
 //! What a run leaves behind.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! A [`Store`] is a folder of runs. While a run goes on, its [`RunWriter`] listens to the runner's notices and
 //! writes the history as it happens; afterwards its [`RunFolder`] is read back as [`Evidence`], from which
 //! everything else is made: the report (one offline page), JUnit XML, the summary on the terminal. So a report
@@ -16,9 +18,11 @@ pub mod github;
 mod headline;
 mod history;
 pub mod junit;
+mod layout;
 mod likelihood;
 mod messages;
 mod names;
+mod outputs;
 mod prune;
 mod record;
 pub mod report;
@@ -26,6 +30,7 @@ mod run;
 mod store;
 mod told;
 pub mod trace;
+mod witness;
 mod words;
 
 pub use agreement::{AgreementRecord, TriedRecord};

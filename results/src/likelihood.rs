@@ -2,13 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::StoreError;
-use crate::files::{read_versioned, write_json};
-use crate::folder::RunFolder;
-use crate::record::SCHEMA;
-
-const LIKELIHOOD: &str = "likelihood.json";
-
 /// `likelihood.json`: from moments of a failing run on other noise was drawn, and so many of these branches failed alike.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LikelihoodRecord {
@@ -50,27 +43,5 @@ impl MomentRecord {
     /// The share of branches that failed.
     pub fn share(&self) -> f64 {
         self.failed as f64 / self.branches.max(1) as f64
-    }
-}
-
-impl RunFolder {
-    /// How probable its failure had become, if that was estimated.
-    ///
-    /// # Errors
-    /// If it is there, but damaged or of a newer schema.
-    pub fn likelihood(&self) -> Result<Option<LikelihoodRecord>, StoreError> {
-        match read_versioned(&self.path().join(LIKELIHOOD), SCHEMA) {
-            Ok(record) => Ok(Some(record)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Keeps it, for the reports that are written from then on.
-    ///
-    /// # Errors
-    /// If it cannot be written.
-    pub fn write_likelihood(&self, record: &LikelihoodRecord) -> Result<(), StoreError> {
-        write_json(&self.path().join(LIKELIHOOD), record)
     }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::StoreError;
 use crate::files::LineWriter;
 use crate::record::{SCHEMA, VerdictRecord};
-use crate::report::focus;
+use crate::witness::focus;
 
 /// Messages in a run's folder at most; at some 30 bytes each this is 2 MB.
 const MOST: usize = 60_000;

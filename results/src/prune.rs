@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::error::StoreError;
 use crate::folder::{RunFolder, RunState};
-use crate::run::RunLock;
+use crate::layout::RunLock;
 use crate::store::Store;
 
 /// Which runs go. A run that is going on never does.

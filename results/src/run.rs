@@ -1,9 +1,8 @@
 //! A run while it happens: its folder, its lock, and the files that grow with it.
 
-use std::fs::{self, File, OpenOptions};
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::PathBuf;
 
-use fs4::FileExt;
 use perjury_checker::Event;
 use perjury_checker::formats::write_event;
 use perjury_nemesis::Node;
@@ -11,48 +10,9 @@ use perjury_runner::{FaultRecord, Messages, Notice};
 
 use crate::error::StoreError;
 use crate::files::{LineWriter, write_json};
-use crate::folder::{CLUSTER, FAULTS, HISTORY, LOCK, MESSAGES, NODES, RunFolder, TEST, VERDICT};
+use crate::folder::RunFolder;
+use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, RunLock, TEST, VERDICT};
 use crate::record::{TestRecord, VerdictRecord};
-
-/// Holds a run's lock as long as it lives: the system lets go of it when the process dies, however it dies.
-#[derive(Debug)]
-pub(crate) struct RunLock {
-    _file: File,
-}
-
-impl RunLock {
-    /// Takes the lock, or says that someone else holds it.
-    pub(crate) fn try_take(dir: &Path) -> Result<Option<Self>, StoreError> {
-        let path = dir.join(LOCK);
-        let file = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&path)
-            .map_err(StoreError::io(&path, "open it"))?;
-        match FileExt::try_lock(&file) {
-            Ok(()) => Ok(Some(RunLock { _file: file })),
-            Err(fs4::TryLockError::WouldBlock) => Ok(None),
-            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "lock it")(error)),
-        }
-    }
-
-    /// Whether someone holds the lock. Whoever only asks takes it shared, so that two who ask do not take each
-    /// other for a run that is going on.
-    pub(crate) fn is_held(dir: &Path) -> Result<bool, StoreError> {
-        let path = dir.join(LOCK);
-        let file = match File::open(&path).map_err(StoreError::io(&path, "open it")) {
-            Ok(file) => file,
-            Err(error) if error.is_not_found() => return Ok(false),
-            Err(error) => return Err(error),
-        };
-        match FileExt::try_lock_shared(&file) {
-            Ok(()) => Ok(false),
-            Err(fs4::TryLockError::WouldBlock) => Ok(true),
-            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "look at its lock")(error)),
-        }
-    }
-}
 
 /// A run while it happens. It listens to the runner's notices and writes them down as they come, so that what
 /// a killed control node leaves behind can still be checked.

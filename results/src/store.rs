@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::error::StoreError;
-use crate::folder::{RunFolder, RunState, TEST};
+use crate::folder::{RunFolder, RunState};
+use crate::layout::TEST;
 use crate::record::TestRecord;
 use crate::run::RunWriter;
 

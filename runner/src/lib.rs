@@ -1,5 +1,7 @@
 //! A test as a deterministic state machine.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! The [`Runner`] decides what every client does next, which fault comes now, and whether the test is over; it
 //! is fed with completions and time. An environment (real processes, or a simulation) only carries out its
 //! actions. So nothing here knows what a node is made of.

@@ -1,4 +1,6 @@
 //! A whole cluster in one thread, in virtual time.
+//!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
 
 pub mod budgets;
 pub mod case;

@@ -1,5 +1,7 @@
 //! The bundled replicated systems, each a deterministic state machine without I/O.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! A [`Replica`] is handed events and says what it wants done. It never reads a clock, opens a socket, touches a file,
 //! spawns a task or draws randomness that was not given to it; whoever drives it (a process with sockets and a
 //! disk, or a simulator) carries that out under the contract in [`replica`].

@@ -1,5 +1,7 @@
 //! What clients do, and which checkers judge what came of it.
 //!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
 //! A [`Workload`] draws one [`Call`] after the other; it neither sends them nor knows how a store carries them
 //! out. Whoever does maps them: `read`, `write` and `cas` as they are; `append` and `add` to an append to the
 //! key's list, `increment` to an addition to the key's integer; `read` reads any of them.

@@ -19,7 +19,7 @@ use std::num::NonZero;
 use super::cell::{INITIAL, Register};
 use crate::budget::Budget;
 use crate::history::{History, Operation, Value};
-use crate::linearizability::{Method, Options, check};
+use crate::linearizability::{Method, Options, check_keys};
 use crate::models::{Cell, CellAction, Model, Unsupported};
 use crate::verdict::Verdict;
 
@@ -335,7 +335,7 @@ fn search(operations: &[&Operation], k: u64, cell: &Cell, budget: &Budget) -> Ve
         k: usize::try_from(k).unwrap_or(usize::MAX),
         cell: cell.clone(),
     };
-    check(&history, &model, &options).verdict
+    check_keys(&history, &model, &options).finding.verdict
 }
 
 /// A register of which operations see one of the last `k` values.

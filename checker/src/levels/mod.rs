@@ -27,25 +27,14 @@ pub mod sessions;
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::budget::Budget;
 use crate::history::Operation;
 use crate::models::{Cell, Model};
-use crate::verdict::Verdict;
+use crate::verdict::{REGULAR, SAFE, SEQUENTIAL, Verdict};
+
+pub use crate::verdict::{Level, strongest};
 
 use cell::Register;
-
-/// One of the weaker properties, judged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Level {
-    /// Its name, as the end of a sentence: `sequentially consistent per key`, `regular`, `2-atomic`, …
-    pub name: String,
-    /// Whether the history has it.
-    pub verdict: Verdict,
-    /// Why it has not, or why that is unknown; empty where it has.
-    pub reason: String,
-}
 
 /// The levels, in the order in which they are told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,16 +74,6 @@ impl Rank {
         }
     }
 }
-
-const SEQUENTIAL: &str = "sequentially consistent per key";
-const REGULAR: &str = "regular";
-const SAFE: &str = "safe";
-const SESSION_GUARANTEES: [&str; 4] = [
-    "monotonic reads",
-    "monotonic writes",
-    "read your writes",
-    "writes follow reads",
-];
 
 /// Whether one key has a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -267,24 +246,6 @@ fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
             reason: format!("not {}-atomic; no greater k was decided", low - 1),
         },
     })
-}
-
-/// The strongest levels that still hold, in a few words; none if there are none. What others imply is left out.
-pub fn strongest(levels: &[Level]) -> Option<String> {
-    let holds = |name: &str| {
-        let mut named = levels.iter().filter(|level| level.name == name);
-        named.any(|level| level.verdict == Verdict::Valid)
-    };
-    let implied = |level: &Level| {
-        (level.name == SAFE && holds(REGULAR))
-            || (SESSION_GUARANTEES.contains(&&*level.name) && holds(SEQUENTIAL))
-    };
-    let names: Vec<&str> = levels
-        .iter()
-        .filter(|level| level.verdict == Verdict::Valid && !implied(level))
-        .map(|level| &*level.name)
-        .collect();
-    (!names.is_empty()).then(|| names.join(", "))
 }
 
 #[cfg(test)]

@@ -2,45 +2,12 @@
 
 use super::Method;
 use super::cells::{Act, CellSpec};
-use super::problem::{Numbered, Op, Spec};
-use super::race::{Raced, Rules, race};
-use super::search::{Answer, WIDEST};
-use super::{lists, zones};
+use super::methods::race::{Raced, Rules, race};
+use super::methods::search::{Answer, WIDEST};
+use super::methods::{lists, zones};
+use super::problem::{Evidence, Found, Numbered, Op, Spec};
 use crate::budget::Budget;
-use crate::models::{Model, Refutation};
-
-/// What was found out about one key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Found {
-    /// There is a legal order.
-    Legal,
-    /// There is none.
-    Illegal(Evidence),
-    /// Not decided, and why.
-    Unknown(String),
-}
-
-/// What shows that a key is illegal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Evidence {
-    /// Operations (indexes) that are enough to see it, given that all others may have taken effect in their
-    /// windows or not at all.
-    pub operations: Vec<usize>,
-    /// Whether it is known that the key was legal until the last of them completed.
-    pub earliest: bool,
-    /// What the model's own method found, where it did, which also explains it.
-    pub own: Option<Refutation>,
-}
-
-impl From<Vec<usize>> for Evidence {
-    fn from(operations: Vec<usize>) -> Self {
-        Evidence {
-            operations,
-            earliest: false,
-            own: None,
-        }
-    }
-}
+use crate::models::Model;
 
 /// The answer, and how it was come by.
 pub(crate) struct Decided {

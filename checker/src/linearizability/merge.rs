@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::decide::{Decided, Evidence, Found};
-use super::{Linearization, Part};
+use super::decide::Decided;
+use super::problem::{Evidence, Found};
 use crate::history::Key;
 use crate::models::Unsupported;
-use crate::verdict::{Finding, Verdict, Witness};
+use crate::verdict::{Finding, Linearization, Verdict, Witness};
 use crate::words;
 
 /// What was decided about one key.
@@ -23,7 +23,7 @@ pub(super) struct Merged<'k> {
     operations: u64,
     states: u64,
     methods: BTreeMap<&'static str, u64>,
-    invalid: BTreeMap<Option<&'k Key>, Evidence>,
+    pub invalid: BTreeMap<Option<&'k Key>, Evidence>,
     unknown: Vec<String>,
     orders: Vec<Linearization>,
 }
@@ -55,15 +55,6 @@ impl<'k> Merged<'k> {
                 None => reason,
             }),
         }
-    }
-
-    /// The first few keys that are invalid, by their place among `parts`, with the evidence.
-    pub(super) fn explainable(&self, parts: &[Part<'k>], most: usize) -> Vec<(usize, Evidence)> {
-        let place = |(key, evidence): (&Option<&Key>, &Evidence)| {
-            let place = parts.binary_search_by_key(key, |part| part.key).ok()?;
-            Some((place, evidence.clone()))
-        };
-        self.invalid.iter().filter_map(place).take(most).collect()
     }
 
     /// Whether some key was not decided.

@@ -16,7 +16,7 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::frontier::{Frontier, Invoked, Stop};
+use super::methods::frontier::{Frontier, Invoked, Stop};
 use super::problem::{NEVER, Spec};
 use crate::history::{Completion, Event, EventKind, Key, Moment, Operation, Outcome, Process};
 use crate::models::Model;

@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::history::{Operation, Outcome};
-use crate::models::{Model, Unsupported};
+use crate::models::{Model, Refutation, Unsupported};
 
 /// The `returned` of an operation that may take effect at any later time.
 pub(crate) const NEVER: u64 = u64::MAX;
@@ -172,5 +172,38 @@ pub(crate) fn op(operation: &Operation, class: u32, required: bool) -> Op {
         id: operation.id,
         class,
         required,
+    }
+}
+
+/// What was found out about one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Found {
+    /// There is a legal order.
+    Legal,
+    /// There is none.
+    Illegal(Evidence),
+    /// Not decided, and why.
+    Unknown(String),
+}
+
+/// What shows that a key is illegal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Evidence {
+    /// Operations (indexes) that are enough to see it, given that all others may have taken effect in their
+    /// windows or not at all.
+    pub operations: Vec<usize>,
+    /// Whether it is known that the key was legal until the last of them completed.
+    pub earliest: bool,
+    /// What the model's own method found, where it did, which also explains it.
+    pub own: Option<Refutation>,
+}
+
+impl From<Vec<usize>> for Evidence {
+    fn from(operations: Vec<usize>) -> Self {
+        Evidence {
+            operations,
+            earliest: false,
+            own: None,
+        }
     }
 }

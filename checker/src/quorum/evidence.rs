@@ -15,7 +15,7 @@
 use std::collections::BTreeSet;
 
 use super::Promise;
-use super::regular::{by_key, is_read};
+use super::keys::{by_key, is_read};
 use crate::history::{Function, History, Operation, Outcome, Quorum, Tag, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;

@@ -22,6 +22,7 @@
 //! were enough of them, that the newest version among them was returned, and that quorums which have to meet did.
 
 mod evidence;
+mod keys;
 mod regular;
 mod sequential;
 mod staleness;

@@ -1,10 +1,9 @@
 //! Regularity, and the little that is promised where quorums need not meet.
 
-use std::collections::BTreeMap;
-
 use rustc_hash::FxHashMap;
 
 use super::WITNESSES;
+use super::keys::{by_key, is_read};
 use super::staleness::staleness;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::levels;
@@ -66,18 +65,6 @@ pub fn validity(history: &History) -> Finding {
         },
         "valid",
     )
-}
-
-pub(super) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
-    let mut keys: BTreeMap<Option<&Key>, Vec<&Operation>> = BTreeMap::new();
-    for operation in &history.operations {
-        keys.entry(operation.key.as_ref()).or_default().push(operation);
-    }
-    keys
-}
-
-pub(super) fn is_read(operation: &Operation) -> bool {
-    operation.f == Function::Read && operation.completion.outcome == Outcome::Ok
 }
 
 fn writes(operation: &Operation) -> bool {

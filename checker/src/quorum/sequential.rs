@@ -3,7 +3,7 @@
 use rustc_hash::FxHashSet;
 
 use super::WITNESSES;
-use super::regular::{by_key, is_read};
+use super::keys::{by_key, is_read};
 use crate::budget::Budget;
 use crate::history::{History, Key, Operation, Value};
 use crate::levels::{self, Held};

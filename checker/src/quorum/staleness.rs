@@ -11,7 +11,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::regular::{by_key, is_read};
+use super::keys::{by_key, is_read};
 use crate::history::{History, Operation, Outcome, Quorum, Tag};
 use crate::words;
 

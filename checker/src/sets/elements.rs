@@ -5,7 +5,7 @@ use std::num::NonZero;
 
 use crate::budget::Budget;
 use crate::history::{Function, History, Operation, Outcome, Value};
-use crate::linearizability::{Options, check};
+use crate::linearizability::{Options, check_keys};
 use crate::models::{Cell, Decision, Model, Refutation, Set, SetAction};
 use crate::verdict::Verdict;
 use crate::words;
@@ -47,7 +47,7 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
             operations,
             ..History::default()
         };
-        let finding = check(&history, &register, &options);
+        let finding = check_keys(&history, &register, &options).finding;
         match finding.verdict {
             Verdict::Valid => {}
             Verdict::Unknown => return None,

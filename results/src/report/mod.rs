@@ -21,6 +21,4 @@ mod tables;
 mod timeline;
 
 pub use page::render;
-pub(crate) use picture::focus;
-pub(crate) use picture::says_something;
 pub(crate) use tables::judgements;

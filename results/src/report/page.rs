@@ -305,7 +305,7 @@ fn case(
     let mut pictures: Vec<Drawn> = witness
         .orders
         .iter()
-        .filter(|order| super::picture::says_something(order, witness))
+        .filter(|order| crate::witness::says_something(order, witness))
         .take(3)
         .map(|order| Drawn {
             picture: small.then(|| Picture::draw(evidence, witness, Some(order))),

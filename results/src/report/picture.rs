@@ -4,8 +4,9 @@
 use perjury_checker::verdict::Order;
 use perjury_checker::{Operation, Witness};
 
-use super::scale::{Scale, returned};
+use super::scale::Scale;
 use crate::evidence::Evidence;
+use crate::witness::{focus, returned, says_something, span};
 use crate::words;
 
 const GUTTER: f64 = 92.0;
@@ -289,37 +290,6 @@ fn states(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
         }
     }
     states
-}
-
-/// Whether an order is worth showing: one that places nothing says something only of an operation that stands
-/// alone.
-pub(crate) fn says_something(order: &Order, witness: &Witness) -> bool {
-    !order.steps.is_empty() || witness.operations.len() == 1
-}
-
-/// When the witness begins and ends, in nanoseconds.
-pub(crate) fn span(witness: &Witness) -> (u64, u64) {
-    if witness.operations.is_empty() {
-        return crate::told::span(witness).unwrap_or((0, 0));
-    }
-    let from = witness
-        .operations
-        .iter()
-        .map(|operation| operation.invoked.time)
-        .min()
-        .unwrap_or(0);
-    let to = witness
-        .operations
-        .iter()
-        .map(|operation| returned(operation).map_or(operation.invoked.time, |moment| moment.time))
-        .max()
-        .unwrap_or(from);
-    (from, to)
-}
-
-/// The time that matters most: when the operation that lied was invoked.
-pub(crate) fn focus(witness: &Witness) -> u64 {
-    crate::headline::culprit(witness).map_or_else(|| span(witness).1, |operation| operation.invoked.time)
 }
 
 fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, usize) {

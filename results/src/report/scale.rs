@@ -3,6 +3,8 @@
 
 use perjury_checker::{Moment, Operation};
 
+use crate::witness::returned;
+
 /// Pixels between neighbouring events at least.
 const GAP: f64 = 18.0;
 /// Pixels that a stretch of time may add to a gap at most.
@@ -108,12 +110,4 @@ impl Scale {
     pub(crate) fn events(&self) -> &[(Moment, f64)] {
         &self.points
     }
-}
-
-/// When the operation surely ended; none while it may still take effect.
-pub(crate) fn returned(operation: &Operation) -> Option<Moment> {
-    operation
-        .completion
-        .at
-        .filter(|_| operation.returned() != u64::MAX)
 }

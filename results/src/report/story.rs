@@ -6,9 +6,9 @@ use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 
 use super::logs::Logs;
-use super::picture::{focus, span};
 use crate::evidence::Evidence;
 use crate::told::Told;
+use crate::witness::{focus, span};
 use crate::words;
 
 /// Faults and changes of leadership that a story tells at most; the rest is counted.

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::charts::class;
 use super::messages::Diagram;
-use super::picture::span;
 use crate::evidence::Evidence;
+use crate::witness::span;
 use crate::{names, words};
 
 /// Operations that are shown one by one at most. At some 45 bytes each this stays below 1.5 MB.

@@ -26,7 +26,7 @@
 //!   Those that never completed are counted.
 
 use super::configurations::{Bits, Config, Set, clear, has, ones, set};
-use super::problem::Spec;
+use crate::linearizability::problem::Spec;
 
 /// An operation that was invoked.
 #[derive(Clone, Copy, Debug)]

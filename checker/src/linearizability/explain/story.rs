@@ -1,10 +1,10 @@
 //! A witness in words that an engineer understands in one read.
 
-use super::lies::{Lie, Scene, general};
+use super::diagnosis::{Lie, Scene, general};
 use super::orders;
-use super::problem::Op;
 use super::witness::Kernel;
 use crate::history::{Key, Operation, Outcome, Value};
+use crate::linearizability::problem::Op;
 use crate::models::Model;
 use crate::verdict::Witness;
 use crate::words;

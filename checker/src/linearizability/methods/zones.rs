@@ -36,9 +36,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::cells::{Act, CellSpec, FEW};
-use super::decide::Found;
-use super::problem::Op;
+use crate::linearizability::cells::{Act, CellSpec, FEW};
+use crate::linearizability::problem::{Found, Op};
 
 const NONE: u32 = u32::MAX;
 

@@ -31,8 +31,8 @@ use std::mem::size_of;
 use rustc_hash::FxHashMap;
 
 use super::configurations::{Bits, clear, has, ones, set};
-use super::problem::{NEVER, Op, Spec};
 use crate::budget::{Meter, Spent};
+use crate::linearizability::problem::{NEVER, Op, Spec};
 
 /// What a search found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +52,9 @@ pub(crate) enum Answer {
 pub(crate) const WIDEST: usize = 4096;
 
 #[derive(Clone, Copy)]
-pub(super) struct Step {
-    pub(super) op: u32,
-    pub(super) completes: bool,
+pub(crate) struct Step {
+    pub(crate) op: u32,
+    pub(crate) completes: bool,
 }
 
 /// The events in their order. Operations stand in the order of invocation, so that only the completions have to
@@ -105,18 +105,18 @@ fn steps(ops: &[Op]) -> Vec<Step> {
 }
 
 /// The order of events, and a slot for each operation while it is in flight.
-pub(super) struct Plan {
-    pub(super) steps: Vec<Step>,
+pub(crate) struct Plan {
+    pub(crate) steps: Vec<Step>,
     /// For an operation that never completed, the place of its action among `pending`.
-    pub(super) slot: Vec<u32>,
-    pub(super) width: usize,
+    pub(crate) slot: Vec<u32>,
+    pub(crate) width: usize,
     /// The distinct actions of operations that never completed, and how often each is there.
-    pub(super) pending: Vec<u32>,
-    pub(super) supply: Vec<u32>,
+    pub(crate) pending: Vec<u32>,
+    pub(crate) supply: Vec<u32>,
 }
 
 impl Plan {
-    pub(super) fn new(ops: &[Op]) -> Self {
+    pub(crate) fn new(ops: &[Op]) -> Self {
         let steps = steps(ops);
         let mut pending: Vec<u32> = ops
             .iter()
@@ -224,7 +224,7 @@ impl<const N: usize> Memo<N> {
 const GENERATION: usize = 1 << 14;
 
 /// A search that can be interrupted.
-pub(super) struct Search<'a, const N: usize> {
+pub(crate) struct Search<'a, const N: usize> {
     plan: &'a Plan,
     ops: &'a [Op],
     roots: std::slice::Iter<'a, u32>,
@@ -253,7 +253,7 @@ pub(super) struct Search<'a, const N: usize> {
 const NONE: u32 = u32::MAX;
 
 impl<'a, const N: usize> Search<'a, N> {
-    pub(super) fn new(plan: &'a Plan, ops: &'a [Op], roots: &'a [u32]) -> Self {
+    pub(crate) fn new(plan: &'a Plan, ops: &'a [Op], roots: &'a [u32]) -> Self {
         Search {
             plan,
             ops,
@@ -276,17 +276,17 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// Configurations explored.
-    pub(super) fn states(&self) -> u64 {
+    pub(crate) fn states(&self) -> u64 {
         self.states
     }
 
     /// The first event that no order found so far gets past: the history before it has a legal order.
-    pub(super) fn furthest(&self) -> usize {
+    pub(crate) fn furthest(&self) -> usize {
         self.furthest
     }
 
     /// The order that the choices on the stack make, once they have led to the end.
-    pub(super) fn order<S: Spec + ?Sized>(&mut self, spec: &mut S) -> Option<Vec<usize>> {
+    pub(crate) fn order<S: Spec + ?Sized>(&mut self, spec: &mut S) -> Option<Vec<usize>> {
         let frames = std::mem::take(&mut self.stack);
         let mut waiting: Vec<VecDeque<u32>> = vec![VecDeque::new(); self.plan.pending.len()];
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| op.returned == NEVER) {
@@ -323,7 +323,7 @@ impl<'a, const N: usize> Search<'a, N> {
 
     /// Goes on until the question is decided, the budget is spent, or so many configurations have been explored
     /// without getting any further; then the answer is none.
-    pub(super) fn go<S: Spec + ?Sized>(
+    pub(crate) fn go<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
         meter: &mut Meter,
@@ -480,7 +480,7 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// Bytes held.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let stack = self.stack.capacity() * size_of::<Frame<N>>() + self.used.capacity() * 4;
         (self.memo.bytes() + self.older.bytes() + stack) as u64
     }

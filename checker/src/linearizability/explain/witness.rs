@@ -7,12 +7,12 @@
 //! is a legal order of that weaker one; hence if the kernel has none, the history has none. A kernel is minimal if
 //! weakening any one of its operations as well makes an order possible.
 
-use super::Method;
-use super::decide::{Decide, Evidence, Found};
-use super::problem::Op;
-use super::race::Rules;
-use super::search::Answer;
 use crate::budget::Budget;
+use crate::linearizability::Method;
+use crate::linearizability::decide::Decide;
+use crate::linearizability::methods::race::Rules;
+use crate::linearizability::methods::search::Answer;
+use crate::linearizability::problem::{Evidence, Found, Op};
 
 // A proven violation is explained also when the time for checking is up, though by more operations then; these bound
 // what that may cost.

@@ -1,25 +1,25 @@
 //! Values of a register, and when each was written and read.
 
 /// Positions are shifted by one, so that 0 is before everything, and are less than this.
-pub(super) const NEVER: u32 = (1 << 31) - 1;
-pub(super) const NONE: u32 = u32::MAX;
+pub(crate) const NEVER: u32 = (1 << 31) - 1;
+pub(crate) const NONE: u32 = u32::MAX;
 
 /// What is kept of a value: its cluster, with the ends of its zone.
 #[derive(Clone, Copy)]
-pub(super) struct Slot {
-    pub(super) value: i64,
+pub(crate) struct Slot {
+    pub(crate) value: i64,
     /// The earliest completion; none if nobody wrote or read it.
-    pub(super) first: u32,
+    pub(crate) first: u32,
     /// The latest and the earliest invocation.
-    pub(super) last: u32,
-    pub(super) begun: u32,
+    pub(crate) last: u32,
+    pub(crate) begun: u32,
     /// Whether somebody wrote it.
-    pub(super) written: bool,
+    pub(crate) written: bool,
     /// Whether a read of it completed before its write was invoked.
-    pub(super) broken: bool,
+    pub(crate) broken: bool,
 }
 
-pub(super) const EMPTY: Slot = Slot {
+pub(crate) const EMPTY: Slot = Slot {
     value: 0,
     first: NONE,
     last: 0,
@@ -29,7 +29,7 @@ pub(super) const EMPTY: Slot = Slot {
 };
 
 impl Slot {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.first == NONE
     }
 
@@ -42,7 +42,7 @@ impl Slot {
     }
 
     /// Adds an operation. They come in the order of their invocations.
-    pub(super) fn add(&mut self, invoked: u32, returned: u32, writes: bool) {
+    pub(crate) fn add(&mut self, invoked: u32, returned: u32, writes: bool) {
         self.broken |= writes & (self.first < invoked);
         self.written |= writes;
         self.first = self.first.min(returned);
@@ -51,7 +51,7 @@ impl Slot {
     }
 
     /// Adds reads that were kept elsewhere.
-    pub(super) fn join(&mut self, other: &Slot) {
+    pub(crate) fn join(&mut self, other: &Slot) {
         self.first = self.first.min(other.first);
         self.begun = self.begun.min(other.begun);
         self.last = self.last.max(other.last);
@@ -61,9 +61,9 @@ impl Slot {
 /// Values by open addressing. Values that follow each other have homes that follow each other, so that what was
 /// written one after the other lies together; if that crowds, they are scattered.
 #[derive(Default)]
-pub(super) struct Table {
-    pub(super) slots: Vec<Slot>,
-    pub(super) used: usize,
+pub(crate) struct Table {
+    pub(crate) slots: Vec<Slot>,
+    pub(crate) used: usize,
     /// How many values there may be before it grows.
     most: usize,
     /// How many bits of a value say nothing, since the values of a key are that far apart.
@@ -86,7 +86,7 @@ impl Table {
     }
 
     /// The slot of a value, which is there from now on, even if the slot is still empty.
-    pub(super) fn find(&mut self, value: i64) -> &mut Slot {
+    pub(crate) fn find(&mut self, value: i64) -> &mut Slot {
         let home = if self.used < self.most {
             self.home(value)
         } else {
@@ -124,7 +124,7 @@ impl Table {
     }
 
     /// Makes room for about so many values, of which some are there already.
-    pub(super) fn expect(&mut self, values: usize) {
+    pub(crate) fn expect(&mut self, values: usize) {
         let room = (values / 2 * 3).next_power_of_two();
         if room > self.slots.len() {
             self.rebuild(room);
@@ -145,7 +145,7 @@ impl Table {
         }
     }
 
-    pub(super) fn values(&self) -> impl Iterator<Item = &Slot> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Slot> {
         self.slots.iter().filter(|slot| !slot.is_empty())
     }
 }

@@ -1,20 +1,20 @@
 //! What can go wrong with appends: lost, doubled, out of order, seen late, or made up.
 
-use super::lies::{Lie, Scene, gap};
-use super::pieces::Parts;
+use super::diagnosis::{Lie, Scene, gap};
 use crate::history::{Function, Operation, Outcome, Value};
+use crate::linearizability::pieces::Parts;
 use crate::models::CellAction;
 use crate::words;
 
 impl<'a> Scene<'a> {
     /// Whether the value grows by appends. That it is a list says nothing: those can be written, too.
-    pub(super) fn grows(&self) -> bool {
+    pub(crate) fn grows(&self) -> bool {
         let appends = |operation: &&Operation| operation.f == Function::Append;
         !self.cell.allows(&Function::Write) || self.operations.iter().any(appends)
     }
 
     /// The elements of the list that an operation saw, or the pieces of the text.
-    pub(super) fn elements(&self, operation: &Operation) -> Option<Vec<Value>> {
+    pub(crate) fn elements(&self, operation: &Operation) -> Option<Vec<Value>> {
         match (self.saw(operation)?, &self.pieces) {
             (Value::List(elements), _) => Some(elements.to_vec()),
             (Value::Text(text), Some(pieces)) => match pieces.parts(&text) {
@@ -26,14 +26,14 @@ impl<'a> Scene<'a> {
     }
 
     /// Who appended an element, or may have.
-    pub(super) fn appender(&self, element: &Value) -> Option<&'a Operation> {
+    pub(crate) fn appender(&self, element: &Value) -> Option<&'a Operation> {
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(element.clone()));
         self.operations.iter().find(appends).copied()
     }
 
     /// One sentence on appends.
-    pub(super) fn about_appends(&self) -> Option<Lie> {
+    pub(crate) fn about_appends(&self) -> Option<Lie> {
         if let (Some(Value::Text(text)), Some(pieces)) = (self.saw(self.culprit), &self.pieces)
             && pieces.parts(&text) == Parts::None
         {

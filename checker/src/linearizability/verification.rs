@@ -1,31 +1,11 @@
-//! Linearizations: legal orders that a valid history can show for itself, and the few lines that verify them.
+//! Verification of a linearization by the definition, independent of the methods that find one.
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
-use super::partition;
-use crate::history::{History, Key, Operation, Outcome};
+use super::partition::partition;
+use crate::history::{History, Operation, Outcome};
 use crate::models::Model;
-use crate::words;
-
-/// A legal order of one key's operations. It holds every operation that constrains the model and happened, and
-/// of those whose outcome is unknown the ones that took effect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Linearization {
-    /// The key; none where the model has a single object.
-    pub key: Option<Key>,
-    /// The operations' ids, in the order in which they take effect.
-    pub order: Vec<usize>,
-}
-
-impl Linearization {
-    /// The order in words, a line for each operation of the history that it is of.
-    pub fn in_words<'a>(&'a self, history: &'a History) -> impl Iterator<Item = String> + 'a {
-        let operations = self.order.iter().filter_map(|&id| history.operations.get(id));
-        operations.map(words::did)
-    }
-}
+use crate::verdict::Linearization;
 
 /// Why an order is no linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]

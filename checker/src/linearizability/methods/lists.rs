@@ -11,9 +11,8 @@
 //! It is legal exactly if it agrees with real time, that is if nothing in it completed before something that
 //! stands earlier was invoked.
 
-use super::cells::{Act, CellSpec};
-use super::decide::Found;
-use super::problem::Op;
+use crate::linearizability::cells::{Act, CellSpec};
+use crate::linearizability::problem::{Found, Op};
 
 const NONE: u32 = u32::MAX;
 

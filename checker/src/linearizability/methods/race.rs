@@ -15,11 +15,11 @@
 
 mod window;
 
-use super::Method;
 use super::frontier::{Effect, Frontier, Invoked, PENDING, Stop};
-use super::problem::{NEVER, Op, Spec};
 use super::search::{Answer, Plan, Search, Step, WIDEST};
 use crate::budget::{Budget, Meter, Spent};
+use crate::linearizability::Method;
+use crate::linearizability::problem::{NEVER, Op, Spec};
 
 /// How a race ended.
 pub(crate) struct Raced {
@@ -474,15 +474,15 @@ impl<'a, const N: usize> Race<'a, N> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::cells::CellSpec;
     use super::*;
     use crate::generate::{Load, Recipe, linearizable, make_stale};
     use crate::history::History;
+    use crate::linearizability::cells::CellSpec;
     use crate::models::Cell;
 
     /// Sixty operations on a compare-and-set register of three values. From each of these places on, in thousandths of the
     /// history, one read is made stale by so many writes.
-    pub(super) fn drawn(seed: u64, stale: &[(u64, usize)]) -> (Vec<Op>, CellSpec) {
+    pub(crate) fn drawn(seed: u64, stale: &[(u64, usize)]) -> (Vec<Op>, CellSpec) {
         let recipe = Recipe {
             load: Load::CasRegister,
             operations: 60,

@@ -1,7 +1,7 @@
 //! What a cell's witness is about, and what went wrong in it.
 
-use super::pieces::Pieces;
 use crate::history::{Function, Operation, Outcome, Value};
+use crate::linearizability::pieces::Pieces;
 use crate::models::{Cell, CellAction, Model};
 use crate::words;
 
@@ -9,7 +9,7 @@ use crate::words;
 const SHOWN_APPENDS: usize = 8;
 
 /// What went wrong.
-pub(super) struct Lie {
+pub(crate) struct Lie {
     /// In a few words: `a stale read by process 3`.
     pub what: String,
     /// In a sentence, which begins with a small letter.
@@ -17,7 +17,7 @@ pub(super) struct Lie {
 }
 
 impl Lie {
-    pub(super) fn new(what: impl Into<String>, sentence: impl Into<String>) -> Self {
+    pub(crate) fn new(what: impl Into<String>, sentence: impl Into<String>) -> Self {
         Lie {
             what: what.into(),
             sentence: sentence.into(),
@@ -26,7 +26,7 @@ impl Lie {
 }
 
 /// What can be said of any model.
-pub(super) fn general(culprit: &Operation) -> Lie {
+pub(crate) fn general(culprit: &Operation) -> Lie {
     let brief = words::brief(culprit);
     Lie::new(
         format!("no legal order explains {brief}"),
@@ -35,7 +35,7 @@ pub(super) fn general(culprit: &Operation) -> Lie {
 }
 
 /// How long after the completion of one operation another began: ` 49 ms`, or nothing if no times are known.
-pub(super) fn gap(earlier: &Operation, later: &Operation) -> String {
+pub(crate) fn gap(earlier: &Operation, later: &Operation) -> String {
     match earlier.completion.at {
         Some(done) if later.invoked.time > done.time => {
             format!(" {}", words::span(later.invoked.time - done.time))
@@ -45,17 +45,17 @@ pub(super) fn gap(earlier: &Operation, later: &Operation) -> String {
 }
 
 /// What a cell's witness is about.
-pub(super) struct Scene<'a> {
-    pub(super) cell: &'a Cell,
-    pub(super) operations: &'a [&'a Operation],
-    pub(super) essential: &'a [&'a Operation],
-    pub(super) culprit: &'a Operation,
+pub(crate) struct Scene<'a> {
+    pub(crate) cell: &'a Cell,
+    pub(crate) operations: &'a [&'a Operation],
+    pub(crate) essential: &'a [&'a Operation],
+    pub(crate) culprit: &'a Operation,
     /// Where texts are lists in another spelling: what they are made of.
-    pub(super) pieces: Option<Pieces>,
+    pub(crate) pieces: Option<Pieces>,
 }
 
 impl<'a> Scene<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         cell: &'a Cell,
         operations: &'a [&'a Operation],
         essential: &'a [&'a Operation],
@@ -70,12 +70,12 @@ impl<'a> Scene<'a> {
         }
     }
 
-    pub(super) fn action(&self, operation: &Operation) -> Option<CellAction> {
+    pub(crate) fn action(&self, operation: &Operation) -> Option<CellAction> {
         self.cell.action(operation).ok().flatten()
     }
 
     /// The value that the operation found there.
-    pub(super) fn saw(&self, operation: &Operation) -> Option<Value> {
+    pub(crate) fn saw(&self, operation: &Operation) -> Option<Value> {
         match self.action(operation)? {
             CellAction::Read(value) | CellAction::Cas(value, _) => Some(value),
             _ => None,
@@ -114,7 +114,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Where the values come from that the essential operations saw.
-    pub(super) fn sources(&self) -> Vec<&'a Operation> {
+    pub(crate) fn sources(&self) -> Vec<&'a Operation> {
         let mut sources = Vec::new();
         for operation in self.essential {
             if let Some(elements) = self.elements(operation) {
@@ -136,7 +136,7 @@ impl<'a> Scene<'a> {
     }
 
     /// What went wrong.
-    pub(super) fn lie(&self) -> Lie {
+    pub(crate) fn lie(&self) -> Lie {
         let culprit = self.culprit;
         let brief = words::brief(culprit);
         if let Some(CellAction::Contradiction(value)) = self.action(culprit) {
@@ -175,7 +175,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `returned 4`, or how else the culprit says what it saw.
-    pub(super) fn found(&self) -> String {
+    pub(crate) fn found(&self) -> String {
         let value = self
             .saw(self.culprit)
             .map(|value| words::short(&value))
@@ -188,7 +188,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `read`, to speak of the culprit again.
-    pub(super) fn noun(&self) -> &'static str {
+    pub(crate) fn noun(&self) -> &'static str {
         match self.culprit.f {
             Function::Read => "read",
             _ => "compare-and-set",
@@ -196,7 +196,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `a stale read by process 3`.
-    pub(super) fn by(&self, kind: &str) -> String {
+    pub(crate) fn by(&self, kind: &str) -> String {
         format!("{kind} by process {}", self.culprit.process)
     }
 

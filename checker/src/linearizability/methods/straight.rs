@@ -19,13 +19,13 @@ use std::sync::Mutex;
 
 use rustc_hash::FxHashMap;
 
-use super::in_parallel;
 use super::slots::{EMPTY, NEVER, NONE, Slot, Table};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
+use crate::linearizability::in_parallel;
 use crate::models::{Cell, Model};
 
 /// What was found out about a key.
-pub(super) enum Straight<'h> {
+pub(crate) enum Straight<'h> {
     /// Linearizable.
     Legal,
     /// Not linearizable, and the operations on the values that are in conflict.
@@ -35,7 +35,7 @@ pub(super) enum Straight<'h> {
 }
 
 /// A key, what was found out about it, and how many of its operations constrain the register.
-pub(super) struct Judged<'h> {
+pub(crate) struct Judged<'h> {
     pub key: Option<&'h Key>,
     pub straight: Straight<'h>,
     pub operations: u64,
@@ -54,7 +54,7 @@ const OPERATIONS_PER_THREAD: usize = 50_000;
 const TRIAL: usize = 512;
 
 /// Judges all keys, in the order of their names; none if this fits no key.
-pub(super) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<Judged<'h>>> {
+pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<Judged<'h>>> {
     let all = &history.operations[..];
     let initial = match cell.init() {
         Value::Nil => None,

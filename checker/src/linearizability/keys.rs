@@ -1,0 +1,285 @@
+//! The course of a check: each key is decided, and the first few that are invalid are explained.
+
+use std::time::Duration;
+
+use super::cells::CellSpec;
+use super::decide::{Decide, Decided};
+use super::explain::diagnosis::Lie;
+use super::explain::story::Teller;
+use super::explain::witness;
+use super::merge::{Judged, Merged};
+use super::methods::straight::{self, Straight};
+use super::options::{Method, Options};
+use super::partition::{in_parallel, partition};
+use super::problem::{Evidence, Found, Numbered, Op};
+use super::verification::verify_key;
+use crate::history::{History, Key, Operation};
+use crate::models::{Decision, Model, Refutation, Unsupported};
+use crate::verdict::{Finding, Witness};
+
+/// What explaining violations may cost, whatever deciding did: the verdict waits for it.
+const EXPLANATION_TIME: Duration = Duration::from_millis(500);
+const EXPLANATION_BYTES: u64 = 64 << 20;
+
+/// The result of checking all keys.
+pub(crate) struct Checked<'h> {
+    pub finding: Finding,
+    /// The keys that are not linearizable, in the order of their names.
+    pub invalid: Vec<Option<&'h Key>>,
+    /// Whether some key was not decided.
+    pub undecided: bool,
+}
+
+/// Decides and explains linearizability, without looking for weaker properties.
+pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Checked<'h> {
+    let parts = parts(history, model, options);
+    let threads = options.threads.get();
+    let work = |place: usize, options| Work {
+        part: &parts[place],
+        model,
+        options,
+    };
+    let mut merged = Merged::default();
+    let judged = in_parallel(threads, parts.len(), |place| work(place, options).judge());
+    for (judged, part) in judged.into_iter().zip(&parts) {
+        merged.add(judged, part.key);
+    }
+    let invalid: Vec<_> = merged.invalid.iter().take(options.witnesses).collect();
+    let explaining = Options {
+        budget: options
+            .budget
+            .aside(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
+        ..options.clone()
+    };
+    let witnesses = in_parallel(threads, invalid.len(), |place| {
+        let (key, evidence) = invalid[place];
+        let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
+        work(part, &explaining).explain(evidence.clone())
+    });
+    Checked {
+        invalid: merged.invalid.keys().copied().collect(),
+        undecided: merged.undecided(),
+        finding: merged.finish(
+            model.name(),
+            parts.len(),
+            witnesses.into_iter().flatten().collect(),
+        ),
+    }
+}
+
+/// A key of a history.
+struct Part<'h> {
+    key: Option<&'h Key>,
+    /// Its operations, in the order of invocation; if a pass over the history has already decided it, only those
+    /// that explain the verdict.
+    operations: Vec<&'h Operation>,
+    known: Option<Known>,
+}
+
+/// A key that was decided by a pass over the history.
+struct Known {
+    legal: bool,
+    operations: u64,
+}
+
+/// The keys, in the order of their names.
+fn parts<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<Part<'h>> {
+    let by_zones = matches!(options.method, Method::Cheapest | Method::Zones) && !options.linearizations;
+    let cell = model.cell().filter(|_| by_zones && model.partitioned());
+    let straight = cell.and_then(|cell| straight::judge(history, cell, options.threads.get()));
+    let general = straight
+        .as_ref()
+        .is_none_or(|keys| keys.iter().any(|key| matches!(key.straight, Straight::General)));
+    let whole = if general {
+        partition(history, model.partitioned())
+    } else {
+        Vec::new()
+    };
+    let Some(straight) = straight else {
+        let part = |(key, operations)| Part {
+            key,
+            operations,
+            known: None,
+        };
+        return whole.into_iter().map(part).collect();
+    };
+    let mut whole = whole.into_iter();
+    let part = |judged: straight::Judged<'h>| {
+        let operations = whole.next().map(|(_, operations)| operations).unwrap_or_default();
+        let (legal, operations) = match judged.straight {
+            Straight::General => {
+                return Part {
+                    key: judged.key,
+                    operations,
+                    known: None,
+                };
+            }
+            Straight::Legal => (true, Vec::new()),
+            Straight::Illegal(suspects) => (false, suspects),
+        };
+        Part {
+            key: judged.key,
+            operations,
+            known: Some(Known {
+                legal,
+                operations: judged.operations,
+            }),
+        }
+    };
+    straight.into_iter().map(part).collect()
+}
+
+/// One key, and how to check it.
+struct Work<'a, M: Model> {
+    part: &'a Part<'a>,
+    model: &'a M,
+    options: &'a Options,
+}
+
+impl<M: Model> Work<'_, M> {
+    fn judge(&self) -> Result<Judged, Unsupported> {
+        let Some(known) = &self.part.known else {
+            return self.judge_all();
+        };
+        let answer = if known.legal {
+            Found::Legal
+        } else {
+            match self.judge_all()?.decided.answer {
+                Found::Illegal(evidence) => Found::Illegal(evidence),
+                _ => Found::Unknown(
+                    "internal error: `zones` found a violation without evidence; please report this history"
+                        .to_owned(),
+                ),
+            }
+        };
+        Ok(Judged {
+            decided: Decided {
+                answer,
+                method: Method::Zones,
+                states: 0,
+            },
+            operations: known.operations,
+            order: None,
+        })
+    }
+
+    fn judge_all(&self) -> Result<Judged, Unsupported> {
+        if let Some(judged) = self.judge_by_own_method() {
+            return judged;
+        }
+        let all = self.part.operations.iter().copied();
+        match self.model.cell() {
+            Some(cell) => {
+                let (mut ops, mut spec) = CellSpec::compile(cell, all)?;
+                Ok(self.decide(&mut ops, &mut spec))
+            }
+            None => {
+                let (mut ops, mut spec) = Numbered::compile(self.model, all)?;
+                Ok(self.decide(&mut ops, &mut spec))
+            }
+        }
+    }
+
+    fn decide<S: Decide>(&self, ops: &mut [Op], spec: &mut S) -> Judged {
+        let Options { method, budget, .. } = self.options;
+        let mut decided = spec.decide(ops, *method, budget);
+        Judged {
+            order: self.order(ops, spec, &mut decided),
+            decided,
+            operations: ops.len() as u64,
+        }
+    }
+
+    /// A legal order, by ids, where one is asked for and there is one.
+    fn order<S: Decide>(&self, ops: &[Op], spec: &mut S, decided: &mut Decided) -> Option<Vec<usize>> {
+        if !self.options.linearizations || decided.answer != Found::Legal {
+            return None;
+        }
+        let mut order = spec.linearize(ops, decided.method, &self.options.budget);
+        order
+            .iter_mut()
+            .flatten()
+            .for_each(|index| *index = ops[*index].id);
+        // What is handed out has been verified by the definition.
+        if let Some(Err(flaw)) = order
+            .as_ref()
+            .map(|order| verify_key(&self.part.operations, self.model, order))
+        {
+            let reason = format!(
+                "internal error: `{}` found an order that is none ({flaw}); please report this history",
+                decided.method.name()
+            );
+            decided.answer = Found::Unknown(reason);
+        }
+        order
+    }
+
+    /// By the model's own method; none if it has none that applies and others may be tried.
+    fn judge_by_own_method(&self) -> Option<Result<Judged, Unsupported>> {
+        let Options { method, budget, .. } = self.options;
+        if !matches!(method, Method::Cheapest | Method::Own) {
+            return None;
+        }
+        let answer = match self.model.decide(&self.part.operations, budget) {
+            Some(Decision::Legal) => Found::Legal,
+            Some(Decision::Illegal(refutation)) => Found::Illegal(Evidence {
+                operations: Vec::new(),
+                earliest: false,
+                own: Some(refutation),
+            }),
+            None if *method == Method::Own => {
+                Found::Unknown(format!("the method `{}` does not apply", method.name()))
+            }
+            None => return None,
+        };
+        let (ops, mut spec) = match Numbered::compile(self.model, self.part.operations.iter().copied()) {
+            Ok(compiled) => compiled,
+            Err(unsupported) => return Some(Err(unsupported)),
+        };
+        let mut decided = Decided {
+            answer,
+            method: Method::Own,
+            states: 0,
+        };
+        Some(Ok(Judged {
+            order: self.order(&ops, &mut spec, &mut decided),
+            decided,
+            operations: ops.len() as u64,
+        }))
+    }
+
+    fn explain(&self, evidence: Evidence) -> Option<(Witness, Option<String>)> {
+        if let Some(refutation) = evidence.own {
+            return self.explain_own(refutation);
+        }
+        let all = self.part.operations.iter().copied();
+        match self.model.cell() {
+            Some(cell) => {
+                let (mut ops, mut spec) = CellSpec::compile(cell, all).ok()?;
+                spec.share_classes(&mut ops);
+                Some(self.witness(&ops, &mut spec, evidence))
+            }
+            None => {
+                let (ops, mut spec) = Numbered::compile(self.model, all).ok()?;
+                Some(self.witness(&ops, &mut spec, evidence))
+            }
+        }
+    }
+
+    /// The witness that the model's own method gives: its core, in its words.
+    fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<String>)> {
+        let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
+        let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
+        let (ops, _) = Numbered::compile(self.model, core.iter().copied()).ok()?;
+        let lie = Lie::new(refutation.what, refutation.sentence);
+        Some(Teller::new(&core, &ops, self.model).tell_all(self.part.key, lie))
+    }
+
+    /// The witness, and its lie in a few words.
+    fn witness<S: Decide>(&self, ops: &[Op], spec: &mut S, evidence: Evidence) -> (Witness, Option<String>) {
+        let teller = Teller::new(&self.part.operations, ops, self.model);
+        let sources = |kernel: &[usize]| teller.sources(kernel);
+        let kernel = witness::minimise(ops, spec, evidence, &self.options.budget, sources);
+        teller.tell(&kernel, self.part.key)
+    }
+}

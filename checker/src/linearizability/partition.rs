@@ -1,0 +1,70 @@
+//! Locality: a history is split by key, and the keys are checked in parallel.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::history::{History, Key, Operation};
+
+/// The operations of each key, in the order of the keys' names.
+pub(crate) fn partition(history: &History, partitioned: bool) -> Vec<(Option<&Key>, Vec<&Operation>)> {
+    if !partitioned {
+        return vec![(None, history.operations.iter().collect())];
+    }
+    let mut places: rustc_hash::FxHashMap<Option<&Key>, usize> = rustc_hash::FxHashMap::default();
+    let mut keys: Vec<(Option<&Key>, Vec<&Operation>)> = Vec::new();
+    let mut last: Option<(Option<&Key>, usize)> = None;
+    for operation in &history.operations {
+        let key = operation.key.as_ref();
+        // Often it is the key of the operation before, in the same place of memory.
+        if let Some((known, place)) = last
+            && match (known, key) {
+                (Some(known), Some(key)) => Key::ptr_eq(known, key),
+                (None, None) => true,
+                _ => false,
+            }
+        {
+            keys[place].1.push(operation);
+            continue;
+        }
+        let place = *places.entry(key).or_insert_with(|| {
+            let room = if key.is_none() {
+                history.operations.len()
+            } else {
+                0
+            };
+            keys.push((key, Vec::with_capacity(room)));
+            keys.len() - 1
+        });
+        keys[place].1.push(operation);
+        last = Some((key, place));
+    }
+    keys.sort_unstable_by_key(|(key, _)| *key);
+    keys
+}
+
+/// Calls `work` for each index on several threads; results in the order of the indexes.
+pub(crate) fn in_parallel<T: Send>(threads: usize, count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    if threads <= 1 || count <= 1 {
+        return (0..count).map(work).collect();
+    }
+    let turn = AtomicUsize::new(0);
+    let done = Mutex::new(BTreeMap::new());
+    std::thread::scope(|scope| {
+        for _ in 0..threads.min(count) {
+            scope.spawn(|| {
+                loop {
+                    let index = turn.fetch_add(1, Ordering::Relaxed);
+                    if index >= count {
+                        return;
+                    }
+                    let result = work(index);
+                    if let Ok(mut done) = done.lock() {
+                        done.insert(index, result);
+                    }
+                }
+            });
+        }
+    });
+    done.into_inner().unwrap_or_default().into_values().collect()
+}

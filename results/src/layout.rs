@@ -1,0 +1,61 @@
+//! The files in a run's folder, and the lock that marks a run as going on.
+
+use std::fs::{File, OpenOptions};
+use std::path::Path;
+
+use fs4::FileExt;
+
+use crate::error::StoreError;
+
+pub(crate) const TEST: &str = "test.json";
+pub(crate) const HISTORY: &str = "history.jsonl";
+pub(crate) const CLUSTER: &str = "cluster.jsonl";
+pub(crate) const FAULTS: &str = "faults.json";
+pub(crate) const MESSAGES: &str = "messages.jsonl";
+pub(crate) const VERDICT: &str = "verdict.json";
+pub(crate) const REPORT: &str = "report.html";
+pub(crate) const JUNIT: &str = "junit.xml";
+pub(crate) const NODES: &str = "nodes";
+pub(crate) const LOCK: &str = ".lock";
+pub(crate) const LIKELIHOOD: &str = "likelihood.json";
+pub(crate) const AGREEMENT: &str = "agreement.json";
+
+/// Holds a run's lock as long as it lives: the system lets go of it when the process dies, however it dies.
+#[derive(Debug)]
+pub(crate) struct RunLock {
+    _file: File,
+}
+
+impl RunLock {
+    /// Takes the lock, or says that someone else holds it.
+    pub(crate) fn try_take(dir: &Path) -> Result<Option<Self>, StoreError> {
+        let path = dir.join(LOCK);
+        let file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(&path)
+            .map_err(StoreError::io(&path, "open it"))?;
+        match FileExt::try_lock(&file) {
+            Ok(()) => Ok(Some(RunLock { _file: file })),
+            Err(fs4::TryLockError::WouldBlock) => Ok(None),
+            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "lock it")(error)),
+        }
+    }
+
+    /// Whether someone holds the lock. Whoever only asks takes it shared, so that two who ask do not take each
+    /// other for a run that is going on.
+    pub(crate) fn is_held(dir: &Path) -> Result<bool, StoreError> {
+        let path = dir.join(LOCK);
+        let file = match File::open(&path).map_err(StoreError::io(&path, "open it")) {
+            Ok(file) => file,
+            Err(error) if error.is_not_found() => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        match FileExt::try_lock_shared(&file) {
+            Ok(()) => Ok(false),
+            Err(fs4::TryLockError::WouldBlock) => Ok(true),
+            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "look at its lock")(error)),
+        }
+    }
+}

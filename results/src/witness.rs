@@ -1,0 +1,52 @@
+//! Questions about a witness that the terminal, the report and the kept messages share.
+
+use perjury_checker::verdict::Order;
+use perjury_checker::{Moment, Operation, Witness};
+
+/// The operation that lied, if the witness names it.
+pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
+    let culprit = witness.culprit?;
+    witness
+        .operations
+        .iter()
+        .find(|operation| operation.id == culprit)
+}
+
+/// Whether an order is worth showing: one that places nothing says something only of an operation that stands
+/// alone.
+pub(crate) fn says_something(order: &Order, witness: &Witness) -> bool {
+    !order.steps.is_empty() || witness.operations.len() == 1
+}
+
+/// When the witness begins and ends, in nanoseconds.
+pub(crate) fn span(witness: &Witness) -> (u64, u64) {
+    if witness.operations.is_empty() {
+        return crate::told::span(witness).unwrap_or((0, 0));
+    }
+    let from = witness
+        .operations
+        .iter()
+        .map(|operation| operation.invoked.time)
+        .min()
+        .unwrap_or(0);
+    let to = witness
+        .operations
+        .iter()
+        .map(|operation| returned(operation).map_or(operation.invoked.time, |moment| moment.time))
+        .max()
+        .unwrap_or(from);
+    (from, to)
+}
+
+/// The time that matters most: when the operation that lied was invoked.
+pub(crate) fn focus(witness: &Witness) -> u64 {
+    culprit(witness).map_or_else(|| span(witness).1, |operation| operation.invoked.time)
+}
+
+/// When the operation surely ended; none while it may still take effect.
+pub(crate) fn returned(operation: &Operation) -> Option<Moment> {
+    operation
+        .completion
+        .at
+        .filter(|_| operation.returned() != u64::MAX)
+}
