@@ -189,3 +189,31 @@ fn the_recorder_of_the_manual_writes_what_is_read() {
         &["1000 operations", "model register"],
     );
 }
+
+/// The files in `released/` were written by release 0.1.0, and are never written anew.
+#[test]
+fn what_the_first_release_stored_still_opens() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/.");
+    ends_with(
+        Command::new("cp").arg("-R").arg(released).arg(folder.path()),
+        0,
+        &[],
+    );
+    for (arguments, code, said) in [
+        ("show ./run", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("check ./run", 1, "a stale read"),
+        ("report ./run", 0, "report.html"),
+        ("show run.zip", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("check run.zip", 1, "a stale read"),
+        (
+            "test --env sim --nodes 3 --time-limit 3s --seed 1 --plan run/test.json",
+            0,
+            "1 fault",
+        ),
+        ("replay run/plan.json", 1, "linearizable reads"),
+        ("replay shrunk.json", 1, "linearizable reads"),
+    ] {
+        ends_with(&mut perjury(folder.path(), arguments), code, &[said]);
+    }
+}
