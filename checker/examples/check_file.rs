@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fs::File;
 use std::io::BufReader;
 
-use perjury_checker::models::ModelName;
+use perjury_checker::judging::{Question, judge};
 use perjury_checker::{Options, formats};
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -12,9 +12,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [file, model] = &arguments[..] else {
         return Err("say which FILE, and which MODEL it has to obey, such as cas-register".into());
     };
-    let model: ModelName = model.parse()?;
-    let parsed = formats::read(BufReader::new(File::open(file)?), None)?;
-    let finding = model.check(&parsed.history, &parsed.options, &Options::default());
+    let question = Question {
+        model: Some(model.parse()?),
+        ..Question::default()
+    };
+    let reading = formats::open(BufReader::new(File::open(file)?), None)?;
+    let finding = judge(&reading, &question, &Options::default())?.finding;
     println!("{}: {}", finding.verdict, finding.sentence);
     for witness in &finding.witnesses {
         println!("\n{}", witness.story.join("\n"));

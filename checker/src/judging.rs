@@ -72,6 +72,9 @@ pub struct ReadAs {
     /// What reads of null were taken for: `absent`, `unknown` or `either`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nil_read: Option<&'static str>,
+    /// The second of the file's clock from which times are counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_origin_s: Option<u64>,
     /// Whether operations only told their end.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub completions_only: bool,
@@ -96,6 +99,10 @@ impl fmt::Display for ReadAs {
             };
             format!("a read of null: {meaning}")
         }));
+        told.extend(
+            self.time_origin_s
+                .map(|origin| format!("times counted from {origin} s")),
+        );
         if self.completions_only {
             told.push(
                 "only completions, which may have begun at any time since their process was free".to_owned(),
@@ -273,6 +280,7 @@ impl<'a> Judge<'a> {
                 (_, None, Some(NilRead::Unknown)) => Some("unknown"),
                 (_, None, None) => Some("either"),
             },
+            time_origin_s: self.reading.time_origin_s,
             completions_only: *completions_only,
         };
         Judgement { finding, read_as }

@@ -5,6 +5,7 @@ use jiff::{Timestamp, civil};
 
 use super::FormatError;
 use super::edn::Edn;
+use crate::history::History;
 
 /// Nanoseconds in a second, a millisecond and a microsecond.
 const UNITS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
@@ -61,6 +62,23 @@ impl Clock {
         self.scale(number as u64)?
             .checked_add((number.fract() * unit as f64).round() as u64)
     }
+}
+
+/// Counts times from the second of the first operation if the clock began long before, at boot or in 1970; gives that second.
+/// Charts begin at 0, and would show such a history as one line.
+pub(super) fn shift_origin(history: &mut History) -> Option<u64> {
+    const LONG_BEFORE_S: u64 = 1_000;
+    let first = history.operations.iter().map(|one| one.invoked.time).min()?;
+    let origin_s = Some(first / UNITS_NS[0]).filter(|origin| *origin >= LONG_BEFORE_S)?;
+    let shift = |time: &mut u64| *time = time.saturating_sub(origin_s * UNITS_NS[0]);
+    for operation in &mut history.operations {
+        shift(&mut operation.invoked.time);
+        if let Some(end) = &mut operation.completion.at {
+            shift(&mut end.time);
+        }
+    }
+    history.faults.iter_mut().for_each(|fault| shift(&mut fault.time));
+    Some(origin_s)
 }
 
 /// Nanoseconds since 1970 of a time in ISO 8601; one without an offset is in UTC.

@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use super::order::{Order, Sequenced};
-use super::{Format, FormatError, Parsed, Raw, input, meaning, tuples};
+use super::{Format, FormatError, Parsed, Raw, clock, input, meaning, tuples};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
 
@@ -39,6 +39,8 @@ pub struct Reading {
     pub sorted_by: Option<Order>,
     /// Whether only completions were there. An operation may have begun as soon as its process was free.
     pub completions_only: bool,
+    /// The second of the file's clock from which times are counted, if that clock began long before the history.
+    pub time_origin_s: Option<u64>,
     /// Operations whose outcome is unknown and that may have written whatever it was.
     pub blind: usize,
     /// The number of the last line if it was cut short and left out.
@@ -99,6 +101,7 @@ fn interpreted(format: Format, raw: Raw) -> Result<Reading, FormatError> {
         nil_read: said.then_some(NilRead::Absent),
         sorted_by: sequenced.sorted_by,
         completions_only: sequenced.instants,
+        time_origin_s: clock::shift_origin(&mut sequenced.history),
         torn: raw.torn,
         ..Reading::default()
     };

@@ -91,3 +91,14 @@ fn a_time_that_cannot_be_read_is_never_ignored() {
     let error = open(events.as_bytes(), None).expect_err(&events);
     assert!(error.line == 7 && error.problem.contains("no time"), "{error}");
 }
+
+#[test]
+fn times_of_a_clock_that_began_long_before_count_from_the_first_operation() {
+    for table in tables(["7001.5", "7002", "7003", "7004", "7005", "7006"]) {
+        expect(
+            &table,
+            Verdict::Invalid,
+            &["(4.0000 s – 5.0000 s)", "times counted from 7001 s"],
+        );
+    }
+}

@@ -213,6 +213,7 @@ impl<'a> How<'a> {
                 format: reading.format.map(Format::name),
                 model: (self.transactions.model != Some(found.model)).then(|| found.model.name()),
                 order: reading.sorted_by.map(|order| order.to_string()),
+                time_origin_s: reading.time_origin_s,
                 completions_only: reading.completions_only,
                 ..ReadAs::default()
             },
