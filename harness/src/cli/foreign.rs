@@ -19,6 +19,7 @@ use crate::foreign::description::{Description, OPERATIONS, PROMISES, needed};
 use crate::foreign::doubt::doubt;
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::systems;
+use crate::remote::LEASE;
 
 /// The description that a name on the command line means; none if it is a bundled system's.
 ///
@@ -268,6 +269,10 @@ pub fn describe(record: &mut TestRecord, description: &Description, network: Net
         .patience
         .map_or(0, |patience| patience.as_millis() as u64)
         .max(record.recovery_limit_ms);
+    if description.is_remote() {
+        // A lost host has to be noticed before its node is blamed for not serving.
+        record.recovery_limit_ms = record.recovery_limit_ms.max(2 * LEASE.as_millis() as u64);
+    }
 }
 
 /// Starts a cluster without a test, prints where it is, and keeps it up until Ctrl-C.

@@ -241,6 +241,9 @@ impl Net for Hosts {
     }
 
     fn leaks(&mut self) -> Vec<String> {
+        if !self.proxied {
+            return Vec::new();
+        }
         let leaks = |host: &Arc<Connection>| {
             host.call(&Request::Leaks)
                 .unwrap_or_else(|error| vec![error.to_string()])

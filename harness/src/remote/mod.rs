@@ -13,3 +13,4 @@ mod protocol;
 
 pub use bootstrap::Launcher;
 pub use hosts::{Hosts, Target};
+pub use protocol::LEASE;

@@ -25,8 +25,15 @@ file."conf/empty" = ""
 init = "test -s docker -a -f '{{ data }}/conf/empty'"
 "#;
 
-/// Tests the store with one replacement in its description, and checks that nothing is left on the hosts.
 fn test(replaced: (&str, &str), options: &str) -> Result<(Option<i32>, String), Failed> {
+    run(
+        replaced,
+        &format!("test --system ./mykv.toml --rate 100 --seed 7 --time-limit 8s {options}"),
+    )
+}
+
+/// Runs a command on the store with one replacement in its description, and checks that nothing is left on the hosts.
+fn run(replaced: (&str, &str), line: &str) -> Result<(Option<i32>, String), Failed> {
     let temporary = tempfile::tempdir()?;
     let folder = temporary.path();
     std::fs::write(folder.join("docker"), DOCKER)?;
@@ -36,7 +43,6 @@ fn test(replaced: (&str, &str), options: &str) -> Result<(Option<i32>, String), 
         .replace("[node]\n", PLACEMENT)
         .replace("{{ shared }}", &folder.display().to_string());
     write(folder, &text.replacen(replaced.0, replaced.1, 1))?;
-    let line = format!("test --system ./mykv.toml --rate 100 --seed 7 --time-limit 8s {options}");
     let found = perjury(folder, &line.split_whitespace().collect::<Vec<_>>())?;
     match std::fs::read_dir(folder.join("remote tmp"))?.next() {
         Some(left) => Err(format!("{left:?} was left behind: {}", found.1).into()),
@@ -45,6 +51,7 @@ fn test(replaced: (&str, &str), options: &str) -> Result<(Option<i32>, String), 
 }
 
 pub fn passes() -> Result<(), Failed> {
+    expect(run(("", ""), "try ./mykv.toml")?, 0, &["no mistake found"])?;
     expect(
         test(("", ""), "--nemesis kill,pause --interval 1s")?,
         0,

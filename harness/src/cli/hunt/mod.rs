@@ -2,6 +2,7 @@
 
 mod shard;
 
+use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -109,13 +110,14 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             say!("shard {shard} has nothing to do: there are more shards than runs");
             return Ok(exit::VALID);
         }
-        report(&options, &tally, began.elapsed(), &args.store, args.json)
+        report(&options, shard, &tally, began.elapsed(), &args.store, args.json)
     })
 }
 
 /// Prints the result of a campaign and keeps its failures.
 fn report(
     options: &HuntOptions,
+    shard: Shard,
     tally: &Tally,
     elapsed: Duration,
     store: &StoreArg,
@@ -137,7 +139,8 @@ fn report(
     for (spent_on, median, most) in tally.costs.told() {
         say!("an operation took up to {median:.2} {spent_on} in the median run; it may take {most}");
     }
-    let kinds = if options.keep_going {
+    // Grouping shrinks runs, which can take longer than a shard does; `merge` does it once for all.
+    let kinds = if options.keep_going && shard == Shard::WHOLE {
         say!("grouping {} failed runs", tally.found.len());
         let stop = || interrupted();
         distinct(&tally.found, !options.drawn.black_box, EFFORT, &stop)
@@ -146,9 +149,14 @@ fn report(
         let alone = |found: &Found| Distinct {
             found: found.clone(),
             shape: Vec::new(),
-            runs: 1,
+            runs: tally.properties[&found.property()],
         };
-        tally.found.iter().map(alone).collect()
+        let mut properties = BTreeSet::new();
+        let firsts = tally
+            .found
+            .iter()
+            .filter(|found| properties.insert(found.property()));
+        firsts.map(alone).collect()
     };
     let mut kept = Vec::new();
     for kind in &kinds {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use perjury_simulator::{RunSummary, Tally};
+use perjury_simulator::{RunSummary, Shard, Tally};
 use serde::{Deserialize, Serialize};
 
 use super::{HuntOptions, report};
@@ -97,5 +97,5 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
             break;
         }
     }
-    report(&options, &tally, elapsed, &args.store, args.json)
+    report(&options, Shard::WHOLE, &tally, elapsed, &args.store, args.json)
 }

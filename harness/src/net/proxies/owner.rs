@@ -148,9 +148,12 @@ pub fn leaks(
             .filter(|other| **other != node);
         if let Some(other) = other {
             let (near, far) = (socket.near.port(), socket.far.port());
-            found.push(format!(
-                "{node} and {other} are connected directly (ports {near} and {far})"
-            ));
+            // Without the ports that callers drew, many connections are one sentence.
+            let ports = match remote {
+                Some(_) => format!("port {far}"),
+                None => format!("ports {near} and {far}"),
+            };
+            found.push(format!("{node} and {other} are connected directly ({ports})"));
         }
         ends.insert((socket.near, socket.far), node);
     }

@@ -175,7 +175,14 @@ impl Workload for Kafka {
         let mut unseen: Vec<_> = self.acknowledged.difference(&self.polled).cloned().collect();
         unseen.dedup_by(|later, first| later.0 == first.0);
         let stride = unseen.len().div_ceil(FINAL_LOGS).max(1);
-        let newest = self.keys.used(FINAL_LOGS).iter().map(|key| (key.clone(), 0));
+        // A node may refuse to poll a log that does not exist, and a final call is repeated until it succeeds.
+        let exists = |key: &&Key| self.acknowledged.iter().any(|(written, _)| written == *key);
+        let newest = self
+            .keys
+            .used(FINAL_LOGS)
+            .iter()
+            .filter(exists)
+            .map(|key| (key.clone(), 0));
         newest
             .chain(unseen.into_iter().step_by(stride))
             .map(|offset| poll(&[offset]))

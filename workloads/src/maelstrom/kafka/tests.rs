@@ -194,3 +194,13 @@ fn a_message_that_is_never_returned_leaves_the_verdict_unknown() {
     assert_eq!(check(&history, 500).verdict, Verdict::Unknown);
     assert_eq!(check(&history, 501).verdict, Verdict::Valid);
 }
+
+#[test]
+fn only_logs_with_a_message_are_polled_in_the_end() {
+    let mut kafka = Kafka::new(&Options::default());
+    kafka.acknowledged.insert(("k1".into(), 7));
+    assert_eq!(
+        kafka.final_calls(),
+        [0, 7].map(|offset| poll(&[("k1".into(), offset)]))
+    );
+}
