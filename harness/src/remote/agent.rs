@@ -20,7 +20,7 @@ use serde_json::{Value as Json, json};
 use super::protocol::{CHUNK, Control, Event, GREETING, LEASE, Request, read_lines, spawn_writer};
 use crate::host::guard::Guard;
 use crate::host::keeper::{self, Kept};
-use crate::host::{Supervised, allowed, command, spawn};
+use crate::host::{Supervised, allowed, command, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
 /// How often logs are sent and the lease is looked at.
@@ -91,6 +91,7 @@ struct Agent {
 }
 
 fn serve() -> io::Result<()> {
+    processes::raise_descriptor_limit();
     let (inputs, queue) = mpsc::channel();
     let mut guard = Guard::start(None)?;
     let folder = tempfile::Builder::new().prefix("perjury-").tempdir()?.keep();
