@@ -1,8 +1,8 @@
 //! Whether a store whose reads may be old comes together in the end.
 //!
-//! Once nothing is written any more, and time has passed, every node has to return the same of a key; and the last
-//! acknowledged write to a key that was only written at one node has to be there: nothing was concurrent to it that may
-//! have taken its place. A removal is a write of nil, so that what was removed must not come back.
+//! Once nothing is written any more, and time has passed, every node has to return the same of a key; and not a value
+//! that an acknowledged write at the same node has replaced. Of writes at different nodes either may stay.
+//! A removal is a write of nil, so that what was removed must not come back.
 //!
 //! ```text
 //!  n1  [─ write 1 ─] [─ write 2 ─]                          [─ read 2 ─]
@@ -102,20 +102,26 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
 fn violation<'h>(writes: &[&'h Operation], last: &[&'h Operation]) -> Option<(Vec<&'h Operation>, String)> {
     // Writes at one node are in order there.
     let nodes = |write: &Operation| (write.node.clone(), write.completion.node.clone());
-    let alone = writes.windows(2).all(|pair| nodes(pair[0]) == nodes(pair[1]));
-    if alone {
-        let lost = last
-            .iter()
-            .find_map(|read| Some((*missed(read, writes, u64::MAX).last()?, *read)));
-        if let Some((write, read)) = lost {
-            let why = format!(
-                "{} returned {} in the end, though {} was acknowledged, and nothing came after it.",
-                words::brief(read),
-                words::short(&read.completion.value),
-                words::brief(write)
-            );
-            return Some((vec![write, read], why));
-        }
+    let lost = last.iter().find_map(|read| {
+        let sources = || {
+            writes
+                .iter()
+                .filter(|write| written(write) == Some(&read.completion.value))
+        };
+        let overwrites = |write: &&Operation| sources().all(|source| nodes(source) == nodes(write));
+        Some((
+            missed(read, writes, u64::MAX).into_iter().rfind(overwrites)?,
+            *read,
+        ))
+    });
+    if let Some((write, read)) = lost {
+        let why = format!(
+            "{} returned {} in the end, though {} had replaced that and was acknowledged.",
+            words::brief(read),
+            words::short(&read.completion.value),
+            words::brief(write)
+        );
+        return Some((vec![write, read], why));
     }
     // What nobody knows the outcome of may still take effect between two reads.
     let settled = writes.iter().all(|write| write.completion.outcome == Outcome::Ok);
@@ -165,7 +171,12 @@ mod tests {
     #[test]
     fn nodes_agree_in_the_end_on_the_last_write_of_the_only_writer() {
         use Verdict::{Invalid, Unknown, Valid};
-        let cases: [(&[Done], Verdict); 8] = [
+        let cases: [(&[Done], Verdict); 10] = [
+            (&[(1, "write", 1), (2, "write", 2), (1, "read", 0)], Invalid),
+            (
+                &[(1, "write", 1), (2, "write", 2), (1, "write", 3), (2, "read", 1)],
+                Invalid,
+            ),
             (
                 &[
                     (1, "write", 1),

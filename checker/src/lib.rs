@@ -146,6 +146,7 @@
 //! | [`counter`] | every read is within what the increments allow |
 //! | [`quorum`] | registers that are kept by quorums, or read at one replica: regularity, sequential consistency, who took part, how stale reads are |
 //! | [`cap`] | whether a store stayed consistent or available in a partition |
+//! | [`detection`] | members' lists name the nodes that are down, and no others |
 //! | [`convergence`] | nodes that may be behind agree in the end, and nothing acknowledged is missing |
 //! | [`leases`] | no two processes hold a lease at the same time |
 //! | [`unique_ids`] | no id is given out twice |
@@ -158,6 +159,7 @@ mod collections;
 pub mod commitment;
 pub mod convergence;
 pub mod counter;
+pub mod detection;
 pub mod formats;
 pub mod generate;
 pub mod history;

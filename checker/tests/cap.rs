@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use perjury_checker::cap::{Kind, Partition, Phase, Probed, probe};
+use perjury_checker::cap::{Guarantee, Kind, Partition, Phase, Probed, probe};
+use perjury_checker::detection::{self, Detector, Effect, MEMBERS_KEY, Outage};
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Event, EventKind, Function, History, Options, Process, Value};
 
@@ -19,6 +20,8 @@ struct Store {
     others: (bool, bool),
     /// Whether n1 serves again afterwards.
     returns: bool,
+    /// Whether requests time out instead of being refused.
+    hangs: bool,
     /// What becomes of what n1 wrote alone.
     merges: Merge,
 }
@@ -34,6 +37,7 @@ const CP: Store = Store {
     alone: (false, false),
     others: (true, true),
     returns: true,
+    hangs: false,
     merges: Merge::Kept,
 };
 const AP: Store = Store {
@@ -141,6 +145,15 @@ fn play(store: Store, promise: Promise) -> Probed {
             }
         }
     }
+    for event in &mut recorder.events {
+        if store.hangs && event.kind == EventKind::Fail && event.f == Function::Write {
+            event.kind = EventKind::Info;
+        }
+    }
+    // A process whose request timed out is replaced.
+    for event in recorder.events.iter_mut().filter(|_| store.hangs) {
+        event.process = Process::Client(event.index / 2);
+    }
     let history = History::from_events(recorder.events).expect("a history");
     let side = |names: &[&str]| names.iter().map(|name| (*name).into()).collect();
     let partition = Partition {
@@ -181,6 +194,16 @@ fn a_store_is_what_its_clients_saw() {
             "Nobody",
         ),
         (
+            "serves only the minority",
+            Store {
+                others: (false, false),
+                ..AP
+            },
+            Promise::Eventual,
+            Kind::Neither,
+            "{n2,n3} could not write",
+        ),
+        (
             "reads everywhere",
             Store {
                 alone: (true, false),
@@ -209,6 +232,17 @@ fn a_store_is_what_its_clients_saw() {
             Promise::Eventual,
             Kind::Broken,
             "different values",
+        ),
+        (
+            "may only be slow",
+            Store {
+                returns: false,
+                hangs: true,
+                ..CP
+            },
+            Promise::Linearizable,
+            Kind::Undecided,
+            "timed out",
         ),
         (
             "never comes back",
@@ -243,4 +277,110 @@ fn each_side_is_measured_in_each_phase() {
     let alone = probed.stretches.iter().filter(|one| one.side == "{n1}");
     let served: Vec<u64> = alone.map(|one| one.writes.answered).collect();
     assert_eq!(served, [100, 0, 100]);
+}
+
+#[test]
+fn lag_grows_while_cut_and_a_bound_on_staleness_is_enforced() {
+    let mut probed = play(AP, Promise::Eventual);
+    let lags: Vec<_> = probed.lags.iter().map(|lag| lag.versions).collect();
+    assert_eq!((lags[0], lags[2]), ([0; 5], [0; 5]));
+    assert!(lags[1].is_sorted() && lags[1][4] >= 98, "{lags:?}");
+    probed.bound_staleness(PHASE * MS);
+    assert_eq!(probed.kind, Kind::Ap);
+    probed.bound_staleness(PHASE * MS / 2);
+    assert_eq!((probed.kind, probed.operations.len()), (Kind::Broken, 2));
+}
+
+#[test]
+fn each_session_guarantee_is_broken_by_its_own_pattern() {
+    use Guarantee::*;
+    // Process, read or write, key, value; 0 is nil. Process 0 is the one that is wronged.
+    let cases: [(&str, &[Guarantee]); 8] = [
+        ("1wx1 0rx0 0rx1", &[]),
+        ("0wx1 0rx0", &[ReadYourWrites]),
+        ("1wx1 0wx2 0rx1", &[]),
+        ("1wx1 1wx2 0rx2 0rx1", &[MonotonicReads]),
+        ("1wx1 1wy2 0ry2 0rx0", &[MonotonicWrites, ConsistentPrefix]),
+        ("1wx1 1wy2 0rx0 0ry2", &[]),
+        ("1wx1 2rx1 2wy2 0ry2 0rx0", &[WritesFollowReads, ConsistentPrefix]),
+        ("1wx1 2wy2 2rx1 0ry2 0rx0", &[ConsistentPrefix]),
+    ];
+    for (steps, expected) in cases {
+        let mut recorder = Recorder { events: Vec::new() };
+        for (at, step) in (0..).zip(steps.split(' ')) {
+            let digit = |place: usize| step.as_bytes()[place] - b'0';
+            let f = if step.contains('r') {
+                Function::Read
+            } else {
+                Function::Write
+            };
+            let value = i64::from(digit(3));
+            let result = if value == 0 { Value::Nil } else { value.into() };
+            recorder.operation(at * MS, digit(0).into(), f, &step[2..3], value, Some(result));
+        }
+        let history = History::from_events(recorder.events).expect("a history");
+        let partition = Partition {
+            sides: Vec::new(),
+            from: 0,
+            until: 0,
+            end: 0,
+        };
+        let sessions = probe(&history, &partition, Promise::Eventual, &Options::default()).sessions;
+        assert!(sessions[0].broken.keys().eq(expected), "{steps}: {sessions:?}");
+        assert!(
+            sessions[1..].iter().all(|other| other.broken.is_empty()),
+            "{steps}"
+        );
+    }
+}
+
+#[test]
+fn a_members_list_is_held_against_the_outages() {
+    use perjury_checker::Verdict::{Invalid, Valid};
+    let outage = |from: u64, until: u64, effect| Outage {
+        from: from * MS,
+        until: until * MS,
+        effect,
+    };
+    let down = || outage(0, 50, Effect::Down([3].into()));
+    let cut = |from, links: &[(u16, u16)]| outage(from, 90, Effect::Cut(links.into()));
+    // The outages, when the list is read, and whether it names n3 as failed.
+    let cases = [
+        (vec![], 5, false, Some(Valid)),
+        (vec![], 5, true, Some(Invalid)),
+        (vec![down()], 9, false, Some(Valid)),
+        (vec![down()], 11, false, Some(Invalid)),
+        (vec![down()], 11, true, Some(Valid)),
+        (vec![down()], 59, true, Some(Valid)),
+        (vec![down()], 61, true, Some(Invalid)),
+        (vec![down(), cut(55, &[(1, 3)])], 80, true, Some(Valid)),
+        (vec![down(), cut(65, &[(1, 3)])], 80, true, Some(Invalid)),
+        (vec![cut(0, &[(1, 3), (3, 2)])], 80, true, Some(Valid)),
+        (vec![down(), outage(5, 6, Effect::Unknown)], 30, false, None),
+        (vec![outage(0, 50, Effect::Down([2, 3].into()))], 30, false, None),
+    ];
+    for (outages, at, failed, expected) in cases {
+        let alive = Value::from(vec!["alive".into(), Value::Int(1), Value::Int(2)]);
+        let third = Value::from(vec![
+            if failed { "failed" } else { "suspected" }.into(),
+            Value::Int(3),
+        ]);
+        let mut recorder = Recorder { events: Vec::new() };
+        recorder.operation(
+            at * MS,
+            0,
+            Function::Read,
+            MEMBERS_KEY,
+            0,
+            Some(vec![alive, third].into()),
+        );
+        let history = History::from_events(recorder.events).expect("a history");
+        let detector = Detector {
+            nodes: 3,
+            quorum: 2,
+            bound_ns: 10 * MS,
+        };
+        let verdict = detection::check(&history, &outages, &detector).map(|finding| finding.verdict);
+        assert_eq!(verdict, expected, "{outages:?} at {at}");
+    }
 }

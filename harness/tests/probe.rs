@@ -25,13 +25,79 @@ fn a_probe_says_whether_a_store_is_consistent_or_available() {
     assert_eq!(probe(&eventual), (Some(0), "ap".into()));
     let control = ["--mutant", "raft/read-local-at-any-node"];
     assert_eq!(probe(&control), (Some(1), "broken".into()));
+    assert_eq!(
+        probe(&["--system", "gossip", "--max-staleness", "1s"]),
+        (Some(1), "broken".into())
+    );
+    assert_eq!(
+        probe(&["--system", "gossip", "--max-staleness", "20s"]),
+        (Some(0), "ap".into())
+    );
     for (wrong, mend) in [
         (&["probe", "--nodes", "2"][..], "3..=15"),
         (&["probe", "--system", "all", "--set", "a=b"], "--system"),
+        (&["probe", "--phase", "10ms"], "2s"),
+        (&["test", "--nodes", "100"], "--env sim"),
     ] {
         let output = perjury(folder.path(), wrong);
         let told = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(254), "{told}");
         assert!(told.contains(mend), "{told}");
     }
+}
+
+#[test]
+fn the_table_of_all_systems_is_the_expected_one() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = perjury(
+        folder.path(),
+        &[
+            "probe", "--system", "all", "--phase", "4s", "--rate", "80", "--seed", "1",
+        ],
+    );
+    let table = String::from_utf8_lossy(&output.stdout);
+    // This includes that every planted bug among them is called broken.
+    assert_eq!(output.status.code(), Some(0), "{table}");
+    for (system, kind) in [
+        ("raft", "CP"),
+        ("basic-paxos", "CP"),
+        ("paxos", "CP"),
+        ("zab", "CP"),
+        ("zab read-only=on reads=local", "CP writes, AP reads"),
+        ("nwr", "CP"),
+        ("nwr, 3 nodes, each alone", "neither"),
+        ("nwr r=1 w=1, 3 nodes", "AP"),
+        ("nwr n=4 r=1 sloppy=on w=2", "AP"),
+        ("gossip", "AP"),
+        ("2pc", "neither"),
+        ("3pc", "neither"),
+        ("saga", "neither"),
+        ("raft/ack-before-commit", "broken"),
+        ("raft/minority-accepts-writes", "broken"),
+        ("raft/error-as-empty", "broken"),
+        ("raft/no-readmission-after-heal", "broken"),
+    ] {
+        assert!(
+            table.contains(&format!("| {system} | **{kind}** |")),
+            "{system}: {table}"
+        );
+    }
+}
+
+#[test]
+fn the_report_of_gossip_draws_spread_and_beliefs() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = perjury(
+        folder.path(),
+        &[
+            "probe", "--system", "gossip", "--rate", "50", "--seed", "1", "--json",
+        ],
+    );
+    let told: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    let run = folder.path().join(told["folder"].as_str().expect("a path"));
+    let report = std::fs::read_to_string(run.join("report.html")).expect("a report");
+    for drawn in ["at 5 of 5 nodes after", "n3 held n1 dead", "n1 held n3 suspect"] {
+        assert!(report.contains(drawn), "{drawn}");
+    }
+    assert!(!report.contains("n1 held n3 dead") && !report.contains("spread partial"));
 }

@@ -1,10 +1,13 @@
 //! Everything that is left of a run: what a report is made from.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use perjury_checker::{History, Outcome};
 use perjury_nemesis::{Node, Resolved};
 use perjury_runner::{FaultRecord, Notice, Phase, View};
 
 use crate::agreement::AgreementRecord;
+use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
 use crate::messages::Traffic;
 use crate::record::{TestRecord, VerdictRecord};
@@ -30,6 +33,8 @@ pub struct Evidence {
     pub messages: Option<Traffic>,
     /// How probable its failure had become, if that was estimated.
     pub likelihood: Option<LikelihoodRecord>,
+    /// How updates spread and who believed whom dead, if nodes gossip.
+    pub gossip: Option<GossipRecord>,
     /// The agreement of generals that the run is about, if it is about generals.
     pub agreement: Option<AgreementRecord>,
 }
@@ -142,29 +147,23 @@ impl Evidence {
     }
 }
 
-/// Whether a fault hits a node, as a strip of the node's life shows it.
-pub(crate) fn hits(fault: &FaultRecord, node: Node) -> bool {
+/// The nodes that a fault hits, as the strips of their lives show it.
+pub(crate) fn hit_nodes(fault: &FaultRecord) -> BTreeSet<Node> {
     match &fault.fault {
         Resolved::Kill { nodes, .. }
         | Resolved::Pause { nodes }
         | Resolved::Clock { nodes, .. }
         | Resolved::Disk { nodes, .. }
-        | Resolved::Leave { nodes } => nodes.contains(&node),
+        | Resolved::Leave { nodes } => nodes.clone(),
         // A node counts as hit if no other loses more links: not if it only cannot reach those cut off.
         Resolved::Cut { links } | Resolved::Packets { links, .. } => {
-            let lost = |one: Node| {
-                links
-                    .iter()
-                    .filter(|link| link.from == one || link.to == one)
-                    .count()
-            };
-            let most = links
-                .iter()
-                .flat_map(|link| [link.from, link.to])
-                .map(lost)
-                .max()
-                .unwrap_or(0);
-            most > 0 && lost(node) == most
+            let mut lost: BTreeMap<Node, usize> = BTreeMap::new();
+            for node in links.iter().flat_map(|link| [link.from, link.to]) {
+                *lost.entry(node).or_default() += 1;
+            }
+            let most = lost.values().max().copied();
+            lost.retain(|_, links| Some(*links) == most);
+            lost.into_keys().collect()
         }
     }
 }

@@ -11,9 +11,11 @@ use crate::agreement::AgreementRecord;
 use crate::error::StoreError;
 use crate::evidence::{Evidence, NodeLog};
 use crate::files::{read_json, read_versioned, write_json};
+use crate::gossip::GossipRecord;
 use crate::history::read_history;
 use crate::layout::{
-    AGREEMENT, CLUSTER, FAULTS, HISTORY, JUNIT, LIKELIHOOD, MESSAGES, NODES, REPORT, RunLock, TEST, VERDICT,
+    AGREEMENT, CLUSTER, FAULTS, GOSSIP, HISTORY, JUNIT, LIKELIHOOD, MESSAGES, NODES, REPORT, RunLock, TEST,
+    VERDICT,
 };
 use crate::likelihood::LikelihoodRecord;
 use crate::record::{RunOutcome, SCHEMA, TestRecord, VerdictRecord};
@@ -106,6 +108,21 @@ impl RunFolder {
         self.read_optional(VERDICT)
     }
 
+    fn gossip(&self) -> Result<Option<GossipRecord>, StoreError> {
+        match read_versioned(&self.path().join(GOSSIP), SCHEMA) {
+            Err(error) if error.is_not_found() => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// Keeps what nodes knew when, for the report.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_gossip(&self, record: &GossipRecord) -> Result<(), StoreError> {
+        write_json(&self.path().join(GOSSIP), record)
+    }
+
     /// Where it stands.
     ///
     /// # Errors
@@ -150,6 +167,7 @@ impl RunFolder {
             logs: self.logs()?,
             messages: crate::messages::read(&self.path.join(MESSAGES))?,
             likelihood: self.likelihood()?,
+            gossip: self.gossip()?,
             agreement: self.agreement()?,
         }
         .named())

@@ -18,6 +18,7 @@ pub(crate) const JUNIT: &str = "junit.xml";
 pub(crate) const NODES: &str = "nodes";
 pub(crate) const LOCK: &str = ".lock";
 pub(crate) const LIKELIHOOD: &str = "likelihood.json";
+pub(crate) const GOSSIP: &str = "gossip.json";
 pub(crate) const AGREEMENT: &str = "agreement.json";
 
 /// Holds a run's lock as long as it lives: the system lets go of it when the process dies, however it dies.

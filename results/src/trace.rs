@@ -10,7 +10,7 @@ use perjury_nemesis::Node;
 use perjury_runner::{Fate, View};
 use serde_json::{Value, json};
 
-use crate::evidence::{Evidence, hits};
+use crate::evidence::{Evidence, hit_nodes};
 use crate::messages::centres;
 use crate::words;
 
@@ -188,9 +188,8 @@ fn faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io:
         let Some(from) = fault.injected_at else { continue };
         let kind = words::tame(&fault.kind, 20);
         let name = words::tame(&fault.description, 120);
-        let hit: Vec<String> = (1..=evidence.test.nodes)
-            .map(Node)
-            .filter(|node| hits(fault, *node))
+        let hit: Vec<String> = hit_nodes(fault)
+            .into_iter()
             .map(|node| node.to_string())
             .collect();
         let args = json!({ "nodes": hit, "evidence": words::tame(&fault.bite.evidence, 200) });

@@ -29,6 +29,9 @@ const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
 /// So many of the final calls are carried out at every node.
 const READ_EVERYWHERE: usize = 8;
 
+/// Where clients stay at their nodes: the most final reads that are spent on asking every node.
+const FINAL_READS: usize = 20_000;
+
 /// How long an environment may take to report an attempt beyond its time-out.
 const GRACE_MS: u64 = 2_000;
 
@@ -235,12 +238,12 @@ impl Runner {
     }
 
     /// The workload's final calls, the newest of them at every node: where nodes came to differ, some answer shows it.
-    /// The others go round. Where clients stay at their nodes, all calls are for every node.
+    /// The others go round. Where clients stay at their nodes, all calls are for every node, unless the cluster is huge.
     fn final_reads(&mut self) -> VecDeque<(Node, Call)> {
         let alive = self.alive();
         let calls = self.workload.final_calls();
         let everywhere = if self.workload.stays() {
-            calls.len()
+            (FINAL_READS / alive.len().max(1)).max(READ_EVERYWHERE)
         } else {
             READ_EVERYWHERE
         };

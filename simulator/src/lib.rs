@@ -4,6 +4,7 @@
 
 pub mod budgets;
 pub mod case;
+pub mod detection;
 pub mod determinism;
 pub mod directed;
 mod distinct;

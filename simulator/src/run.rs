@@ -11,6 +11,7 @@ use perjury_runner::{Failure, Finished, Messages, Notice, Runner, Summary};
 use perjury_systems::api::Command;
 use perjury_systems::breach::Breach;
 use perjury_systems::marks::Mark;
+use perjury_systems::observation::Observation;
 use perjury_systems::registry;
 use perjury_systems::replica::{ConfigError, MutantCounts};
 use perjury_systems::with_system;
@@ -219,6 +220,8 @@ pub struct Outcome {
     pub messages: Option<Messages>,
     /// When whose disk began to make writes durable, in nanoseconds, if messages were wanted.
     pub syncs: Vec<(u64, Node)>,
+    /// When which node came to know what, if messages were wanted.
+    pub observations: Vec<(u64, Node, Observation)>,
 }
 
 impl Outcome {
@@ -399,7 +402,8 @@ fn run_as_until<R: Simulated>(
         }
     }
     let summary = if wanted.judge {
-        finished.judge(&checking())
+        let detection = crate::detection::judge_simulated(setup, &finished);
+        finished.judge_with(&checking(), Vec::from_iter(detection))
     } else {
         finished.sum_up(Vec::new())
     };
@@ -426,9 +430,14 @@ fn run_as_until<R: Simulated>(
     }
     violations.extend(finished.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
-    let (messages, syncs) = world.post.take().map_or((None, Vec::new()), |post| {
-        let Post { messages, syncs, .. } = *post;
-        (Some(messages), syncs)
+    let (messages, syncs, observations) = world.post.take().map_or_else(Default::default, |post| {
+        let Post {
+            messages,
+            syncs,
+            observations,
+            ..
+        } = *post;
+        (Some(messages), syncs, observations)
     });
     Ok(Outcome {
         finished,
@@ -456,6 +465,7 @@ fn run_as_until<R: Simulated>(
             .unwrap_or_default(),
         messages,
         syncs,
+        observations,
     })
 }
 

@@ -337,7 +337,8 @@ impl Swarm {
             slowness,
             ..
         } = self.draws;
-        if workload && pace && settings && weather && slowness {
+        let may_slow = systems::adapt(&mut setup, self);
+        if may_slow && workload && pace && settings && weather && slowness {
             let times = slowness::draw(&mut stream(seed, "slowness"));
             let mut slow = setup.clone();
             slowness::slow_down(&mut slow, times);

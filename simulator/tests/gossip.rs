@@ -5,23 +5,36 @@ mod campaigns;
 
 use campaigns::campaign;
 use perjury_runner::Options;
-use perjury_simulator::{Setup, Wanted, run};
+use perjury_simulator::{Setup, Swarm, Wanted, run};
 use perjury_systems::gossip::MUTANTS;
 
 #[test]
 fn correct_gossip_is_never_accused_in_a_swarm() {
-    campaigns::never_accused(campaign("gossip", 60), 2);
+    campaigns::never_accused(campaign("gossip", 300), 0);
 }
 
 #[test]
-fn planted_bugs_of_the_core_are_found_within_a_few_runs() {
-    let core = MUTANTS.iter().filter(|bug| bug.core);
-    campaigns::found(core.map(|bug| bug.name), 60);
+fn all_planted_bugs_are_found_within_a_few_runs() {
+    campaigns::found(MUTANTS.iter().map(|bug| bug.name), 500);
 }
 
 #[test]
 fn a_swarm_run_is_the_same_every_time() {
     campaigns::same_every_time("gossip");
+}
+
+#[test]
+fn members_lists_alone_convict_a_wrong_detector() {
+    for bug in MUTANTS
+        .iter()
+        .filter(|bug| ["G13", "G17", "G24"].contains(&bug.id))
+    {
+        let mut unwatched = campaign("gossip", 500);
+        unwatched.swarm = Swarm::for_mutant(unwatched.swarm.base, bug);
+        unwatched.invariants = false;
+        let found = format!("{:?}", campaigns::hunt(&unwatched).found);
+        assert!(found.contains("failure detection"), "{}: {found}", bug.name);
+    }
 }
 
 /// Messages that a node sends a second while nothing is new.
@@ -30,7 +43,7 @@ fn traffic(nodes: u16) -> f64 {
         nodes,
         concurrency: 1,
         rate: 0.1,
-        time_limit_ms: 10_000,
+        time_limit_ms: 3_000,
         seed: 1,
         ..Options::default()
     };
@@ -43,9 +56,9 @@ fn traffic(nodes: u16) -> f64 {
 
 #[test]
 fn what_a_node_sends_does_not_grow_with_their_number() {
-    let (few, many) = (traffic(10), traffic(100));
+    let (few, many) = (traffic(10), traffic(1_000));
     assert!(
-        many < 2.0 * few,
-        "{few:.1} messages a second of 10 nodes, {many:.1} of 100"
+        many < 1.1 * few,
+        "{few:.1} messages a second of 10 nodes, {many:.1} of 1,000"
     );
 }

@@ -21,6 +21,7 @@ pub mod machine;
 pub mod marks;
 pub mod node_map;
 pub mod nwr;
+pub mod observation;
 pub mod paxos;
 pub mod raft;
 pub mod registry;

@@ -214,14 +214,17 @@ const TCC: System = committing(
     "all or nothing in the end, and no account is overdrawn",
 );
 
-const SAGA: System = committing(
-    Scheme::Saga,
-    "sagas: steps that take effect at once, and compensations in reverse order; the first node orchestrates",
-    "all or nothing in the end",
-);
+const SAGA: System = System {
+    workloads: &["commit", "transfers", "probe-add"],
+    ..committing(
+        Scheme::Saga,
+        "sagas: steps that take effect at once, and compensations in reverse order; the first node orchestrates",
+        "all or nothing in the end",
+    )
+};
 
 const OUTBOX: System = System {
-    workloads: &["orders", "transfers"],
+    workloads: &["orders", "transfers", "probe"],
     ..committing(
         Scheme::Outbox,
         "the local message table: a local transaction leaves an event behind, which a relay publishes and a broker, the first \
@@ -231,7 +234,7 @@ const OUTBOX: System = System {
 };
 
 const MQ: System = System {
-    workloads: &["orders", "transfers"],
+    workloads: &["orders", "transfers", "probe"],
     ..committing(
         Scheme::Mq,
         "transactional messages: the broker, the first node, has the message before the local transaction decides whether it \
@@ -246,7 +249,7 @@ const fn committing(scheme: Scheme, about: &'static str, promise: &'static str) 
         name: scheme.name(),
         about,
         promise,
-        workloads: &["commit", "transfers"],
+        workloads: &["commit", "transfers", "probe"],
         cannot: &["membership", "wipe"],
         leaderless: false,
         bears: |_| 0,
@@ -286,7 +289,7 @@ const GOSSIP: System = System {
             rumours and anti-entropy",
     promise: "convergence: what is acknowledged reaches all nodes",
     workloads: &["view", "register", "delete", "probe"],
-    cannot: &["membership", "wipe"],
+    cannot: &["wipe"],
     leaderless: gossip::Gossip::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: |_| None,
@@ -298,6 +301,9 @@ const GOSSIP: System = System {
         "Failed",
         "Believed",
         "TakenBack",
+        "Listed",
+        "Claimed",
+        "Incarnated",
     ],
     settings: gossip::SETTINGS,
     mutants: gossip::MUTANTS,
@@ -357,7 +363,7 @@ mod tests {
         (
             raft::Raft::NAME,
             "R01 R02 R03 R04 R05 R07 R10 R12 R14 R15 R17 R22 R24 R26 R27 R28 R30 R31 R32 R35 R37 R38 R39 R40 R43 R44 \
-             R45 R47 R49 R52 R54 R55 R58 R63 R64 R65 R66 R68 R69 R71 R73 R76 R78 R79 R80 R82",
+             R45 R47 R49 R52 R54 R55 R58 R63 R64 R65 R66 R68 R69 R71 R73 R76 R78 R79 R80 R82 K01",
         ),
         (
             paxos::BasicPaxos::NAME,
@@ -381,7 +387,7 @@ mod tests {
         ("saga", "T21 T22 T23 T24 T27"),
         (
             gossip::Gossip::NAME,
-            "G01 G03 G04 G05 G06 G07 G09 G11 G13 G14 G15 G16 G17",
+            "G01 G03 G04 G05 G06 G07 G09 G11 G13 G14 G15 G16 G17 G22 G23 G24",
         ),
         ("outbox", "T40 T41 T42 T43 T44 T45"),
         ("mq", "T48 T49"),
@@ -423,7 +429,7 @@ mod tests {
     fn no_planted_bug_got_lost() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
-            ("raft", 80),
+            ("raft", 83),
             ("basic-paxos", 22),
             ("paxos", 22),
             ("zab", 40),
@@ -432,7 +438,7 @@ mod tests {
             ("3pc", 5),
             ("tcc", 8),
             ("saga", 8),
-            ("gossip", 14),
+            ("gossip", 25),
             ("outbox", 8),
             ("mq", 2),
         ];

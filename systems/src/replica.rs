@@ -24,6 +24,7 @@ use crate::api::Request;
 use crate::breach::{Judge, Narration};
 use crate::context::Context;
 use crate::marks::Marks;
+use crate::observation::Observation;
 use crate::traitor::Lie;
 
 /// A node of the cluster, counted from 1; shown as `n1`.
@@ -327,6 +328,11 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     /// whose reads may be old promises no time, or if its reads are never old.
     fn agrees_within(cluster: &Cluster) -> Option<Duration> {
         let _ = cluster;
+        None
+    }
+
+    /// What a report draws of a recorded step, if anything.
+    fn observation(_: &Self::Trace) -> Option<Observation> {
         None
     }
 

@@ -28,6 +28,7 @@ pub mod register;
 pub mod set;
 pub mod transactions;
 pub mod transfers;
+pub mod view;
 pub mod workload;
 
 pub use menu::{Entry, MENU, Options, UnknownWorkload, build, judges};

@@ -8,7 +8,7 @@ use perjury_checker::transactions::Level;
 use crate::workload::Workload;
 use crate::{
     append, bank, cas, commit, counter, delete, long_fork, maelstrom, once, orders, probe, register, set,
-    transactions, transfers,
+    transactions, transfers, view,
 };
 
 /// How a workload is to be shaped.
@@ -26,7 +26,7 @@ pub struct Options {
     pub reads: Option<u32>,
     /// What the system promises of a register: that is what is judged.
     pub promise: Promise,
-    /// For `view` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
+    /// For `view`, `probe` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
     pub agrees_within_ms: u64,
     /// For Maelstrom's transactions: the isolation level that is judged.
     pub isolation: Level,
@@ -109,11 +109,17 @@ pub const MENU: &[Entry] = &[
         make: |options| Box::new(probe::Probe::once(options)),
     },
     Entry {
+        name: "probe-add",
+        about: "the same for stores that cannot overwrite: one addition to each key",
+        models: &[],
+        make: |options| Box::new(probe::Probe::adding(options)),
+    },
+    Entry {
         name: "view",
-        about: "reads, writes and removals at every node: once nothing is written any more all nodes agree, nothing \
-                acknowledged is missing, and nothing removed comes back",
+        about: "reads, writes, removals and members' lists at every node: once nothing is written any more all nodes agree, nothing \
+                acknowledged is missing, nothing removed comes back, and failures are detected",
         models: &["key-value"],
-        make: |options| Box::new(probe::Probe::view(options)),
+        make: |options| Box::new(view::View::new(options)),
     },
     Entry {
         name: "set",

@@ -8,11 +8,9 @@
 //! Each client stays at its node, as one that a partition holds there does. It writes to keys of its own, so that nothing
 //! excuses the loss of its last write, and to keys that all share, where both sides of a partition write. Reads go to
 //! everybody's newest keys. A write of unknown outcome is the last to its key: it may take effect at any later time.
-//!
-//! The workload `view` removes keys as well. Then the cluster is left alone for as long as it may take to agree, and every
-//! node is asked for every key ([`perjury_checker::convergence`]).
 
-use perjury_checker::convergence;
+use std::collections::BTreeSet;
+
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value};
@@ -28,8 +26,6 @@ const WRITES_PER_KEY: u64 = 8;
 const READS_PERCENT: u32 = 50;
 /// Of the writes, those to a key that all share.
 const SHARED_PERCENT: u32 = 30;
-/// Of the writes, those that remove the key, where keys are removed.
-const REMOVALS_PERCENT: u32 = 20;
 /// Of the reads, those of the key that was there before the newest one.
 const EARLIER_PERCENT: u32 = 40;
 
@@ -40,11 +36,11 @@ enum Does {
     Write,
     /// Write each register once: by a compare-and-set from nil.
     Once,
-    /// Write and remove keys, and see whether all nodes agree in the end.
-    View,
+    /// Write each register once: by adding to nothing.
+    Add,
 }
 
-/// The workloads `probe`, `probe-once` and `view`.
+/// The workloads `probe`, `probe-once` and `probe-add`.
 #[derive(Clone, Debug)]
 pub struct Probe {
     does: Does,
@@ -98,9 +94,15 @@ impl Probe {
         Self::with(options, Does::Once)
     }
 
-    /// Keys that are written and removed, until all nodes have to agree.
-    pub fn view(options: &Options) -> Self {
-        Self::with(options, Does::View)
+    /// Counters that are added to once.
+    pub fn adding(options: &Options) -> Self {
+        Self::with(
+            &Options {
+                ops_per_key: Some(1),
+                ..*options
+            },
+            Does::Add,
+        )
     }
 
     fn with(options: &Options, does: Does) -> Self {
@@ -150,12 +152,30 @@ impl Probe {
     }
 }
 
+/// Turns a history of `probe-add` into one of registers. A saga may show an addition that it then compensates, which leaves 0.
+pub fn additions_as_writes(mut history: History) -> History {
+    let reads = history.operations.iter().filter(|one| one.f == Function::Read);
+    let seen: BTreeSet<Value> = reads.map(|read| read.completion.value.clone()).collect();
+    for operation in &mut history.operations {
+        let completion = &mut operation.completion;
+        if operation.f == Function::Increment {
+            operation.f = Function::Write;
+            if completion.outcome == Outcome::Fail && seen.contains(&operation.argument) {
+                completion.outcome = Outcome::Info;
+            }
+        } else if completion.value == Value::Int(0) {
+            completion.value = Value::Nil;
+        }
+    }
+    history
+}
+
 impl Workload for Probe {
     fn name(&self) -> &'static str {
         match self.does {
             Does::Write => "probe",
             Does::Once => "probe-once",
-            Does::View => "view",
+            Does::Add => "probe-add",
         }
     }
 
@@ -180,17 +200,17 @@ impl Workload for Probe {
         } else {
             self.draw(false, client)
         };
-        if self.does == Does::View && percent(rng, REMOVALS_PERCENT) {
-            let (f, value) = (Function::Delete, Value::Nil);
-            return Call { f, key, value };
-        }
         let value = Value::Int(self.values.next(rng));
         if self.does == Does::Once {
             let f = Function::Cas;
             let value = vec![Value::Nil, value].into();
             return Call { f, key, value };
         }
-        let f = Function::Write;
+        let f = if self.does == Does::Add {
+            Function::Increment
+        } else {
+            Function::Write
+        };
         Call { f, key, value }
     }
 
@@ -223,31 +243,22 @@ impl Workload for Probe {
     }
 
     fn rests_ms(&self) -> u64 {
-        if self.does == Does::View {
-            self.agrees_within_ms
-        } else {
-            0
-        }
+        self.agrees_within_ms
     }
 
     fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
         match self.does {
             Does::Write => quorum::judge(history, self.promise, options),
+            Does::Add => quorum::judge(&additions_as_writes(history.clone()), self.promise, options),
             Does::Once => vec![perjury_checker::check(history, &Cell::cas_register(), options)],
-            Does::View => {
-                let mut findings = quorum::judge(&parts::writing_nil(history), self.promise, options);
-                // Without a time within which nodes agree, that they do not proves nothing.
-                let rest_ns = self.agrees_within_ms.saturating_mul(1_000_000);
-                findings.extend((rest_ns > 0).then(|| convergence::check(history, rest_ns)));
-                findings
-            }
         }
     }
 
     fn minimum(&self) -> Minimum {
         let write = match self.does {
             Does::Once => Function::Cas,
-            Does::Write | Does::View => Function::Write,
+            Does::Add => Function::Increment,
+            Does::Write => Function::Write,
         };
         parts::minimum(&[(Function::Read, 10), (write, 10)])
     }

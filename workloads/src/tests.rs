@@ -91,7 +91,7 @@ fn whole(call: &Call) -> &str {
 fn a_key_is_replaced_when_it_has_had_its_share() {
     // Transactions are filed under no key; and where each client has keys of its own, there are as many at a time.
     let filed = |entry: &&Entry| {
-        let of_clients = matches!(entry.name, "probe" | "probe-once" | "view");
+        let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
         !of_clients && calls(entry.name, &Options::default(), 1)[0].f != Function::Txn
     };
     for entry in MENU.iter().filter(filed) {

@@ -14,6 +14,7 @@
 
 mod fate;
 mod serve;
+mod sessions;
 mod verdict;
 
 use std::collections::BTreeSet;
@@ -24,9 +25,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::verdict::Finding;
+use crate::words;
 
 pub use fate::Fate;
 pub use serve::{Served, Stretch};
+pub use sessions::{Guarantee, Lag, Session};
 pub use verdict::probe;
 
 pub(crate) use serve::reads;
@@ -34,7 +37,7 @@ pub(crate) use serve::reads;
 /// A partition, and the times before and after it, in nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The nodes that could talk to each other, by their names in the history.
+    /// The nodes that could talk to each other, by their names in the history; the largest side first.
     pub sides: Vec<BTreeSet<Arc<str>>>,
     /// When it took hold.
     pub from: u64,
@@ -76,7 +79,7 @@ pub enum Kind {
     Ap,
     /// One side writes, and both read: what the other one reads may be old.
     CpWrites,
-    /// Neither consistent nor available.
+    /// Not available, and either not consistent or not even serving a majority.
     Neither,
     /// It breaks what it promises, loses what it acknowledged, or does not come together again.
     Broken,
@@ -113,6 +116,24 @@ pub struct Probed {
     /// Whether the whole history is linearizable; if not, which weaker properties it still has, such as those of
     /// sessions.
     pub linearizability: Finding,
+    /// The guarantees of each session.
+    pub sessions: Vec<Session>,
+    /// How far reads were behind over time.
+    pub lags: Vec<Lag>,
+}
+
+impl Probed {
+    /// Calls the store broken if a read missed a write that had been acknowledged for longer than `bound_ns`.
+    pub fn bound_staleness(&mut self, bound_ns: u64) {
+        let stalest = self.sessions.iter().max_by_key(|session| session.staleness_ns);
+        if let Some(session) = stalest.filter(|one| one.staleness_ns > bound_ns && self.kind != Kind::Broken)
+        {
+            let (stale, bound) = (words::span(session.staleness_ns), words::span(bound_ns));
+            self.kind = Kind::Broken;
+            self.sentence = format!("A read was stale by {stale}; the bound is {bound}.");
+            self.operations.clone_from(&session.stalest);
+        }
+    }
 }
 
 /// Whether the store said what it was asked: that a compare-and-set differed is an answer too.

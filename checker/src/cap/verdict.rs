@@ -2,12 +2,12 @@
 //!
 //! | what clients saw in the second half of the partition | and | verdict |
 //! |---|---|---|
-//! | somebody was served, and not everybody | the whole history is linearizable; or regular, and no key was served on both sides | CP |
-//! | nobody was served | | neither |
+//! | the largest side could write, and not everybody was served | the whole history is linearizable; or regular, and no key was served on both sides | CP |
+//! | the largest side could not write | | neither |
 //! | at least 99 % of the requests on each side were answered | afterwards nothing acknowledged is missing, and all nodes agree | AP |
 //! | one side could write, both could read | reads are as old as was promised that they may be | CP writes, AP reads |
 //! | some requests on both sides were answered | nothing was promised that this breaks | neither |
-//! | anything | a promise is broken, or a side is not served again after the partition | broken |
+//! | anything | a promise is broken, or a node is not served again after the partition | broken |
 
 use std::collections::BTreeMap;
 
@@ -23,9 +23,6 @@ use crate::words;
 
 /// So many of a side's requests have to be answered for it to be called available.
 const AVAILABLE: f64 = 0.99;
-
-/// So many of a side's requests have to be answered some time after the partition.
-const SERVED_AGAIN: f64 = 0.9;
 
 /// With fewer requests of a kind on a side nothing is decided.
 const ENOUGH: u64 = 5;
@@ -46,6 +43,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     };
     let seen = Seen::new(history, partition);
     let fate = fate(history, partition);
+    let unserved = seen.not_again();
     let broken = |why: String, operations: Vec<String>| (Kind::Broken, why, operations);
     let (kind, sentence, operations) = if kept.verdict == Verdict::Invalid {
         let story = kept.witnesses.first().map(|witness| witness.story.clone());
@@ -53,9 +51,12 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
             format!("It breaks its promise: {}", kept.sentence),
             story.unwrap_or_default(),
         )
-    } else if let Some((side, operation)) = seen.not_again() {
-        let side = partition.name(side);
-        let why = format!("Clients of {side} were not served again after the partition.");
+    } else if let Some(operation) = unserved
+        .iter()
+        .find(|one| one.completion.outcome == Outcome::Fail)
+    {
+        let node = operation.node.as_deref().unwrap_or("a node");
+        let why = format!("Clients of {node} were not served again after the partition.");
         broken(why, vec![words::did(operation)])
     } else if !fate.is_good() {
         let why = if fate.lost > 0 {
@@ -70,10 +71,25 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
             )
         };
         broken(why, fate.story.clone())
+    } else if let Some(operation) = unserved.first() {
+        let why =
+            "Requests to a node still timed out after the partition: it hangs, or the machine is overloaded.";
+        (Kind::Undecided, why.to_owned(), vec![words::did(operation)])
+    } else if kept.verdict == Verdict::Unknown {
+        (Kind::Undecided, kept.sentence, Vec::new())
+    } else if fate.keys == 0 {
+        (
+            Kind::Undecided,
+            "No acknowledged write was read back in the end.".to_owned(),
+            Vec::new(),
+        )
     } else {
         seen.judge(promise, &linearizability)
     };
+    let (sessions, lags) = super::sessions::judge(history, partition);
     Probed {
+        sessions,
+        lags,
         kind,
         sentence,
         operations,
@@ -124,35 +140,59 @@ impl<'h> Seen<'h> {
         0..self.served.len()
     }
 
-    /// A side that is not served some time after the partition, with a request that was not answered.
-    fn not_again(&self) -> Option<(usize, &'h Operation)> {
-        let times = self.partition.settled(Phase::Healed);
-        self.sides().find_map(|side| {
-            let asked = asked(self.history, self.partition, side, times.clone());
-            let [reads, writes] = served(asked.clone());
-            let again = |served: &Served| served.asked < ENOUGH || served.share() >= SERVED_AGAIN;
-            let refused = asked.clone().find(|operation| !answered(operation));
-            refused
-                .filter(|_| !again(&reads) || !again(&writes))
-                .map(|refused| (side, refused))
-        })
+    /// The last request to each node that answered such requests before the partition, and none in the second half after it.
+    fn not_again(&self) -> Vec<&'h Operation> {
+        let mut groups: BTreeMap<_, (bool, Vec<&Operation>)> = BTreeMap::new();
+        for operation in &self.history.operations {
+            let (served_before, later) = groups.entry((&operation.node, reads(&operation))).or_default();
+            *served_before |= answered(operation) && ended(operation) < self.partition.from;
+            // Final reads count too: a node that answers them was only slow.
+            if operation.invoked.time >= self.partition.settled(Phase::Healed).start {
+                later.push(operation);
+            }
+        }
+        let never =
+            |later: &[&Operation]| later.len() as u64 >= ENOUGH && !later.iter().any(|one| answered(one));
+        groups
+            .into_values()
+            .filter(|(served_before, later)| *served_before && never(later))
+            .filter_map(|(_, mut later)| later.pop())
+            .collect()
     }
 
     fn judge(&self, promise: Promise, linearizability: &Finding) -> (Kind, String, Vec<String>) {
         let undecided = |why: &str| (Kind::Undecided, why.to_owned(), Vec::new());
-        let enough = |[reads, writes]: &[Served; 2]| reads.asked + writes.asked >= ENOUGH && writes.asked > 0;
-        if self.served.len() < 2 || !self.served.iter().all(enough) {
-            return undecided("Too little was asked on a side of the partition.");
+        let enough = |side: usize| {
+            let [reads, writes] = self.served[side];
+            // Clients that wait for time-outs ask little; then the first half of the partition counts too.
+            let silent = reads.asked + writes.asked > 0 && reads.answered + writes.answered == 0;
+            let whole = asked(
+                self.history,
+                self.partition,
+                side,
+                self.partition.times(Phase::Partitioned),
+            );
+            let [reads, writes] = if silent { served(whole) } else { [reads, writes] };
+            reads.asked + writes.asked >= ENOUGH && writes.asked > 0
+        };
+        if self.served.len() < 2 || !self.sides().all(enough) {
+            return undecided(
+                "Too little was asked on a side of the partition: use more clients or longer phases.",
+            );
         }
         let linearizable = linearizability.verdict;
         let all = |kind: usize| self.served.iter().all(|side| side[kind].share() >= AVAILABLE);
         let any = |kind: usize| self.served.iter().filter(|side| side[kind].answered > 0).count();
-        if linearizable == Verdict::Unknown && promise == Promise::Linearizable {
-            return undecided("Whether the history is linearizable was not decided.");
-        }
         if any(0) + any(1) == 0 {
             let why = "Nobody was served, on whichever side.".to_owned();
             return (Kind::Neither, why, self.refused(self.sides()));
+        }
+        if self.served[0][1].answered == 0 {
+            let why = format!(
+                "Clients of {} could not write, though no side is larger.",
+                self.partition.name(0)
+            );
+            return (Kind::Neither, why, self.refused([0]));
         }
         if all(0) && all(1) {
             if linearizable == Verdict::Valid {
@@ -162,7 +202,7 @@ impl<'h> Seen<'h> {
                        nothing acknowledged was missing that the other side had not overwritten.";
             return (Kind::Ap, why.to_owned(), self.parted());
         }
-        if linearizable == Verdict::Valid || self.shared == 0 {
+        if linearizable == Verdict::Valid || (self.shared == 0 && promise != Promise::Eventual) {
             return self.consistent(linearizability);
         }
         if all(0) && any(1) == 1 {
@@ -182,10 +222,14 @@ impl<'h> Seen<'h> {
             .map(Served::share)
             .fold(1.0, f64::min);
         let why = format!(
-            "Both sides were served, so that they came to differ, and still not all: {:.0} % of the requests on the worse one.",
+            "The history is not known to be linearizable, and one side had only {:.0} % of its reads or writes answered.",
             100.0 * worst
         );
-        (Kind::Neither, why, self.parted())
+        (
+            Kind::Neither,
+            why,
+            [self.parted(), self.refused(self.sides())].concat(),
+        )
     }
 
     fn names(&self, sides: impl Iterator<Item = usize>) -> String {
@@ -241,9 +285,9 @@ impl<'h> Seen<'h> {
         written.map(|write| ended(write) - from).min()
     }
 
-    /// A write that was not answered on each of these sides.
+    /// A request that was not answered on each of these sides; a write, if there is one.
     fn refused(&self, sides: impl IntoIterator<Item = usize>) -> Vec<String> {
-        let refused = |side| self.settled(side).find(|one| !answered(one) && !reads(one));
+        let refused = |side| self.settled(side).filter(|one| !answered(one)).min_by_key(reads);
         sides.into_iter().filter_map(refused).map(words::did).collect()
     }
 

@@ -178,8 +178,9 @@ pub struct TestArgs {
         value_delimiter = ','
     )]
     pub nemesis: Vec<String>,
-    /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says. At most 15; 50 with --maelstrom.
-    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=50))]
+    /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says. At most 15; 50 with --maelstrom;
+    /// 2,000 for gossip in simulation.
+    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub nodes: Option<u16>,
     /// Number of concurrent clients.
     #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]

@@ -32,7 +32,7 @@ impl From<ExpectArg> for Promise {
 /// Refuses to expect what a workload does not judge.
 pub fn is_judged(workload: &str, expected: Option<Promise>) -> Result<(), Trouble> {
     let judged = match workload {
-        "register" => true,
+        "register" | "probe" => true,
         "delete" => expected != Some(Promise::Sequential),
         _ => expected == Some(Promise::Linearizable) && !matches!(workload, "set" | "counter"),
     };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
-use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
+use perjury_results::{GossipRecord, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
 use perjury_runner::{Finished, Messages, Notice, Options, Runner};
 use perjury_simulator::{Case, Comparison, Expected, Score, Setup, Violation, Wanted, Weather, Work};
 use perjury_systems::replica::{ConfigError, NodeId};
@@ -39,6 +39,8 @@ pub struct Ran {
     pub mutant: Option<MutantSeen>,
     /// The messages between nodes.
     pub messages: Option<Messages>,
+    /// How updates spread and who believed whom dead, if nodes gossip.
+    pub gossip: Option<GossipRecord>,
     /// In simulation: everything that the run depends on with what it came to, and how this compares with what was
     /// expected of it.
     pub case: Option<(Case, Comparison)>,
@@ -52,6 +54,7 @@ impl Ran {
             more: Vec::new(),
             mutant: None,
             messages: None,
+            gossip: None,
             case: None,
         }
     }
@@ -131,6 +134,7 @@ impl Ready {
             setup.traitors = config.traitors;
             setup.plan = record.plan.clone();
             setup.weather = Weather::FAIR;
+            setup.max_events *= u64::from(record.nodes.div_ceil(super::test::MAX_NODES));
             perjury_simulator::validate(&setup).map_err(|error| usage(error.to_string()))?;
             return Ok(Ready::Simulation(Box::new(cases::new(setup, true))));
         }
@@ -310,7 +314,8 @@ fn on_processes(
         move || interrupter.interrupt(),
         |step| environment.run(step, listener),
     )?;
-    let mut more: Vec<Finding> = match traces::judge(&system, &cluster, folder, began) {
+    let mut observed = Vec::new();
+    let mut more: Vec<Finding> = match traces::judge(&system, &cluster, folder, began, &mut observed) {
         Ok(finding) => finding.into_iter().collect(),
         Err(error) => {
             finished
@@ -321,6 +326,10 @@ fn on_processes(
     };
     if let (Some(score), Some(led)) = (score, &summary.led) {
         in_step(&score, led, &mut finished, &mut more);
+    } else {
+        more.extend(perjury_simulator::detection::judge_processes(
+            &system, &cluster, &finished,
+        ));
     }
     let mutant = mutant.then_some(MutantSeen {
         reached: summary.mutant_reached,
@@ -331,6 +340,7 @@ fn on_processes(
         more,
         mutant,
         messages: summary.messages,
+        gossip: traces::gossip::condense(&observed),
         case: None,
     })
 }
@@ -466,6 +476,17 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ra
             levels: Vec::new(),
         });
     }
+    more.extend(perjury_simulator::detection::judge_simulated(
+        setup,
+        &outcome.finished,
+    ));
+    if !outcome.observations.is_empty() {
+        let node_seconds = f64::from(setup.options.nodes) * outcome.virtual_ns as f64 / 1e9;
+        say!(
+            "a node sent {:.1} messages a second on average",
+            outcome.packets.0 as f64 / node_seconds
+        );
+    }
     let mutant = setup.mutant.is_some().then_some(MutantSeen {
         reached: outcome.mutant.reached,
         differed: outcome.mutant.differed,
@@ -475,6 +496,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ra
         more,
         mutant,
         messages: outcome.messages,
+        gossip: traces::gossip::condense(&outcome.observations),
         case: Some((case, compared)),
     })
 }

@@ -25,13 +25,19 @@ pub struct How<'a> {
 }
 
 /// Maximum size of a cluster. Maelstrom's challenges need larger ones.
-const MAX_NODES: u16 = 15;
+pub(super) const MAX_NODES: u16 = 15;
+const MAX_MAELSTROM_NODES: u16 = 50;
 
 /// Runs a test as often as it was asked for, of one system or of each.
 pub fn test(args: &TestArgs) -> Outcome {
-    if args.nodes > Some(MAX_NODES) && args.maelstrom.is_none() {
+    let most = match args.maelstrom {
+        Some(_) => MAX_MAELSTROM_NODES,
+        None if args.system == "gossip" && args.env == super::args::Environment::Sim => u16::MAX,
+        None => MAX_NODES,
+    };
+    if args.nodes > Some(most) {
         return Err(Trouble::Usage(format!(
-            "--nodes is at most {MAX_NODES} without --maelstrom"
+            "--nodes is at most {MAX_NODES} without --maelstrom and {MAX_MAELSTROM_NODES} with it; --system gossip --env sim takes more"
         )));
     }
     let mut args = args.clone();
@@ -187,6 +193,9 @@ pub fn record_run(
     let keep = || -> Result<RunFolder, Trouble> {
         if let Some(messages) = &ran.messages {
             writer.messages(messages, &verdict)?;
+        }
+        if let Some(gossip) = &ran.gossip {
+            writer.folder().write_gossip(gossip)?;
         }
         if let Some((case, _)) = &ran.case {
             cases::write(&writer.folder().path().join(cases::PLAN), case)?;

@@ -94,6 +94,8 @@ impl Tally {
                     _ => None,
                 }
             }
+            // A simulated cluster may have thousands; the summary covers them all.
+            Notice::Recovered { node, .. } if node.0 > crate::bundled::environment::MAX_NODES => None,
             Notice::Recovered { node, after } => Some(self.stamped(&format!(
                 "{node} serves requests again, {:.1} s after healing",
                 seconds(*after)

@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{Operation, Outcome, Verdict};
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Link, Node, Resolved};
 use perjury_runner::FaultRecord;
 
 use super::charts::quantile;
 use super::tables::Table;
-use crate::evidence::{Evidence, hits};
+use crate::evidence::{Evidence, hit_nodes};
 use crate::headline;
 use crate::words;
 
@@ -65,11 +65,7 @@ fn majority(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
     let Resolved::Cut { links } = &fault.fault else {
         return None;
     };
-    let cut = |one: Node, other: Node| {
-        links
-            .iter()
-            .any(|link| (link.from, link.to) == (one, other) || (link.from, link.to) == (other, one))
-    };
+    let cut = |from, to| links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from });
     let mut rest: BTreeSet<Node> = (1..=nodes).map(Node).collect();
     while let Some(first) = rest.pop_first() {
         let mut side = BTreeSet::from([first]);
@@ -338,9 +334,8 @@ fn heals(evidence: &Evidence) -> (Table, usize) {
         }
         let after = successes.partition_point(|(at, _)| *at < to);
         let any = successes.get(after).map(|(at, _)| at - to);
-        let nodes: Vec<String> = (1..=evidence.test.nodes)
-            .map(Node)
-            .filter(|node| hits(fault, *node))
+        let nodes: Vec<String> = hit_nodes(fault)
+            .into_iter()
             .map(|node| node.to_string())
             .collect();
         let each: Vec<String> = nodes

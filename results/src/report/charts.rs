@@ -5,6 +5,7 @@ use std::fmt::Write;
 
 use perjury_checker::Outcome;
 
+use super::gossip::Gossip;
 use super::likelihood::Curve;
 use super::nodes::{NodeRow, nodes};
 use super::picture::px;
@@ -98,6 +99,7 @@ pub(crate) struct Row {
 pub(crate) struct Charts {
     pub frame: Frame,
     pub likelihood: Option<Curve>,
+    pub gossip: Option<Gossip>,
     pub latency: Latency,
     pub throughput: Throughput,
     pub nodes: Vec<NodeRow>,
@@ -116,6 +118,7 @@ impl Charts {
         let nodes = nodes(evidence, end);
         Some(Charts {
             likelihood: Curve::of(evidence),
+            gossip: Gossip::of(evidence, end),
             latency: latency(evidence, end, &series),
             throughput: throughput(&series, end),
             nodes_bottom: TOP + super::nodes::ROW * nodes.len() as f64,

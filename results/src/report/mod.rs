@@ -6,6 +6,7 @@
 mod agreement;
 mod availability;
 mod charts;
+mod gossip;
 mod likelihood;
 mod logs;
 mod messages;

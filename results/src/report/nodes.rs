@@ -8,7 +8,7 @@ use perjury_runner::FaultRecord;
 
 use super::charts::{Cells, LEFT, TOP, x_of};
 use super::picture::px;
-use crate::evidence::{Evidence, hits};
+use crate::evidence::{Evidence, hit_nodes};
 use crate::words;
 
 /// A node's strip.
@@ -34,8 +34,12 @@ pub(crate) struct Span {
 /// Pixels of a node's row.
 pub(super) const ROW: f64 = 34.0;
 
+/// The most nodes that get a row.
+const ROWS: u16 = 32;
+
 pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
-    (1..=evidence.test.nodes)
+    let hit_by: Vec<_> = evidence.faults.iter().map(hit_nodes).collect();
+    (1..=evidence.test.nodes.min(ROWS))
         .map(|number| {
             let node = Node(number);
             let name = node.to_string();
@@ -46,7 +50,9 @@ pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
                 hit: evidence
                     .faults
                     .iter()
-                    .filter_map(|fault| hit(fault, node, end))
+                    .zip(&hit_by)
+                    .filter(|(_, nodes)| nodes.contains(&node))
+                    .filter_map(|(fault, _)| hit(fault, end))
                     .collect(),
                 answered: answered(evidence, &name, end, TOP + ROW * f64::from(number - 1) + 20.0),
                 name,
@@ -85,8 +91,8 @@ fn led(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
         .collect()
 }
 
-fn hit(fault: &FaultRecord, node: Node, end: u64) -> Option<Span> {
-    let from = fault.injected_at.filter(|_| hits(fault, node))?;
+fn hit(fault: &FaultRecord, end: u64) -> Option<Span> {
+    let from = fault.injected_at?;
     let class = format!("hit {}", words::tame(&fault.kind, 20));
     Some(span(
         from,

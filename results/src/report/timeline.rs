@@ -388,9 +388,8 @@ fn faults(evidence: &Evidence) -> Vec<Fault> {
             to: fault.healed_at.map(|at| at / 1_000),
             kind: words::tame(&fault.kind, 20),
             text: words::fault(fault, 120),
-            nodes: (1..=evidence.test.nodes)
-                .map(perjury_nemesis::Node)
-                .filter(|node| crate::evidence::hits(fault, *node))
+            nodes: crate::evidence::hit_nodes(fault)
+                .into_iter()
                 .map(|node| node.to_string())
                 .collect(),
         })

@@ -529,6 +529,7 @@ pub fn run(sample: &Sample) -> Evidence {
             .collect(),
         messages: None,
         likelihood: None,
+        gossip: None,
         agreement: None,
     }
     .named()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use perjury_nemesis::{Step as Planned, StepKind, stream};
 use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
@@ -10,8 +11,8 @@ use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
 use crate::swarm::moments::Event::{Message, Step};
 use crate::swarm::moments::{Moment, OFTEN};
-use crate::swarm::{percent, pick};
-use crate::world::{Invariants, Strike};
+use crate::swarm::{Draws, Swarm, percent, pick};
+use crate::world::{Invariants, Strike, Weather};
 
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
@@ -30,6 +31,7 @@ impl Simulated for Gossip {
             "spread" => gossip::Timer::Spread,
             "compare" => gossip::Timer::Compare,
             "ping" => gossip::Timer::Ping,
+            "indirect" => gossip::Timer::Indirect,
             _ => return None,
         })
     }
@@ -38,10 +40,65 @@ impl Simulated for Gossip {
 impl Drawn for Gossip {
     const DRAWING: Drawing = Drawing {
         workloads: &["view", "view", "view", "probe", "register", "delete"],
-        steps: &["Held", "Cooled", "Asked", "Suspected", "Failed", "Recovered"],
+        steps: &[
+            "Held",
+            "Cooled",
+            "Asked",
+            "Suspected",
+            "Believed",
+            "Listed",
+            "Incarnated",
+            "Recovered",
+        ],
         moments: MOMENTS,
         settings: draw_settings,
     };
+
+    fn adapt(setup: &mut Setup, swarm: &Swarm) -> bool {
+        let Draws {
+            workload,
+            pace,
+            weather,
+            triggers,
+            ..
+        } = swarm.draws;
+        let quiet = pace
+            && weather
+            && triggers
+            && setup.workload.name == "view"
+            && percent(&mut stream(setup.options.seed, "quiet"), 25);
+        if quiet {
+            keep_one_long_fault(setup);
+        }
+        if workload && pace {
+            let seconds = setup.options.time_limit_ms as f64 / 1e3;
+            setup.options.rate = setup.options.rate.min((OPERATIONS / seconds).ceil());
+        }
+        !quiet
+    }
+}
+
+/// The most operations of a drawn run. Keys are independent, so more runs find more than longer ones.
+const OPERATIONS: f64 = 150.0;
+
+/// Leaves only the first fault, in fair weather and for longer than detection takes: only then is a detector without excuse.
+fn keep_one_long_fault(setup: &mut Setup) {
+    let settings = gossip::Settings::parse(&setup.settings).unwrap_or_default();
+    let nodes = usize::from(setup.options.nodes);
+    let bound_ms = settings.detects_within(nodes, nodes).as_millis() as u64;
+    setup.weather = Weather::FAIR;
+    setup.triggers.clear();
+    setup.options.time_limit_ms = 3 * bound_ms / 2 + 1;
+    setup.plan.steps.truncate(1);
+    if let Some(first) = setup.plan.steps.first_mut() {
+        first.at_ms = bound_ms / 8;
+        let heal = Planned {
+            at_ms: 3 * bound_ms / 2,
+            id: first.id,
+            what: StepKind::Heal,
+        };
+        setup.plan.steps.push(heal);
+    }
 }
 
 const MOMENTS: &[Moment] = &[
@@ -75,7 +132,7 @@ const MOMENTS: &[Moment] = &[
     },
 ];
 
-fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
+fn draw_settings(_: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
         if percent(rng, chance) {
@@ -87,15 +144,18 @@ fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'sta
     some(40, "fanout", &["1", "2", "4"]);
     some(40, "enough", &["1", "3", "5"]);
     some(40, "exchange", &["push", "pull"]);
-    some(60, "anti-entropy-ms", &["50", "100", "300"]);
+    some(90, "anti-entropy-ms", &["50", "100", "100", "200"]);
     some(20, "partners", &["2", "3"]);
-    // What clients write would take them hours to agree on, and `view` waits for that.
-    if setup.workload.name != "view" {
-        some(30, "batch", &["5", "20"]);
-    }
+    some(30, "batch", &["5", "20"]);
+    some(30, "peers", &["uniform"]);
+    some(15, "bit-flips-ppm", &["1000", "20000"]);
+    some(50, "detector", &["swim"]);
+    some(15, "ping-all", &["on"]);
+    some(20, "section", &["2", "5"]);
+    some(30, "indirect-probes", &["0", "1"]);
     some(15, "retention-ms", &["20", "200"]);
-    some(40, "ping-ms", &["30", "100"]);
-    some(40, "node-timeout-ms", &["100", "300"]);
+    some(30, "ping-ms", &["30", "50"]);
+    some(80, "node-timeout-ms", &["100", "300"]);
     some(50, "snapshot-every", &["20", "100"]);
     drawn
 }

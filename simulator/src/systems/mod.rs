@@ -18,6 +18,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::budgets::Budget;
 use crate::setup::Setup;
+use crate::swarm::Swarm;
 use crate::swarm::moments::Moment;
 use crate::world::Invariants;
 
@@ -49,6 +50,11 @@ pub trait Drawn: Simulated {
     const DRAWING: Drawing;
     /// What an operation may cost.
     const BUDGETS: &'static [Budget] = &[];
+
+    /// Adapts a drawn run to the system, within what the campaign leaves to chance. Says whether it may be slowed down.
+    fn adapt(_: &mut Setup, _: &Swarm) -> bool {
+        true
+    }
 }
 
 /// What campaigns draw of a system.
@@ -108,6 +114,11 @@ pub(crate) fn agrees_within_ms_as<R: Replica>(cluster: &Cluster) -> u64 {
 /// If there is no such system; the error lists those that there are.
 pub fn drawing(system: &str) -> Result<Drawing, ConfigError> {
     with_system!(system, R => R::DRAWING).ok_or_else(|| unknown(system))
+}
+
+/// Adapts a drawn run to its system; see [`Drawn::adapt`].
+pub(crate) fn adapt(setup: &mut Setup, swarm: &Swarm) -> bool {
+    with_system!(&*swarm.base.system, R => R::adapt(setup, swarm)).unwrap_or(true)
 }
 
 /// What an operation of a system may cost.

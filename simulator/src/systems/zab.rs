@@ -234,6 +234,9 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     }
     if setup.workload.name == "register" && percent(rng, 40) && !given("reads") {
         drawn.insert("reads", "local".to_owned());
+        if setup.options.seed.is_multiple_of(2) {
+            drawn.insert("read-only", "on".to_owned());
+        }
     }
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
         if percent(rng, chance) {

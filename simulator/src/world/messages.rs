@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use perjury_nemesis::Node;
 use perjury_runner::{Fate, Message, Messages};
+use perjury_systems::observation::Observation;
 use serde::Serialize;
 
 use super::network::Arrivals;
@@ -18,6 +19,8 @@ pub(crate) struct Post {
     pub(crate) messages: Messages,
     /// When whose disk began to make writes durable, in nanoseconds.
     pub(crate) syncs: Vec<(u64, Node)>,
+    /// When which node came to know what.
+    pub(crate) observations: Vec<(u64, Node, Observation)>,
     /// When a message arrives, from whom and for whom: its number.
     under_way: BTreeMap<(u64, u16, u16), u64>,
 }
@@ -27,6 +30,7 @@ impl Default for Post {
         Post {
             messages: Messages::new(MOST),
             syncs: Vec::new(),
+            observations: Vec::new(),
             under_way: BTreeMap::new(),
         }
     }

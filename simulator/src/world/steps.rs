@@ -389,6 +389,11 @@ impl<R: Replica, A> World<R, A> {
             }
             Output::Trace(trace) => {
                 self.hash.mix(&trace);
+                if let Some(post) = &mut self.post
+                    && let Some(seen) = R::observation(&trace)
+                {
+                    post.observations.push((self.now, Node(place as u16 + 1), seen));
+                }
                 if self.transcript.is_some() {
                     self.take_down(place, Topic::Step, Some(&trace), |_| format!("{trace:?}"));
                 }

@@ -5,13 +5,16 @@
 //!  pull        A ── digest ───▶ B ── newer ──▶ A                           A knows what B does
 //!  push-pull   A ── digest ───▶ B ── newer, wanted ──▶ A ── entries ──▶ B  both know the same
 //! ```
+//!
+//! More keys than fit into a message are divided into spans, each with an exchange of its own.
 
+use std::cmp::Ordering;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use super::marks::Place;
 use super::settings::Exchange;
-use super::types::{Entry, Message, Span, Timer, Trace};
+use super::types::{Entry, Message, Span, Timer, Trace, Versions};
 use super::{Cx, Gossip, Held};
 use crate::api::Tag;
 use crate::replica::NodeId;
@@ -25,77 +28,96 @@ impl Gossip {
         if exchange == Exchange::Off || self.others.is_empty() {
             return;
         }
-        let span = self.next_span();
         for peer in self.draw(self.settings.partners, cx) {
-            let known = self.within(&span);
             if exchange == Exchange::Push {
-                let entries: Vec<(Arc<str>, Entry)> = known
-                    .map(|(key, held)| (Arc::clone(key), held.entry.clone()))
-                    .collect();
-                if !entries.is_empty() {
-                    cx.send(peer, Message::Entries { entries });
-                }
+                let all = self
+                    .within(&Span::default())
+                    .map(|(key, held)| (Arc::clone(key), held.entry.clone()));
+                self.send_entries(peer, all.collect(), cx);
                 continue;
             }
-            let message = Message::Digest {
-                known: known
-                    .map(|(key, held)| (Arc::clone(key), held.entry.tag))
-                    .collect(),
-                span: span.clone(),
-                pull: exchange == Exchange::Pull,
-            };
-            cx.send(peer, message);
+            if self.digest.is_empty() || self.rules.rebuilds_digest(self.digest_is_stale) {
+                (self.digest, self.digest_is_stale) = (self.build_digest(), false);
+            }
+            cx.trace(Trace::Compared);
+            let pull = exchange == Exchange::Pull;
+            for (span, known) in self.digest.iter().cloned() {
+                cx.send(peer, Message::Digest { span, known, pull });
+            }
         }
     }
 
-    /// The keys that are compared next: all, if they fit into a message.
-    fn next_span(&mut self) -> Span {
-        let after = self.compared.take();
-        let from = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        let mut keys = self.entries.range::<Arc<str>, _>((from, Bound::Unbounded));
-        let last = keys
-            .by_ref()
-            .take(self.settings.batch)
-            .last()
-            .map(|(key, _)| Arc::clone(key));
-        let until = last.filter(|_| keys.next().is_some());
-        if until.is_some() || after.is_some() {
+    /// The versions of all keys, in spans that fit into a message.
+    fn build_digest(&self) -> Vec<(Span, Versions)> {
+        let all = self
+            .within(&Span::default())
+            .map(|(key, held)| (Arc::clone(key), held.entry.tag));
+        let (mut all, mut digest, mut after) = (all.peekable(), Vec::new(), None);
+        loop {
+            let known: Versions = all.by_ref().take(self.settings.batch).collect();
+            let until = all.peek().and(known.last()).map(|(key, _)| Arc::clone(key));
+            digest.push((
+                Span {
+                    after,
+                    until: until.clone(),
+                },
+                known,
+            ));
+            if until.is_none() {
+                return digest;
+            }
             self.rules.reach(Place::Divided as u8);
+            after = until;
         }
-        self.compared.clone_from(&until);
-        Span { after, until }
     }
 
     /// What it holds of these keys, as far as it is compared.
-    fn within<'g>(&'g self, span: &'g Span) -> impl Iterator<Item = (&'g Arc<str>, &'g Held)> {
-        let entries = self.entries.iter();
-        entries.filter(move |(key, held)| span.contains(key) && self.rules.is_compared(held.cooled))
+    fn within<'g>(&'g self, span: &Span) -> impl Iterator<Item = (&'g Arc<str>, &'g Held)> + use<'g> {
+        let after = span.after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let until = span.until.clone();
+        self.entries
+            .range::<Arc<str>, _>((after, Bound::Unbounded))
+            .take_while(move |(key, _)| until.as_ref().is_none_or(|until| *key <= until))
+            .filter(|(_, held)| self.rules.is_compared(held.cooled))
+    }
+
+    fn send_entries(&self, to: NodeId, mut entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
+        while !entries.is_empty() {
+            let entries = entries.split_off(entries.len().saturating_sub(self.settings.batch));
+            cx.send(to, Message::Entries { entries });
+        }
     }
 
     pub(super) fn on_digest(
-        &mut self,
+        &self,
         from: NodeId,
         span: &Span,
         known: &[(Arc<str>, Tag)],
         pull: bool,
         cx: &mut Cx,
     ) {
-        let theirs = |key: &Arc<str>| {
-            let place = known.binary_search_by(|(other, _)| other.cmp(key));
-            place.ok().map(|place| known[place].1)
-        };
-        let newer = self
-            .within(span)
-            .filter(|(key, held)| Some(held.entry.tag) > theirs(key));
-        let entries: Vec<(Arc<str>, Entry)> = newer
-            .map(|(key, held)| (Arc::clone(key), held.entry.clone()))
-            .take(self.settings.batch)
-            .collect();
-        let older = known.iter().filter(|(key, tag)| self.tag(key) < Some(*tag));
-        let wanted: Vec<Arc<str>> = older.map(|(key, _)| Arc::clone(key)).filter(|_| !pull).collect();
+        let (mut entries, mut wanted) = (Vec::new(), Vec::new());
+        let mut known = known.iter().peekable();
+        for (key, held) in self.within(span) {
+            while let Some((missing, _)) = known.next_if(|(other, _)| other < key) {
+                wanted.push(Arc::clone(missing));
+            }
+            let theirs = known.next_if(|(other, _)| other == key).map(|(_, tag)| *tag);
+            match theirs.cmp(&Some(held.entry.tag)) {
+                Ordering::Less => entries.push((Arc::clone(key), held.entry.clone())),
+                Ordering::Greater => wanted.push(Arc::clone(key)),
+                Ordering::Equal => {}
+            }
+        }
+        wanted.extend(known.map(|(missing, _)| Arc::clone(missing)));
+        if pull {
+            wanted.clear();
+        }
+        let surplus = entries.split_off(entries.len().min(self.settings.batch));
         if !entries.is_empty() || !wanted.is_empty() {
             cx.send(from, Message::Newer { entries, wanted });
         }
+        self.send_entries(from, surplus, cx);
     }
 
     /// The other one wants what is newer here.
@@ -119,8 +141,6 @@ impl Gossip {
             wanted: asked,
             sent: entries.len() as u64,
         });
-        if !entries.is_empty() {
-            cx.send(from, Message::Entries { entries });
-        }
+        self.send_entries(from, entries, cx);
     }
 }

@@ -4,35 +4,44 @@
 //! |---|---|
 //! | G-I1 | a node's version of a key never falls, until it is forgotten or lost |
 //! | G-I2 | a version has one value, wherever it is, and was given out by the node that it names |
-//! | G-I4 | what was durable anywhere stays: in the end no node holds anything older |
-//! | G-I5 | nodes of which nothing is asked any more hold the same in the end |
-//! | G-I6 | a node that compares is sent what it wants |
-//! | G-I7 | a rumour ends when enough others have known it |
-//! | G-I8 | who declares a node dead does not hear it, and a majority of all members said the same lately |
-//! | G-I9 | in the end nobody takes a node that runs for dead |
+//! | G-I3 | a merge keeps the greater of two versions |
+//! | G-I4 | a node that declares a member failed suspects it, and holds recent reports of a majority of all members |
+//! | G-I5 | each of these reporters did suspect the member |
+//! | G-I6 | only a node itself raises its incarnation, and never to one that others know already |
+//! | G-I7 | a round sends at most `fanout` messages; a rumour ends when enough others have known it |
+//! | G-I8 | an exchange is complete: the digest is current, and what is wanted is sent |
+//! | G-I9 | members come from MEETs, forgotten nodes stay out, and only members are listened to |
+//! | C-CONV | in the end all nodes hold the same keys and roster, and nothing older than what was durable anywhere |
+//! | C-FD | suspicions and failures are passed on; in the end no running node is taken for dead |
 //!
 //! What traces alone decide ([`Facts`]) also judges runs of real processes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
+use super::members::Admission;
 use super::types::Trace;
 use super::{Gossip, Settings};
 use crate::api::{Tag, Value};
 use crate::breach::{self, Breach, Judge};
+use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
 
 const MONOTONE: (&str, &str) = ("G-I1", "versions never fall");
 const ONE_VALUE: (&str, &str) = ("G-I2", "a version has one value");
-const NOTHING_LOST: (&str, &str) = ("G-I4", "nothing is lost, and nothing comes back");
-const CONVERGENCE: (&str, &str) = ("G-I5", "convergence");
-const ANSWERED: (&str, &str) = ("G-I6", "who compares is answered");
-const RUMOURS: (&str, &str) = ("G-I7", "rumours end when they are known");
-const MAJORITY: (&str, &str) = ("G-I8", "a majority declares a node dead");
-const TAKEN_BACK: (&str, &str) = ("G-I9", "who runs is not taken for dead");
+const JOIN: (&str, &str) = ("G-I3", "a merge keeps the greater version");
+const MAJORITY: (&str, &str) = ("G-I4", "a majority declares a node dead");
+const REPORTS: (&str, &str) = ("G-I5", "reports come from suspicions");
+const INCARNATIONS: (&str, &str) = ("G-I6", "only its owner raises an incarnation");
+const RUMOURS: (&str, &str) = ("G-I7", "rumours keep to fan-out and counter");
+const ANSWERED: (&str, &str) = ("G-I8", "exchanges are complete");
+const MEMBERS: (&str, &str) = ("G-I9", "members come from MEETs");
+const NOTHING_LOST: (&str, &str) = ("C-CONV", "nothing is lost, and nothing comes back");
+const CONVERGENCE: (&str, &str) = ("C-CONV", "convergence");
+const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 
 fn told(tag: Tag) -> String {
     format!("version {}.{}", tag.counter, tag.node)
@@ -41,6 +50,9 @@ fn told(tag: Tag) -> String {
 /// What nodes recorded.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
+    settings: Settings,
+    /// What each node's roster says of the members that changed since it started.
+    listed: BTreeMap<NodeId, BTreeMap<NodeId, Admission>>,
     /// The value of each version, as a hash.
     values: FxHashMap<(Arc<str>, Tag), u64>,
     /// Versions that clients' writes got; and those that nodes were told of before anybody is known to have given them out.
@@ -48,12 +60,57 @@ pub struct Facts {
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
 
+impl Facts {
+    /// A cluster that has not started.
+    pub fn new(cluster: &Cluster) -> Self {
+        Facts {
+            settings: Settings::parse(&cluster.settings).unwrap_or_default(),
+            ..Facts::default()
+        }
+    }
+}
+
 impl Judge<Trace> for Facts {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let broken = |name, what: String| Err(Breach::new(name, node, what));
         match trace {
             // What was not durable may be gone.
-            Trace::Recovered { .. } => drop(self.held.remove(&node)),
+            Trace::Recovered { .. } => {
+                self.held.remove(&node);
+                self.listed.remove(&node);
+            }
+            Trace::Listed { peer, admission } => {
+                let before = self.listed.entry(node).or_default().insert(*peer, *admission);
+                if before > Some(*admission) {
+                    return broken(
+                        MEMBERS,
+                        format!("it had forgotten {peer}, and took an older record of it"),
+                    );
+                }
+            }
+            Trace::Ignored { key, tag, held } if held < tag => {
+                return broken(
+                    JOIN,
+                    format!("it was sent {} of {key}, and kept {}", told(*tag), told(*held)),
+                );
+            }
+            Trace::Spread { messages } if *messages > self.settings.fanout as u64 => {
+                return broken(RUMOURS, format!("it sent {messages} messages in one round"));
+            }
+            Trace::Reported { suspects, named } if named < suspects => {
+                return broken(
+                    DETECTION,
+                    format!("it suspects {suspects} members, and reported {named}"),
+                );
+            }
+            Trace::Failed {
+                peer, members, told, ..
+            } if told + 2 < *members => {
+                return broken(
+                    DETECTION,
+                    format!("it declared {peer} dead, and told {told} of {members} members"),
+                );
+            }
             Trace::Forgot { key, .. } => {
                 if let Some(held) = self.held.get_mut(&node) {
                     held.remove(key);
@@ -88,9 +145,8 @@ impl Judge<Trace> for Facts {
                 let what = format!("{peer} wanted {wanted} keys that are newer here, and was sent {sent}");
                 return broken(ANSWERED, what);
             }
-            Trace::Cooled {
-                key, knew, enough, ..
-            } if knew < enough => {
+            Trace::Cooled { key, knew, .. } if *knew < self.settings.enough => {
+                let enough = self.settings.enough;
                 let what = format!("it tells of {key} no more, which {knew} others knew, and not {enough}");
                 return broken(RUMOURS, what);
             }
@@ -99,6 +155,7 @@ impl Judge<Trace> for Facts {
                 suspected,
                 reporters,
                 members,
+                ..
             } if !suspected || (reporters.len() as u64) <= members / 2 => {
                 let hears = if *suspected { "does not hear" } else { "hears" };
                 let what = format!(
@@ -134,8 +191,15 @@ type Written = (Lsn, Arc<str>, Tag, bool);
 /// Watches a cluster.
 #[derive(Clone, Debug)]
 pub struct Invariants {
-    settings: Settings,
     nodes: usize,
+    /// Who has ever doubted whom.
+    doubted: BTreeSet<(NodeId, NodeId)>,
+    /// The highest incarnation that each node gave itself.
+    incarnations: BTreeMap<NodeId, u32>,
+    /// The highest incarnation of each node that others have learned.
+    learned: BTreeMap<NodeId, u32>,
+    /// The highest admission number that each node gave itself.
+    admissions: BTreeMap<NodeId, u32>,
     facts: Facts,
     /// What clients wrote and is not known to be durable, in order.
     written: BTreeMap<NodeId, VecDeque<Written>>,
@@ -147,17 +211,123 @@ impl Invariants {
     /// A cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         Invariants {
-            settings: Settings::parse(&cluster.settings).unwrap_or_default(),
+            doubted: BTreeSet::new(),
+            incarnations: BTreeMap::new(),
+            learned: BTreeMap::new(),
+            admissions: BTreeMap::new(),
             nodes: cluster.nodes.len(),
-            facts: Facts::default(),
+            facts: Facts::new(cluster),
             written: BTreeMap::new(),
             durable: BTreeMap::new(),
         }
     }
+
+    /// Checks what needs a node's state, or the order of steps across nodes.
+    fn check_step(&mut self, node: NodeId, replica: &Gossip, trace: &Trace) -> Result<(), Breach> {
+        let broken = |name, what: String| Err(Breach::new(name, node, what));
+        let raise = |highest: &mut BTreeMap<NodeId, u32>, node, to: u32| {
+            let highest = highest.entry(node).or_default();
+            *highest = to.max(*highest);
+        };
+        match trace {
+            Trace::Held {
+                key,
+                from: Some(from),
+                ..
+            } if !replica.roster.is_member(*from) => {
+                return broken(
+                    MEMBERS,
+                    format!("it took {key} from {from}, which is not a member"),
+                );
+            }
+            Trace::Listed { peer, admission } if *peer == node => {
+                raise(&mut self.admissions, node, admission.number)
+            }
+            Trace::Listed { peer, admission }
+                if admission.number > *self.admissions.get(peer).unwrap_or(&0) =>
+            {
+                return broken(MEMBERS, format!("it lists {peer} by a MEET that never happened"));
+            }
+            Trace::Compared => {
+                let sent = replica.digest.iter().flat_map(|(_, known)| known.iter());
+                if !sent
+                    .map(|(_, tag)| *tag)
+                    .eq(replica.entries().map(|(_, entry)| entry.tag))
+                {
+                    return broken(ANSWERED, "its digest differs from what it holds".to_owned());
+                }
+            }
+            Trace::Suspected { peer } | Trace::Believed { peer } => drop(self.doubted.insert((node, *peer))),
+            Trace::Failed { peer, reporters, .. } => {
+                if let Some(by) = reporters.iter().find(|by| !self.doubted.contains(&(**by, *peer))) {
+                    return broken(REPORTS, format!("it counted {by}, which never suspected {peer}"));
+                }
+            }
+            Trace::Incarnated { incarnation } => {
+                if let Some(known) = self.learned.get(&node).filter(|known| *known >= incarnation) {
+                    return broken(
+                        INCARNATIONS,
+                        format!("it took incarnation {incarnation}; others know {known}"),
+                    );
+                }
+                raise(&mut self.incarnations, node, *incarnation);
+            }
+            Trace::Learned { peer, incarnation } => {
+                if self.incarnations.get(peer) < Some(incarnation) {
+                    return broken(
+                        INCARNATIONS,
+                        format!("{peer} never had incarnation {incarnation}"),
+                    );
+                }
+                raise(&mut self.learned, *peer, *incarnation);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// Checks that all nodes have the same roster, and take nobody for dead.
+fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+    for ((node, replica), (next, other)) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
+        let (mine, theirs) = (&replica.roster, &other.roster);
+        let failed = replica
+            .doubts
+            .iter()
+            .find(|(_, doubt)| doubt.health == Health::Failed);
+        let (name, what) = if mine.admissions != theirs.admissions {
+            (
+                CONVERGENCE,
+                format!("its members' list differs from that of {next}"),
+            )
+        } else if let Some((failed, _)) = failed {
+            (DETECTION, format!("it takes {failed} for dead, which runs"))
+        } else if mine.owner != theirs.owner {
+            let (mine, theirs) = (mine.owner.node, theirs.owner.node);
+            (
+                CONVERGENCE,
+                format!("the owner is {mine} here and {theirs} at {next}"),
+            )
+        } else {
+            continue;
+        };
+        return Err(Breach::new(name, *node, what));
+    }
+    Ok(())
 }
 
 impl breach::Invariants<Gossip> for Invariants {
-    fn observe(&mut self, node: NodeId, _: &Gossip, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
+    fn observe(
+        &mut self,
+        node: NodeId,
+        replica: &Gossip,
+        traces: &[Trace],
+        durable: Lsn,
+    ) -> Result<(), Breach> {
+        for trace in traces {
+            self.facts.observe(node, trace)?;
+            self.check_step(node, replica, trace)?;
+        }
         let written = self.written.entry(node).or_default();
         while written.front().is_some_and(|(at, ..)| *at <= durable) {
             if let Some((_, key, tag, removes)) = written.pop_front() {
@@ -166,7 +336,6 @@ impl breach::Invariants<Gossip> for Invariants {
             }
         }
         for trace in traces {
-            self.facts.observe(node, trace)?;
             if let Trace::Held {
                 at,
                 key,
@@ -196,12 +365,19 @@ impl breach::Invariants<Gossip> for Invariants {
     }
 
     fn rests_within(&self) -> Option<Duration> {
-        let within = self.settings.agrees_within(self.nodes, self.durable.len())?;
-        // Who was taken for dead is taken back when it has answered for some time.
-        Some(within + 4 * self.settings.node_timeout + 10 * self.settings.ping)
+        // Long enough for the last stray copy of a FAIL to arrive, and to be undone.
+        Some(self.facts.settings.agrees_within(self.nodes)? * 2 + Duration::from_secs(10))
     }
 
     fn at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+        // A node that is no member neither learns nor passes on anything.
+        if nodes
+            .iter()
+            .any(|(node, replica)| !replica.roster.is_member(*node))
+        {
+            return Ok(());
+        }
+        check_rosters(nodes)?;
         for (key, (tag, removes)) in &self.durable {
             for (node, replica) in nodes {
                 let held = replica.entry(key).map(|entry| entry.tag);
@@ -215,12 +391,6 @@ impl breach::Invariants<Gossip> for Invariants {
                     format!("{} of {key} was written, and it holds {held}", told(*tag))
                 };
                 return Err(Breach::new(NOTHING_LOST, *node, what));
-            }
-        }
-        for (node, replica) in nodes {
-            if let Some(failed) = replica.failed().next() {
-                let what = format!("it takes {failed} for dead, which runs");
-                return Err(Breach::new(TAKEN_BACK, *node, what));
             }
         }
         let Some((first, one)) = nodes.first_key_value() else {

@@ -11,16 +11,20 @@
 //!   push, pull, or both.
 //! - **Removals** are versions too, and kept for long: else an old value would come back from a node that had not heard.
 //!
-//! Nodes also tell each other who is alive ([`Gossip::failed`]).
+//! Nodes also tell each other who is a member (`members.rs`) and who is alive (`majority.rs` or `swim.rs`). Clients read
+//! that under the key `_members`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rand::RngExt as _;
+
 use crate::api::{Command, Failure, Reply, Request, Response, Tag, Value};
 use crate::breach::Judge;
 use crate::context::Context;
 use crate::marks::Marks;
+use crate::observation::{Health, Observation};
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role, Status,
 };
@@ -28,12 +32,15 @@ use crate::replica::{
 mod compare;
 mod detect;
 pub mod invariants;
+mod majority;
 mod marks;
+pub mod members;
 pub mod mutants;
 mod recovery;
 pub mod rules;
 mod rumours;
 pub mod settings;
+mod swim;
 pub mod types;
 
 pub use marks::MARKS;
@@ -41,15 +48,21 @@ pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
 pub use types::{Entry, Message, Record, Timer, Trace};
 
-use detect::Peer;
+use detect::Doubt;
 use marks::Place;
+use members::{Meeting, Roster};
 use rules::Rules;
 use rumours::Rumour;
+use swim::Swim;
+use types::{Span, Versions};
 
 type Cx = Context<Gossip>;
 
-/// The most keys for which a time is promised within which nodes agree.
-const KEYS: usize = 500;
+/// The read-only key of the members' list.
+const MEMBERS_KEY: &str = "_members";
+
+/// The read-only key of the slot's owner.
+const OWNER_KEY: &str = "_owner";
 
 /// What a node holds of a key.
 #[derive(Clone, Debug)]
@@ -65,7 +78,12 @@ pub(crate) struct Held {
 #[derive(Clone, Debug)]
 pub struct Gossip {
     me: NodeId,
-    others: Arc<[NodeId]>,
+    roster: Roster,
+    roster_hash: u64,
+    /// The other members, sorted.
+    others: Vec<NodeId>,
+    /// By nonce.
+    meetings: BTreeMap<u64, Meeting>,
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions of this incarnation from those of others.
@@ -75,10 +93,21 @@ pub struct Gossip {
     entries: BTreeMap<Arc<str>, Held>,
     rumours: BTreeMap<Arc<str>, Rumour>,
     spreading: bool,
-    /// Up to which key it compared what it holds with others.
-    compared: Option<Arc<str>>,
-    /// What it knows of the health of others.
-    peers: BTreeMap<NodeId, Peer>,
+    /// Members that have not had their turn to be told rumours.
+    untold: Vec<NodeId>,
+    /// The digest that was sent last; empty before the first.
+    digest: Vec<(Span, Versions)>,
+    digest_is_stale: bool,
+    /// Periods of the failure detector since the start.
+    period: u64,
+    /// The node time-out, in periods.
+    timeout: u64,
+    doubts: BTreeMap<NodeId, Doubt>,
+    /// The doubted member that is pinged next.
+    next_doubt: NodeId,
+    /// The period of each node's last pong, by node number.
+    last_pongs: Vec<u64>,
+    swim: Swim,
     /// Records since the last snapshot.
     records: u64,
 }
@@ -105,14 +134,13 @@ impl Replica for Gossip {
 
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
         match event {
-            Event::Message { from, message } if self.others.contains(&from) => {
-                self.receive(from, message, cx);
-            }
-            Event::Message { .. } | Event::Durable(_) => {}
+            Event::Message { from, message } => self.receive(from, message, cx),
+            Event::Durable(lsn) => self.swim.unsynced = self.swim.unsynced.filter(|at| *at > lsn),
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Spread) => self.spread(cx),
             Event::Timer(Timer::Compare) => self.compare(cx),
-            Event::Timer(Timer::Ping) => self.ping(cx),
+            Event::Timer(Timer::Ping) => self.begin_period(cx),
+            Event::Timer(Timer::Indirect) => self.probe_indirectly(cx),
         }
         if !self.spreading && !self.rumours.is_empty() && !self.others.is_empty() {
             self.spreading = true;
@@ -124,16 +152,18 @@ impl Replica for Gossip {
     }
 
     fn status(&self) -> Status {
-        let mut voters: Vec<NodeId> = self.others.iter().copied().chain([self.me]).collect();
-        voters.sort_unstable();
         Status {
             node: self.me,
-            role: Role::Follower,
-            term: 0,
+            role: if self.roster.is_member(self.me) {
+                Role::Follower
+            } else {
+                Role::Outsider
+            },
+            term: self.roster.version(),
             leader: None,
             committed: 0,
             applied: 0,
-            voters,
+            voters: self.roster.members().collect(),
             learners: Vec::new(),
         }
     }
@@ -152,11 +182,22 @@ impl Replica for Gossip {
 
     fn agrees_within(cluster: &Cluster) -> Option<Duration> {
         let settings = Settings::parse(&cluster.settings).unwrap_or_default();
-        settings.agrees_within(cluster.nodes.len(), KEYS)
+        settings.agrees_within(cluster.nodes.len())
     }
 
-    fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Facts::default()))
+    fn observation(trace: &Trace) -> Option<Observation> {
+        Some(match trace {
+            Trace::Held { key, tag, .. } => Observation::Holds(Arc::clone(key), *tag),
+            Trace::Recovered { .. } => Observation::Started,
+            Trace::Suspected { peer } => Observation::Believes(*peer, Health::Suspected),
+            Trace::Believed { peer } => Observation::Believes(*peer, Health::Failed),
+            Trace::TakenBack { peer } => Observation::Believes(*peer, Health::Alive),
+            _ => return None,
+        })
+    }
+
+    fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
+        Some(Box::new(invariants::Facts::new(cluster)))
     }
 
     fn marks(&self) -> Marks {
@@ -166,6 +207,21 @@ impl Replica for Gossip {
 
 impl Gossip {
     fn receive(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
+        // Rosters are exchanged with forgotten nodes too: that is how they learn of it, and how they come back.
+        let known = self.roster.get(from).is_some();
+        if let Message::Ping { roster, .. } | Message::Probe { roster, .. } = &message
+            && self.rules.trusts(known)
+        {
+            self.compare_roster(from, *roster, cx);
+        }
+        let trusted = match message {
+            Message::Meet { .. } | Message::Met { .. } => true,
+            Message::Members { .. } => known,
+            _ => self.roster.is_member(from),
+        };
+        if !self.rules.trusts(trusted) {
+            return;
+        }
         match message {
             Message::Rumours { entries } => self.on_rumours(from, entries, cx),
             Message::Heard { rumours } => self.on_heard(rumours, cx),
@@ -175,34 +231,80 @@ impl Gossip {
                 self.on_wanted(from, wanted, cx);
             }
             Message::Entries { entries } => self.take_all(from, entries, cx),
-            Message::Ping { about } => self.on_ping(from, about, cx),
+            Message::Meet { nonce, roster } => self.on_meet(from, nonce, &roster, cx),
+            Message::Met {
+                nonce,
+                admitted,
+                roster,
+            } => self.on_met(nonce, admitted, &roster, cx),
+            Message::Members { roster, pull } => self.on_members(from, &roster, pull, cx),
+            Message::Ping { about, .. } => self.on_ping(from, about, cx),
             Message::Pong { about } => self.on_pong(from, about, cx),
-            Message::Failed { node } => self.on_failed(node, cx),
+            Message::Failed { node } if self.is_peer(node) => self.set_health(node, Health::Failed, cx),
+            Message::Failed { .. } => {}
+            Message::Probe {
+                nonce,
+                origin,
+                updates,
+                ..
+            } => {
+                updates.into_iter().for_each(|one| self.take_update(one, cx));
+                self.send_ack(from, nonce, origin, cx);
+            }
+            Message::ProbeFor { nonce, target } => self.send_probe(target, nonce, Some(from), cx),
+            Message::Ack {
+                nonce,
+                origin,
+                updates,
+            } => {
+                updates.into_iter().for_each(|one| self.take_update(one, cx));
+                self.on_ack(nonce, origin, cx);
+            }
         }
     }
 
     fn request(&mut self, id: RequestId, request: Request, cx: &mut Cx) {
-        let invalid = |reason: &str| {
-            let reason = reason.to_owned();
-            Err(Failure::Invalid { reason })
-        };
+        let unversioned = |value| Ok(Reply { value, version: 0 });
         let result = match request.command {
-            Command::Read { key } => Ok(self.read(&key)),
+            Command::Reconfigure(change) => return self.reconfigure(id, change, cx),
+            _ if !self.roster.is_member(self.me) => Err(Failure::Unavailable {
+                leader: None,
+                reason: "this node is not a member".to_owned(),
+            }),
+            Command::Read { key } => match &*key {
+                MEMBERS_KEY => unversioned(self.list_members()),
+                OWNER_KEY => unversioned(Value::Int(self.roster.owner.node.0.into())),
+                _ => Ok(self.read(&key)),
+            },
+            Command::Write { key, .. } | Command::Delete { key }
+                if [MEMBERS_KEY, OWNER_KEY].contains(&&*key) =>
+            {
+                invalid(&format!("{key} is read-only"))
+            }
             Command::Write { key, value } => Ok(self.write(key, value, cx)),
             Command::Delete { key } => Ok(self.write(key, Value::Nil, cx)),
+            Command::Cas { key, expected, new } if self.rules.compares_locally() => match self.read(&key) {
+                found if found.value == expected => Ok(self.write(key, new, cx)),
+                Reply {
+                    value: observed,
+                    version,
+                } => Err(Failure::Precondition { observed, version }),
+            },
             Command::Cas { .. } => invalid("comparing and setting needs consensus, not gossip"),
             Command::Txn(_) => invalid("a store that gossips has no transactions"),
-            Command::Reconfigure(_) => invalid("the members are those that it was started with"),
             Command::Transfer { .. } => invalid("there is no leader"),
         };
-        let response = Response {
+        cx.reply(id, self.response(result));
+    }
+
+    fn response(&self, result: Result<Reply, Failure>) -> Response {
+        Response {
             node: self.me,
             term: 0,
             position: 0,
             result,
             quorum: None,
-        };
-        cx.reply(id, response);
+        }
     }
 
     fn read(&self, key: &str) -> Reply {
@@ -223,7 +325,7 @@ impl Gossip {
             node: self.me,
             life: self.life,
         };
-        let entry = Entry { tag, value };
+        let entry = Entry::new(&key, tag, value);
         self.hold(&key, entry, None, cx);
         self.begin_rumour(&key, tag, None);
         Reply {
@@ -235,6 +337,7 @@ impl Gossip {
     /// Holds this from now on, whatever it held.
     fn hold(&mut self, key: &Arc<str>, entry: Entry, from: Option<NodeId>, cx: &mut Cx) {
         self.clock = self.clock.max(entry.tag.counter);
+        self.digest_is_stale = true;
         self.records += 1;
         let at = cx.append(Record::Entry {
             key: Arc::clone(key),
@@ -261,20 +364,37 @@ impl Gossip {
     }
 
     /// Takes what another node holds, if it is newer. Says whether it is.
-    fn take(&mut self, from: NodeId, key: &Arc<str>, entry: Entry, cx: &mut Cx) -> bool {
-        let mine = self.tag(key);
-        if mine.is_some_and(|mine| mine.counter == entry.tag.counter && mine != entry.tag) {
+    fn take(&mut self, from: NodeId, key: &Arc<str>, mut entry: Entry, cx: &mut Cx) -> bool {
+        if self.settings.bit_flips_ppm > 0 && cx.rng.random_ratio(self.settings.bit_flips_ppm, 1_000_000) {
+            let bit = cx.rng.random_range(0..32);
+            match &mut entry.value {
+                Value::Int(number) => *number ^= 1 << bit,
+                _ => entry.tag.counter ^= 1 << bit,
+            }
+        }
+        let (tag, mine) = (entry.tag, self.tag(key));
+        if mine == Some(tag) {
+            return false;
+        }
+        if !self.rules.accepts(entry.is_intact(key)) {
+            self.rules.reach(Place::Corrupt as u8);
+            return false;
+        }
+        if mine.is_some_and(|mine| mine.counter == tag.counter) {
             self.rules.reach(Place::TieBroken as u8);
         }
-        let newer = self.rules.takes(entry.tag, mine);
-        if newer && mine != Some(entry.tag) {
+        let newer = self.rules.takes(tag, mine);
+        if newer {
             self.hold(key, entry, Some(from), cx);
-            return true;
-        }
-        if mine > Some(entry.tag) {
+        } else if let Some(held) = mine {
             self.rules.reach(Place::OlderIgnored as u8);
+            cx.trace(Trace::Ignored {
+                key: Arc::clone(key),
+                tag,
+                held,
+            });
         }
-        false
+        newer
     }
 
     fn take_all(&mut self, from: NodeId, entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
@@ -304,6 +424,7 @@ impl Gossip {
 
     fn forget(&mut self, key: &Arc<str>, cx: &mut Cx) {
         if let Some(held) = self.entries.remove(key) {
+            self.digest_is_stale = true;
             self.records += 1;
             cx.append(Record::Forgotten(Arc::clone(key)));
             cx.trace(Trace::Forgot {
@@ -320,12 +441,15 @@ impl Gossip {
 
     /// So many others, each at most once, drawn anew every time.
     fn draw(&self, count: usize, cx: &mut Cx) -> Vec<NodeId> {
-        use rand::RngExt as _;
-        let mut left = self.others.to_vec();
-        let mut drawn = Vec::new();
-        while drawn.len() < count && !left.is_empty() {
-            let place = cx.rng.random_range(0..left.len());
-            drawn.push(left.remove(self.rules.peer(place, left.len())));
+        let count = count.min(self.others.len());
+        let mut drawn = Vec::with_capacity(count);
+        // Floyd's sampling: its cost does not depend on the size of the cluster.
+        for last in self.others.len() - count..self.others.len() {
+            let peer = self.others[self.rules.peer(cx.rng.random_range(0..=last), last + 1)];
+            match drawn.iter().position(|other| *other == peer) {
+                Some(at) => drawn.insert(at + 1, self.others[last]),
+                None => drawn.insert(0, peer),
+            }
         }
         drawn
     }
@@ -339,4 +463,18 @@ impl Gossip {
     pub fn entry(&self, key: &str) -> Option<&Entry> {
         self.entries.get(key).map(|held| &held.entry)
     }
+}
+
+/// Takes a random node out of `left`, which is refilled from `all` once everybody has had a turn.
+fn draw_unvisited(left: &mut Vec<NodeId>, all: &[NodeId], cx: &mut Cx) -> Option<NodeId> {
+    if left.is_empty() {
+        left.extend_from_slice(all);
+    }
+    (!left.is_empty()).then(|| left.swap_remove(cx.rng.random_range(0..left.len())))
+}
+
+fn invalid(reason: &str) -> Result<Reply, Failure> {
+    Err(Failure::Invalid {
+        reason: reason.to_owned(),
+    })
 }

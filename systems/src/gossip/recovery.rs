@@ -7,7 +7,9 @@ use std::time::Duration;
 use rand::{Rng as _, RngExt as _};
 use serde::{Deserialize, Serialize};
 
-use super::settings::Settings;
+use super::members::Roster;
+use super::settings::{Detector, Settings};
+use super::swim::Swim;
 use super::types::{Entry, Record, Timer, Trace};
 use super::{Cx, Gossip, Held, mutants};
 use crate::replica::{Cluster, Durable, NodeId};
@@ -16,16 +18,23 @@ use crate::replica::{Cluster, Durable, NodeId};
 #[derive(Serialize, Deserialize)]
 struct Contents {
     clock: u64,
+    roster: Roster,
+    incarnation: u32,
     entries: Vec<(Arc<str>, Entry)>,
 }
 
 impl Gossip {
     pub(super) fn start(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
         let settings = Settings::parse(&cluster.settings).unwrap_or_default();
-        let others = cluster.nodes.iter().copied().filter(|node| *node != me);
+        let roster = Roster::initial(cluster, me);
         let mut node = Gossip {
             me,
-            others: others.collect(),
+            others: Vec::new(),
+            last_pongs: vec![0; roster.admissions.len()],
+            roster,
+            roster_hash: 0,
+            meetings: BTreeMap::new(),
+            timeout: settings.timeout_periods().into(),
             settings: settings.into(),
             rules: mutants::rules(cluster.mutant.as_deref()),
             life: cx.rng.next_u32(),
@@ -33,8 +42,13 @@ impl Gossip {
             entries: BTreeMap::new(),
             rumours: BTreeMap::new(),
             spreading: false,
-            compared: None,
-            peers: BTreeMap::new(),
+            untold: Vec::new(),
+            digest: Vec::new(),
+            digest_is_stale: true,
+            period: 0,
+            next_doubt: me,
+            swim: Swim::default(),
+            doubts: BTreeMap::new(),
             records: 0,
         };
         let empty = durable.snapshot.is_none() && durable.records.is_empty();
@@ -47,7 +61,12 @@ impl Gossip {
         let period = node.settings.anti_entropy;
         let first = period.mul_f64(cx.rng.random_range(0.0..1.0));
         cx.arm(Timer::Compare, first);
-        node.begin_detection(cx);
+        let first = node.settings.ping.mul_f64(cx.rng.random_range(0.5..1.5));
+        cx.arm(Timer::Ping, first);
+        node.apply_roster(cx);
+        if node.settings.detector == Detector::Swim && !empty {
+            node.set_incarnation(node.rules.restart_incarnation(node.swim.incarnation), cx);
+        }
         node
     }
 
@@ -59,6 +78,8 @@ impl Gossip {
         {
             covered = Some(lsn);
             self.clock = contents.clock;
+            self.roster = contents.roster;
+            self.swim.incarnation = contents.incarnation;
             for (key, entry) in contents.entries {
                 self.put_back(key, entry, now);
             }
@@ -70,6 +91,8 @@ impl Gossip {
             self.records += 1;
             match record {
                 Record::Entry { key, entry } => self.put_back(key, entry, now),
+                Record::Roster(roster) => self.roster = roster,
+                Record::Incarnation(incarnation) => self.swim.incarnation = incarnation,
                 Record::Forgotten(key) => drop(self.entries.remove(&key)),
             }
         }
@@ -89,6 +112,8 @@ impl Gossip {
         let entries = self.entries();
         let contents = Contents {
             clock: self.clock,
+            roster: self.roster.clone(),
+            incarnation: self.swim.incarnation,
             entries: entries
                 .map(|(key, entry)| (Arc::clone(key), entry.clone()))
                 .collect(),

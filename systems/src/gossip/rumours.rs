@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::marks::Place;
-use super::types::{Entry, Message, Timer, Trace};
-use super::{Cx, Gossip};
+use super::types::{Entry, Message, Trace};
+use super::{Cx, Gossip, draw_unvisited};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -41,21 +41,37 @@ impl Gossip {
         if self.rumours.is_empty() {
             return;
         }
-        for peer in self.draw(self.settings.fanout, cx) {
-            let told = self
-                .rumours
-                .iter()
-                .filter(|(_, rumour)| rumour.from != Some(peer));
-            let entries: Vec<(Arc<str>, Entry)> = told
-                .filter_map(|(key, _)| Some((Arc::clone(key), self.entry(key)?.clone())))
-                .take(self.settings.batch)
-                .collect();
+        let mut messages = 0;
+        for peer in self.draw_listeners(cx) {
+            let (mut entries, mut theirs) = (Vec::new(), Vec::new());
+            for (key, rumour) in self.rumours.iter().take(self.settings.batch) {
+                if rumour.from == Some(peer) {
+                    theirs.push((Arc::clone(key), rumour.tag, true));
+                } else if let Some(entry) = self.entry(key) {
+                    entries.push((Arc::clone(key), entry.clone()));
+                }
+            }
+            // Its source knows a rumour without being asked. Counting that lets a rumour end between two nodes.
+            self.on_heard(theirs, cx);
             if !entries.is_empty() {
+                messages += 1;
                 cx.send(peer, Message::Rumours { entries });
             }
         }
-        self.spreading = true;
-        cx.arm(Timer::Spread, self.settings.round);
+        cx.trace(Trace::Spread { messages });
+    }
+
+    fn draw_listeners(&mut self, cx: &mut Cx) -> Vec<NodeId> {
+        let count = self.settings.fanout.min(self.others.len());
+        if !self.settings.prefers_untold {
+            return self.draw(count, cx);
+        }
+        let mut peers = Vec::with_capacity(count);
+        while peers.len() < count {
+            let peer = draw_unvisited(&mut self.untold, &self.others, cx);
+            peers.extend(peer.filter(|peer| !peers.contains(peer)));
+        }
+        peers
     }
 
     pub(super) fn on_rumours(&mut self, from: NodeId, entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
@@ -89,13 +105,9 @@ impl Gossip {
             self.rules.reach(Place::Cooled as u8);
             if let Some(held) = self.entries.get_mut(&key) {
                 held.cooled = true;
+                self.digest_is_stale = true;
             }
-            cx.trace(Trace::Cooled {
-                key,
-                tag,
-                knew,
-                enough,
-            });
+            cx.trace(Trace::Cooled { key, tag, knew });
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::detect::DOUBTED_PER_PERIOD;
 use crate::replica::ConfigError;
 use crate::settings::{setting, settings};
 
@@ -25,12 +26,23 @@ pub enum Exchange {
     Off,
 }
 
+/// How failed members are found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detector {
+    /// By the reports of a majority, as in Redis Cluster.
+    Majority,
+    /// By SWIM.
+    Swim,
+}
+
 settings! { "gossip":
     rumours: bool = setting!("rumours", "on", words("on" = true, "off" = false),
         "Tell others at once what is new.");
     round: Duration = setting!("round-ms", 50, milliseconds(1, 3_600_000),
         "Between two rounds in which a node tells its rumours.");
     fanout: usize = setting!("fanout", 3, number(1, 64), "How many others a node tells its rumours in a round.");
+    prefers_untold: bool = setting!("peers", "untold", words("untold" = true, "uniform" = false),
+        "Whom a node tells its rumours: random members that have not had their turn, or any random members.");
     enough: u32 = setting!("enough", 2, number(1, 64),
         "How many others have to know a rumour already for a node to stop telling it.");
     exchange: Exchange = setting!("exchange", "push-pull",
@@ -39,13 +51,22 @@ settings! { "gossip":
     anti_entropy: Duration = setting!("anti-entropy-ms", 500, milliseconds(1, 3_600_000),
         "Between two comparisons of a node with others.");
     partners: usize = setting!("partners", 1, number(1, 64), "With how many others a node compares at a time.");
-    batch: usize = setting!("batch", 1000, number(1, 1_000_000), "The most keys in a message; the others follow later.");
+    batch: usize = setting!("batch", 1000, number(1, 1_000_000), "The most keys in a message; more take several messages.");
     retention: Duration = setting!("retention-ms", 864_000_000, milliseconds(1, 864_000_000_000),
         "How long a removed key is remembered. A node that is cut off for longer brings it back.");
-    ping: Duration = setting!("ping-ms", 200, milliseconds(1, 3_600_000),
+    bit_flips_ppm: u32 = setting!("bit-flips-ppm", 0, number(0, 20_000),
+        "Entries in a million that arrive with a flipped bit: a faulty network card, which checksums must catch.");
+    detector: Detector = setting!("detector", "majority", words("majority" = Detector::Majority, "swim" = Detector::Swim),
+        "How failed members are found: by the reports of a majority, as in Redis Cluster, or by SWIM.");
+    ping_all: bool = setting!("ping-all", "off", words("on" = true, "off" = false),
+        "With detector=majority, ping every member twice a time-out and report on a tenth of them, as Redis does.");
+    section: usize = setting!("section", 3, number(2, 64), "Random members that each ping and its answer report on.");
+    indirect_probes: usize = setting!("indirect-probes", 3, number(0, 64),
+        "With detector=swim, how many members are asked to probe one that does not answer.");
+    ping: Duration = setting!("ping-ms", 100, milliseconds(1, 3_600_000),
         "Between two rounds in which a node asks others whether they are there.");
     node_timeout: Duration = setting!("node-timeout-ms", 1000, milliseconds(1, 3_600_000),
-        "How long a node may be silent until it is suspected; it has failed when a majority of all suspects it.");
+        "How long a node may be silent until it is suspected; with detector=swim, how long it has to refute a suspicion.");
     snapshot_every: u64 = setting!("snapshot-every", 20_000, number(0, 1_000_000_000),
         "A snapshot after so many records; 0 for never.");
 }
@@ -64,21 +85,37 @@ impl Settings {
         Ok(settings)
     }
 
-    /// How long so many nodes may take to hold the same of so many keys; for ever, if they do not compare what they hold, or if
-    /// a node may bring back what the others have forgotten to have removed.
-    pub fn agrees_within(&self, nodes: usize, keys: usize) -> Option<Duration> {
-        let messages = 1 + (keys / self.batch) as u32;
-        let agrees = self.exchange != Exchange::Off && self.retention >= LONGEST_ABSENCE;
-        agrees.then(|| AT_LEAST + 2 * self.rounds(nodes) * messages * self.anti_entropy)
+    /// How long the nodes may take to agree on all keys and on who is alive; none without anti-entropy, or if a node may
+    /// bring back a key whose tombstone has expired. Twice the rounds are allowed, since clocks may run slow.
+    pub fn agrees_within(&self, nodes: usize) -> Option<Duration> {
+        let rounds = match self.exchange {
+            Exchange::Off => return None,
+            Exchange::PushPull => spread_rounds(nodes, self.partners).div_ceil(2),
+            Exchange::Push | Exchange::Pull => spread_rounds(nodes, self.partners),
+        };
+        let members = spread_rounds(nodes, 1) * self.ping;
+        let keys = members + 2 * rounds * self.anti_entropy;
+        (self.retention >= LONGEST_ABSENCE).then(|| AT_LEAST + keys.max(self.detects_within(nodes, nodes)))
     }
 
-    /// Within how many comparisons of each node all of `nodes` nodes hold the same, but for one run in 100,000: three times
-    /// what spreading takes on average, and as much again as the tail of a push needs.
-    fn rounds(&self, nodes: usize) -> u32 {
-        let (nodes, partners) = (nodes.max(2) as f64, self.partners as f64);
-        let spread = nodes.ln() / (partners + 1.0).ln() + nodes.ln() / partners;
-        (3.0 * spread + 4.0).ceil() as u32
+    /// How long all nodes may take to list a stopped member as failed, or to take back one that answers again: a time-out
+    /// at the first to notice, the spread of its doubt, and a time-out at the others. `affected` members take turns.
+    pub fn detects_within(&self, nodes: usize, affected: usize) -> Duration {
+        let turns = 2 * affected.max(1).div_ceil(DOUBTED_PER_PERIOD) as u32;
+        (2 * self.timeout_periods() + spread_rounds(nodes, 1) + turns) * self.ping
     }
+
+    pub(super) fn timeout_periods(&self) -> u32 {
+        self.node_timeout.as_millis().div_ceil(self.ping.as_millis()) as u32
+    }
+}
+
+/// Rounds within which a push to `fanout` random peers reaches all nodes in all but one run of 100,000: three times the
+/// mean, and four more for small clusters.
+pub fn spread_rounds(nodes: usize, fanout: usize) -> u32 {
+    let (nodes, fanout) = (nodes.max(2) as f64, fanout as f64);
+    let mean = nodes.ln() / (fanout + 1.0).ln() + nodes.ln() / fanout;
+    (3.0 * mean + 4.0).ceil() as u32
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::members::{Admission, Roster};
 use crate::api::{Tag, Value};
 use crate::digest::digest;
+use crate::observation::Health;
 use crate::replica::{Lsn, NodeId};
 
 /// One version of a key.
@@ -15,9 +17,22 @@ pub struct Entry {
     pub tag: Tag,
     /// The value; `Nil` for a key that was removed.
     pub value: Value,
+    /// A hash of key, version and value, computed once by the node that took the write.
+    pub checksum: u32,
 }
 
 impl Entry {
+    /// A new version of a key.
+    pub fn new(key: &str, tag: Tag, value: Value) -> Self {
+        let checksum = digest(&(key, tag, &value)) as u32;
+        Entry { tag, value, checksum }
+    }
+
+    /// Whether the checksum matches.
+    pub fn is_intact(&self, key: &str) -> bool {
+        *self == Entry::new(key, self.tag, self.value.clone())
+    }
+
     /// A hash of the value.
     pub fn digest(&self) -> u64 {
         digest(&self.value)
@@ -33,12 +48,18 @@ pub struct Span {
     pub until: Option<Arc<str>>,
 }
 
-impl Span {
-    /// Whether a key lies in it.
-    pub fn contains(&self, key: &str) -> bool {
-        self.after.as_deref().is_none_or(|after| key > after)
-            && self.until.as_deref().is_none_or(|until| key <= until)
-    }
+/// Keys with their versions, in key order.
+pub type Versions = Arc<[(Arc<str>, Tag)]>;
+
+/// SWIM: the health of one incarnation of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Update {
+    /// The member.
+    pub node: NodeId,
+    /// Its incarnation.
+    pub incarnation: u32,
+    /// Its health.
+    pub health: Health,
 }
 
 /// What nodes say to each other.
@@ -59,7 +80,7 @@ pub enum Message {
         /// Of which keys.
         span: Span,
         /// Their versions.
-        known: Vec<(Arc<str>, Tag)>,
+        known: Versions,
         /// Tell me only what is newer at yours, and do not ask for what is newer at mine.
         pull: bool,
     },
@@ -75,15 +96,67 @@ pub enum Message {
         /// What.
         entries: Vec<(Arc<str>, Entry)>,
     },
-    /// Are you there?
-    Ping {
-        /// Others, and whether the sender suspects them.
-        about: Vec<(NodeId, bool)>,
+    /// An operator asked the sender to admit the receiver.
+    Meet {
+        /// Matches the answer to this attempt.
+        nonce: u64,
+        /// The sender's roster.
+        roster: Box<Roster>,
     },
-    /// I am.
+    /// The answer to `Meet`.
+    Met {
+        /// That of the attempt.
+        nonce: u64,
+        /// False if the attempt named an outdated admission.
+        admitted: bool,
+        /// The sender's roster.
+        roster: Box<Roster>,
+    },
+    /// The sender's roster, which differs from the receiver's or may.
+    Members {
+        /// The roster.
+        roster: Box<Roster>,
+        /// Whether the sender wants the receiver's in return.
+        pull: bool,
+    },
+    /// SWIM's ping.
+    Probe {
+        /// Matches the answer to the probe.
+        nonce: u64,
+        /// The member on whose behalf it is sent.
+        origin: Option<NodeId>,
+        /// A hash of the sender's roster.
+        roster: u64,
+        /// Piggybacked updates.
+        updates: Vec<Update>,
+    },
+    /// SWIM's request to probe a member on the sender's behalf.
+    ProbeFor {
+        /// That of the sender's own probe.
+        nonce: u64,
+        /// The member.
+        target: NodeId,
+    },
+    /// The answer to `Probe`.
+    Ack {
+        /// That of the probe.
+        nonce: u64,
+        /// The member to pass the answer on to.
+        origin: Option<NodeId>,
+        /// Piggybacked updates.
+        updates: Vec<Update>,
+    },
+    /// A heartbeat.
+    Ping {
+        /// A hash of the sender's roster.
+        roster: u64,
+        /// The gossip section: other members as the sender sees them.
+        about: Vec<(NodeId, Health)>,
+    },
+    /// The answer to `Ping`.
     Pong {
-        /// Others, and whether the sender suspects them.
-        about: Vec<(NodeId, bool)>,
+        /// The gossip section.
+        about: Vec<(NodeId, Health)>,
     },
     /// A majority suspects this node.
     Failed {
@@ -104,6 +177,10 @@ pub enum Record {
     },
     /// A removal was kept for long enough.
     Forgotten(Arc<str>),
+    /// The members changed.
+    Roster(Roster),
+    /// The node raised its incarnation.
+    Incarnation(u32),
 }
 
 /// The timers of a node.
@@ -115,6 +192,8 @@ pub enum Timer {
     Compare,
     /// See who is alive.
     Ping,
+    /// SWIM: ask others to probe a member that has not answered.
+    Indirect,
 }
 
 /// What a node records of itself.
@@ -142,6 +221,22 @@ pub enum Trace {
         /// Who told it; none for a client.
         from: Option<NodeId>,
     },
+    /// It kept its own version of a key instead of another one.
+    Ignored {
+        /// The key.
+        key: Arc<str>,
+        /// The version that it was sent.
+        tag: Tag,
+        /// The version that it kept.
+        held: Tag,
+    },
+    /// It told its rumours for one round.
+    Spread {
+        /// Messages sent.
+        messages: u64,
+    },
+    /// It began an exchange with a digest.
+    Compared,
     /// A rumour is told no more.
     Cooled {
         /// The key.
@@ -150,8 +245,6 @@ pub enum Trace {
         tag: Tag,
         /// How many had known it already.
         knew: u32,
-        /// How many have to.
-        enough: u32,
     },
     /// Another node asked for what is newer here.
     Asked {
@@ -169,6 +262,37 @@ pub enum Trace {
         /// The removal.
         tag: Tag,
     },
+    /// Its roster changed.
+    Listed {
+        /// The member.
+        peer: NodeId,
+        /// What the roster says of it now.
+        admission: Admission,
+    },
+    /// It claimed the ownership.
+    Claimed {
+        /// The configuration epoch of the claim.
+        epoch: u64,
+    },
+    /// It raised its incarnation.
+    Incarnated {
+        /// The new one.
+        incarnation: u32,
+    },
+    /// It learned a newer incarnation of a member.
+    Learned {
+        /// The member.
+        peer: NodeId,
+        /// The incarnation.
+        incarnation: u32,
+    },
+    /// It sent a gossip section while it suspected somebody.
+    Reported {
+        /// Members that it suspects.
+        suspects: u64,
+        /// Those of them that the section names.
+        named: u64,
+    },
     /// A node did not answer in time.
     Suspected {
         /// The node.
@@ -184,13 +308,15 @@ pub enum Trace {
         reporters: Vec<NodeId>,
         /// How many members there are.
         members: u64,
+        /// How many of them it told.
+        told: u64,
     },
-    /// It was told that a node has failed.
+    /// It takes a node for dead.
     Believed {
         /// The node.
         peer: NodeId,
     },
-    /// A node that had failed answers again.
+    /// It no longer suspects a node or takes it for dead.
     TakenBack {
         /// The node.
         peer: NodeId,

@@ -118,7 +118,8 @@ impl Nwr {
         let long_ago = cx.now.saturating_sub(operation.since) >= 3 * self.settings.hint_after;
         for (place, node) in silent.into_iter().enumerate() {
             match walk.get(n + place) {
-                Some(stand_in) if *stand_in != self.me && !long_ago => {
+                // In a sloppy quorum the coordinator counts as a stand-in like any other node.
+                Some(stand_in) if (*stand_in != self.me || self.settings.sloppy) && !long_ago => {
                     let message = Message::Store {
                         ticket,
                         epoch,

@@ -45,7 +45,12 @@ impl Raft {
             return;
         }
         if self.leader.is_none() {
-            self.answer(id, Err(self.unavailable("no leader is known")), cx);
+            let empty = (self.term > 0 && self.rules.reads_as_empty()).then(Default::default);
+            self.answer(
+                id,
+                empty.ok_or_else(|| self.unavailable("no leader is known")),
+                cx,
+            );
             return;
         }
         let ticket = self.requests.next_ticket();

@@ -31,6 +31,8 @@ pub(crate) struct Requests {
     pub(crate) reads_ready: bool,
     /// The sweep timer is running.
     pub(crate) sweeping: bool,
+    /// It refuses all writes; only a planted mistake sets this.
+    read_only: bool,
     tickets: u64,
 }
 
@@ -65,6 +67,16 @@ impl Raft {
     }
 
     fn propose(&mut self, id: RequestId, payload: Payload, cx: &mut Cx) {
+        if self.leader.is_none() {
+            if self.rules.writes_alone() {
+                return self.answer(id, Ok(Reply::default()), cx);
+            }
+            self.requests.read_only = self.rules.stays_read_only();
+        }
+        if self.requests.read_only {
+            let reason = "this node is read-only".to_owned();
+            return self.answer(id, Err(Failure::Unavailable { leader: None, reason }), cx);
+        }
         if let Some(refusal) = self.refusal() {
             self.answer(id, Err(refusal), cx);
             return;

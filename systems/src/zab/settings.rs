@@ -45,6 +45,8 @@ settings! { "zab":
     reads: Reads = setting!("reads", "sync", words("sync" = Reads::Sync, "local" = Reads::Local),
         "What a read promises: linearizable, after a sync that a quorum confirms, or sequentially consistent, from \
          the server's own state. A request may ask for the one or the other.");
+    read_only: bool = setting!("read-only", "off", words("on" = true, "off" = false),
+        "With reads=local, a server that has lost its quorum goes on answering reads, as in ZooKeeper's read-only mode.");
     snapshot_every: usize = setting!("snapshot-every", 10_000, number(0, 1_000_000_000),
         "A snapshot after so many applied transactions; 0 for never.");
     snapshot_keep: usize = setting!("snapshot-keep", 1000, number(0, 1_000_000_000),
@@ -81,6 +83,11 @@ impl Settings {
                 settings.notify.as_millis()
             )));
         }
+        if settings.read_only && settings.reads != Reads::Local {
+            return Err(ConfigError(
+                "read-only=on needs reads=local: a sync needs a quorum".to_owned(),
+            ));
+        }
         Ok(settings)
     }
 }
@@ -92,6 +99,7 @@ mod tests {
     #[test]
     fn a_wrong_option_is_refused_with_what_would_be_right() {
         let cases = [
+            ("read-only=on", "reads=local"),
             ("tik-ms=5", "tick-ms"),
             ("reads=quorum", "sync, local"),
             ("tick-ms=200", "twice tick-ms"),

@@ -105,6 +105,13 @@ const SIMULATED: &[&str] = &[
     "vote-never-counts",
 ];
 
+/// Those that `perjury probe` shows; see `harness/tests/probe.rs`.
+const PROBED: &[&str] = &[
+    "minority-accepts-writes",
+    "error-as-empty",
+    "no-readmission-after-heal",
+];
+
 #[test]
 fn random_runs_catch_the_mutants() {
     let mut missed = Vec::new();
@@ -135,7 +142,12 @@ fn no_mutant_is_without_a_test() {
     let tested: BTreeSet<&str> = RANDOM
         .iter()
         .map(|(mutant, ..)| *mutant)
-        .chain([DIRECTED, TRANSACTIONS, SIMULATED].into_iter().flatten().copied())
+        .chain(
+            [DIRECTED, TRANSACTIONS, SIMULATED, PROBED]
+                .into_iter()
+                .flatten()
+                .copied(),
+        )
         .collect();
     let all: BTreeSet<&str> = MUTANTS
         .iter()

@@ -104,6 +104,8 @@ pub(super) struct Change {
     deadline: Instant,
     next: Instant,
     asking: bool,
+    /// Whether the last answer called the change invalid, as one that is done already may be.
+    refused: bool,
     /// Whom a node named as leader.
     hint: Option<Node>,
     /// What the last answer said.
@@ -129,6 +131,7 @@ impl Change {
             deadline: now + if leaving { LEAVE_LIMIT } else { JOIN_LIMIT },
             next: now,
             asking: false,
+            refused: false,
             hint: None,
             last: "nobody could be asked".to_owned(),
         }
@@ -146,6 +149,7 @@ impl Change {
     /// Takes in an answer.
     pub fn answered(&mut self, end: &End, now: Instant) {
         self.asking = false;
+        self.refused = matches!(end, End::Response { status: 400, .. });
         self.hint = None;
         self.next = now + EVERY;
         match end {
@@ -179,7 +183,9 @@ impl Change {
             && !self.asking
         {
             let out = !voters.contains(node) && !learners.contains(node);
-            if (self.leaving && out) || (!self.leaving && voters.contains(node)) {
+            // Without a leader, the spokesman may not have heard yet that the node left.
+            let back = voters.contains(node) && (!watch.is_leaderless() || self.refused);
+            if (self.leaving && out) || (!self.leaving && back) {
                 self.nodes.pop_front();
             } else {
                 break;

@@ -143,6 +143,11 @@ impl Watch {
         epochs.max().map(|(_, node)| node)
     }
 
+    /// Whether no node ever leads.
+    pub fn is_leaderless(&self) -> bool {
+        self.leaderless
+    }
+
     /// The voters and learners as this node knew them at some time after `since`.
     pub fn members(&self, node: Node, since: Instant) -> Option<(Vec<Node>, Vec<Node>)> {
         let seen = self.pages.get(&node)?;

@@ -3,6 +3,7 @@
 //! Clients see only some of what goes wrong inside: two leaders of one term are a broken promise of the protocol
 //! even if no client happened to be told a lie. The nodes' traces show it.
 
+pub mod gossip;
 mod proof;
 
 use std::fs::File;
@@ -30,7 +31,7 @@ const TRANSACTION_STEPS: usize = 20;
 
 /// Judges the traces of a cluster's nodes, in `folder`. None for a system that has no invariants over traces.
 ///
-/// `began` is the wall clock, since the Unix epoch, when the run began.
+/// `began` is the wall clock, since the Unix epoch, when the run began. What a report draws is added to `observed`.
 ///
 /// # Errors
 /// If a trace cannot be read.
@@ -39,8 +40,10 @@ pub fn judge(
     cluster: &Cluster,
     folder: &Path,
     began: Duration,
+    observed: &mut Vec<gossip::Observed>,
 ) -> std::io::Result<Option<Finding>> {
-    with_system!(system, R => judge_as::<R>(cluster, folder, began, story_of(system))).unwrap_or(Ok(None))
+    with_system!(system, R => judge_as::<R>(cluster, folder, began, story_of(system), observed))
+        .unwrap_or(Ok(None))
 }
 
 fn judge_as<R: Replica>(
@@ -48,6 +51,7 @@ fn judge_as<R: Replica>(
     folder: &Path,
     began: Duration,
     story: &[&str],
+    observed: &mut Vec<gossip::Observed>,
 ) -> std::io::Result<Option<Finding>> {
     let Some(mut judge) = R::judge(cluster) else {
         return Ok(None);
@@ -59,6 +63,12 @@ fn judge_as<R: Replica>(
     }
     // A stable sort: what one node wrote stays in its order.
     lines.sort_by_key(|line| line.at);
+    for line in &lines {
+        if let Some(observation) = R::observation(&line.trace) {
+            let at = line.at.saturating_sub(began.as_nanos() as u64);
+            observed.push((at, perjury_nemesis::Node(line.node.0), observation));
+        }
+    }
     Ok(Some(judged::<R>(&mut *judge, &lines, began, story)))
 }
 

@@ -52,6 +52,7 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
             logs: Vec::new(),
             messages: None,
             likelihood: None,
+            gossip: None,
             agreement: None,
         },
     }

@@ -15,26 +15,42 @@ use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
 use super::args::{Cli, Command, Environment, TestArgs, duration, setting};
+use super::expect::ExpectArg;
+use super::feasible::NetworkArg;
 use super::interrupt::interrupted;
 use super::ran::{Ready, promise_of};
 use super::store::StoreArg;
 use super::test::record_run;
-use super::{Outcome, Trouble, check, spec};
+use super::{Outcome, Trouble, check, foreign, spec};
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
 pub struct ProbeArgs {
-    /// System under test; `perjury list systems` names them. `all` for a table of all of them, with other settings that
-    /// promise something else, and with planted bugs that have to show.
+    /// System under test: a name from `perjury list systems`, or the file that describes it. `all` for a table of all bundled
+    /// ones, with other settings that promise something else, and with planted bugs that have to show.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
     pub system: String,
-    /// Environment that the nodes run in. Latencies in simulation are those of its network, not of this machine.
-    #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "sim")]
-    pub env: Environment,
-    /// Number of nodes in the cluster. The partition leaves less than half of them with whoever leads.
-    #[arg(long, env = "PERJURY_NODES", default_value_t = 5, value_parser = clap::value_parser!(u16).range(3..=15))]
-    pub nodes: u16,
-    /// Duration of each of the three phases: healthy, partitioned, healed.
+    /// Environment that the nodes run in: sim for bundled systems and process for others, if not given. Latencies in
+    /// simulation are those of its network, not of this machine.
+    #[arg(long, env = "PERJURY_ENV", value_enum)]
+    pub env: Option<Environment>,
+    /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says.
+    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(3..=15))]
+    pub nodes: Option<u16>,
+    /// Cut every node off from all others, instead of leaving the leader in a minority.
+    #[arg(long, env = "PERJURY_ISOLATE")]
+    pub isolate: bool,
+    /// Call the system broken if a read misses a write that was acknowledged longer ago than this.
+    #[arg(long, env = "PERJURY_MAX_STALENESS", value_parser = duration)]
+    pub max_staleness: Option<Duration>,
+    /// Consistency model that the system is held to, instead of the one that it promises.
+    #[arg(long, env = "PERJURY_EXPECT", value_enum)]
+    pub expect: Option<ExpectArg>,
+    /// Network between the nodes of a system that does not come with the program.
+    #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
+    pub network: NetworkArg,
+    /// Duration of each of the three phases: healthy, partitioned, healed. At least 2 s, and twice what the system needs to
+    /// fail over or recover.
     #[arg(long, env = "PERJURY_PHASE", default_value = "5s", value_parser = duration)]
     pub phase: Duration,
     /// Number of clients at each node.
@@ -65,19 +81,28 @@ pub struct ProbeArgs {
 
 /// What is probed of a system besides its usual settings: settings that promise something else, and planted bugs that have
 /// to show.
-const ALSO: &[(&str, &[&str], Option<&str>)] = &[
-    ("raft", &[], Some("raft/read-local-at-any-node")),
-    ("raft", &[], Some("raft/ack-before-commit")),
-    ("zab", &["reads=local"], None),
-    // As many replicas as there are nodes, and any one of them serves.
-    ("nwr", &["n=NODES", "w=1", "r=1"], None),
+const ALSO: &[&str] = &[
+    "--system raft --mutant ack-before-commit",
+    "--system raft --mutant minority-accepts-writes",
+    "--system raft --mutant read-local-at-any-node",
+    "--system raft --mutant error-as-empty",
+    "--system raft --mutant no-readmission-after-heal",
+    "--system zab --set reads=local,read-only=on",
+    "--system nwr --nodes 3 --isolate",
+    "--system nwr --nodes 3 --set w=1,r=1",
+    "--system nwr --nodes 5 --set n=4,w=2,r=1,sloppy=on",
 ];
+
+const SHORTEST_PHASE: Duration = Duration::from_secs(2);
+const LONGEST_PHASE: Duration = Duration::from_secs(3600);
 
 /// One row of the table.
 pub(super) struct Row {
     pub(super) system: String,
     pub(super) settings: BTreeMap<String, String>,
     pub(super) mutant: Option<String>,
+    pub(super) nodes: u16,
+    pub(super) isolate: bool,
     pub(super) command: String,
     pub(super) folder: std::path::PathBuf,
     pub(super) probed: Probed,
@@ -85,25 +110,18 @@ pub(super) struct Row {
 
 /// Probes one system, or all.
 pub fn probe(args: &ProbeArgs) -> Outcome {
-    let systems = spec::bundled(&args.system)?;
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
-    let all = args.system == spec::ALL_SYSTEMS;
-    if all && (args.mutant.is_some() || !args.settings.is_empty()) {
-        let why = "--mutant and --set need one system: name it with --system";
+    if !(SHORTEST_PHASE..=LONGEST_PHASE).contains(&args.phase) {
+        let why = "--phase is between 2s and 1h: in less time even a correct system may not recover";
         return Err(Trouble::Usage(why.to_owned()));
     }
-    // Where there are transactions over several nodes and no registers, there is nothing to ask every node for.
-    let (systems, others): (Vec<&System>, Vec<&System>) =
-        systems.into_iter().partition(|one| workload(one).is_some());
-    if !all && let Some(other) = others.first() {
-        let why = format!("{} cannot be probed: it keeps no registers", other.name);
-        return Err(Trouble::Usage(why));
-    }
-    for other in others {
-        say!("skipping {}, which keeps no registers", other.name);
+    let seed = args.seed.unwrap_or_else(spec::draw_seed);
+    let all = args.system == spec::ALL_SYSTEMS;
+    if all && (args.mutant.is_some() || args.expect.is_some() || !args.settings.is_empty()) {
+        let why = "--mutant, --expect and --set need one system: name it with --system";
+        return Err(Trouble::Usage(why.to_owned()));
     }
     let mut rows = Vec::new();
-    for candidate in systems.iter().flat_map(|system| candidates(args, system, all)) {
+    for candidate in candidates(args)? {
         let row = probe_one(&candidate, seed);
         // A run that was cut short shows nothing.
         if interrupted() {
@@ -151,25 +169,42 @@ fn workload(system: &System) -> Option<&'static str> {
         .find(|name| name.starts_with("probe"))
 }
 
-/// What is to be probed of a system.
-fn candidates(args: &ProbeArgs, system: &System, all: bool) -> Vec<ProbeArgs> {
-    let usual = ProbeArgs {
-        system: system.name.to_owned(),
-        ..args.clone()
-    };
-    let also = ALSO.iter().filter(|(of, ..)| all && *of == system.name);
-    let also = also.map(|(_, settings, mutant)| {
-        let settings = settings.iter().filter_map(|setting| setting.split_once('='));
-        let nodes = args.nodes.to_string();
-        ProbeArgs {
-            settings: settings
-                .map(|(name, value)| (name.to_owned(), value.replace("NODES", &nodes)))
-                .collect(),
-            mutant: mutant.map(str::to_owned),
-            ..usual.clone()
+/// The probes to run: the one that was asked for, or every bundled system with its variants.
+fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
+    if args.system != spec::ALL_SYSTEMS {
+        return Ok(vec![args.clone()]);
+    }
+    let mut candidates = Vec::new();
+    for system in registry::SYSTEMS {
+        if workload(system).is_none() {
+            say!("skipping {}, which keeps no registers", system.name);
+            continue;
         }
-    });
-    std::iter::once(usual.clone()).chain(also).collect()
+        let usual = ProbeArgs {
+            system: system.name.to_owned(),
+            ..args.clone()
+        };
+        candidates.push(usual.clone());
+        for variant in ALSO
+            .iter()
+            .filter(|line| line.split(' ').nth(1) == Some(system.name))
+        {
+            let Ok(Cli {
+                command: Command::Probe(own),
+            }) = Cli::try_parse_from(format!("perjury probe {variant}").split(' '))
+            else {
+                return Err(Trouble::Harness(format!("cannot read the options {variant}")));
+            };
+            candidates.push(ProbeArgs {
+                nodes: own.nodes.or(args.nodes),
+                isolate: own.isolate || args.isolate,
+                settings: own.settings,
+                mutant: own.mutant,
+                ..usual.clone()
+            });
+        }
+    }
+    Ok(candidates)
 }
 
 fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
@@ -180,15 +215,35 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
     if let Some(trouble) = summary.trouble.first() {
         return Err(Trouble::Harness(trouble.clone()));
     }
-    let evidence = folder.evidence()?;
+    let mut evidence = folder.evidence()?;
+    if record.workload == "probe-add" {
+        evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
+    }
     let partition = partition(&evidence)
         .ok_or_else(|| Trouble::Harness("the partition did not take hold, or was not mended".to_owned()))?;
     let options = CheckOptions {
         budget: check::budget(args.check_limit),
         ..CheckOptions::default()
     };
+    let mut probed = cap::probe(&evidence.history, &partition, promise, &options);
+    if let Some(bound) = args.max_staleness {
+        probed.bound_staleness(u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX));
+    }
+    // What the run itself proved, such as a broken invariant or a node that died, stands whatever clients saw.
+    let violated = summary
+        .findings
+        .iter()
+        .find(|finding| finding.verdict == perjury_checker::Verdict::Invalid);
+    let proof = violated
+        .map(|finding| finding.sentence.clone())
+        .or_else(|| summary.failures.first().map(ToString::to_string));
+    if let Some(sentence) = proof.filter(|_| probed.kind != Kind::Broken) {
+        (probed.kind, probed.sentence, probed.operations) = (Kind::Broken, sentence, Vec::new());
+    }
     Ok(Row {
-        probed: cap::probe(&evidence.history, &partition, promise, &options),
+        probed,
+        nodes: record.nodes,
+        isolate: args.isolate,
         system: record.system,
         settings: record.settings,
         mutant: record.mutant,
@@ -199,7 +254,20 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
 
 /// The test that a probe is.
 fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
-    let workload = registry::system(&args.system).and_then(workload);
+    let workload = registry::system(&args.system)
+        .and_then(workload)
+        .unwrap_or("probe");
+    let (env, nodes) = match foreign::find(&args.system, &args.settings)? {
+        Some(description) => (Environment::Process, description.nodes()),
+        None => (Environment::Sim, spec::NODES),
+    };
+    let (env, nodes) = (args.env.unwrap_or(env), args.nodes.unwrap_or(nodes));
+    if nodes < 3 {
+        return Err(Trouble::Usage(format!(
+            "a probe needs a majority and a minority, so 3 nodes or more, and {} has {nodes}",
+            args.system
+        )));
+    }
     let Ok(Cli {
         command: Command::Test(usual),
     }) = Cli::try_parse_from(["perjury", "test"])
@@ -210,36 +278,41 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
     };
     let test = TestArgs {
         system: args.system.clone(),
-        workload: workload.map(str::to_owned),
-        nemesis: vec!["none".to_owned()],
-        nodes: Some(args.nodes),
-        concurrency: args.clients * u32::from(args.nodes),
+        workload: Some(workload.to_owned()),
+        nemesis: vec!["partition".to_owned()],
+        nodes: Some(nodes),
+        concurrency: args.clients * u32::from(nodes),
         rate: args.rate,
         keys: None,
         values: None,
         time_limit: 3 * args.phase,
         mutant: args.mutant.clone(),
         settings: args.settings.clone(),
-        env: args.env,
+        env,
+        expect: args.expect,
+        network: args.network,
         plan: None,
-        name: Some(format!("probe-{}", args.system)),
+        name: Some(format!("probe-{}", foreign::folder_name(&args.system))),
         ..*usual
     };
     let mut record = spec::record(&test, seed)?;
-    record.plan = plan(args);
-    record.nemesis = vec!["partition".to_owned()];
-    record.command = command(args, seed);
+    record.plan = plan(args, nodes);
+    record.command = command(args, nodes, seed);
     Ok(record)
 }
 
-/// One partition, with whoever leads in the minority.
-fn plan(args: &ProbeArgs) -> Plan {
+/// One partition, with whoever leads in the minority, or with every node alone.
+fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
     let phase_ms = args.phase.as_millis() as u64;
     let minority = Target::LeaderAnd {
         otherwise: Node(1),
-        others: (2..=(args.nodes - 1) / 2).map(Node).collect(),
+        others: (2..=(nodes - 1) / 2).map(Node).collect(),
     };
-    let shape = Shape::Minority(minority);
+    let shape = if args.isolate {
+        Shape::Groups((1..=nodes).map(|node| [Node(node)].into()).collect())
+    } else {
+        Shape::Minority(minority)
+    };
     let step = |at_ms, what| Step { at_ms, id: 1, what };
     Plan {
         steps: vec![
@@ -250,14 +323,28 @@ fn plan(args: &ProbeArgs) -> Plan {
 }
 
 /// The command that probes the same again.
-fn command(args: &ProbeArgs, seed: u64) -> String {
-    let mut words = vec![format!("{} --system {}", spec::program("probe"), args.system)];
-    if args.env != Environment::Sim {
-        words.push(format!("--env {}", spec::environment_name(args.env)));
+fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
+    let mut words = vec![format!(
+        "{} --system {}",
+        spec::program("probe"),
+        spec::quoted(&args.system)
+    )];
+    if let Some(env) = args.env {
+        words.push(format!("--env {}", spec::environment_name(env)));
     }
-    words.push(format!("--nodes {} --clients {}", args.nodes, args.clients));
-    let phase = humantime::format_duration(args.phase).to_string();
-    words.push(format!("--rate {} --phase {}", args.rate, phase.replace(' ', "")));
+    words.push(format!("--nodes {nodes} --clients {}", args.clients));
+    let time = |time| humantime::format_duration(time).to_string().replace(' ', "");
+    words.push(format!("--rate {} --phase {}", args.rate, time(args.phase)));
+    words.extend(args.isolate.then(|| "--isolate".to_owned()));
+    words.extend(
+        args.max_staleness
+            .map(|bound| format!("--max-staleness {}", time(bound))),
+    );
+    words.extend(
+        args.expect
+            .map(|expect| format!("--expect {expect:?}").to_lowercase()),
+    );
+    words.extend(args.network.name().map(|network| format!("--network {network}")));
     words.extend(args.mutant.iter().map(|mutant| format!("--mutant {mutant}")));
     let settings = args.settings.iter();
     words.extend(settings.map(|(name, value)| format!("--set {}", spec::quoted(&format!("{name}={value}")))));
@@ -267,7 +354,8 @@ fn command(args: &ProbeArgs, seed: u64) -> String {
 
 /// The partition of a run: its sides, the larger one first, and its times.
 fn partition(evidence: &Evidence) -> Option<Partition> {
-    let cut = |fault: &&FaultRecord| matches!(fault.fault, Resolved::Cut { .. }) && fault.bite.bit;
+    // It need not have dropped a packet: it also keeps clients from the other side.
+    let cut = |fault: &&FaultRecord| matches!(fault.fault, Resolved::Cut { .. });
     let fault = evidence.faults.iter().find(cut)?;
     let links = fault.fault.links()?;
     let mut sides: Vec<Vec<Node>> = Vec::new();

@@ -3,18 +3,18 @@
 use std::io::Write;
 use std::time::Duration;
 
-use perjury_checker::Verdict;
-use perjury_checker::cap::{Phase, Probed, Served, Stretch};
+use perjury_checker::cap::{Guarantee, Phase, Probed, Served, Stretch};
 
 use super::super::matrix::{markdown, markdown_head};
 use super::Row;
 
-/// Session guarantees, as the checker names them and as a table has them.
-const SESSIONS: [(&str, &str); 4] = [
-    ("read your writes", "RYW"),
-    ("monotonic reads", "MR"),
-    ("monotonic writes", "MW"),
-    ("writes follow reads", "WFR"),
+/// Session guarantees with their abbreviations.
+const GUARANTEES: [(Guarantee, &str); 5] = [
+    (Guarantee::ReadYourWrites, "RYW"),
+    (Guarantee::MonotonicReads, "MR"),
+    (Guarantee::MonotonicWrites, "MW"),
+    (Guarantee::WritesFollowReads, "WFR"),
+    (Guarantee::ConsistentPrefix, "prefix"),
 ];
 
 impl Row {
@@ -24,7 +24,13 @@ impl Row {
             .settings
             .iter()
             .map(|(name, value)| format!(" {name}={value}"));
-        let settings: String = settings.collect();
+        let mut settings: String = settings.collect();
+        if self.nodes != super::spec::NODES {
+            settings += &format!(", {} nodes", self.nodes);
+        }
+        if self.isolate {
+            settings += ", each alone";
+        }
         match &self.mutant {
             Some(mutant) => format!("{mutant}{settings}"),
             None => format!("{}{settings}", self.system),
@@ -67,20 +73,19 @@ fn stale(stretch: &Stretch) -> String {
     }
 }
 
-/// The session guarantees that the history has.
+/// The session guarantees that no session saw broken.
 fn sessions(probed: &Probed) -> String {
-    if probed.linearizability.verdict == Verdict::Valid {
-        return "all".to_owned();
-    }
-    let holds = |name: &str| {
-        let mut levels = probed.linearizability.levels.iter();
-        levels.any(|level| level.name == name && level.verdict == Verdict::Valid)
+    let holds = |guarantee| {
+        probed
+            .sessions
+            .iter()
+            .all(|session| !session.broken.contains_key(guarantee))
     };
-    let held = SESSIONS.iter().filter(|(name, _)| holds(name));
+    let held = GUARANTEES.iter().filter(|(guarantee, _)| holds(guarantee));
     let held: Vec<&str> = held.map(|(_, short)| *short).collect();
     match held.len() {
         0 => "none".to_owned(),
-        4 => "all".to_owned(),
+        5 => "all".to_owned(),
         _ => held.join(", "),
     }
 }
@@ -191,21 +196,84 @@ pub fn one(out: &mut impl Write, row: &Row) -> std::io::Result<()> {
     }
     let fate = &probed.fate;
     writeln!(out)?;
-    writeln!(out, "session guarantees kept: {}", sessions(probed))?;
-    writeln!(out, "all nodes agreed after the partition: {}", agreed(probed))?;
+    write_base(out, probed)?;
     writeln!(
         out,
-        "acknowledged before its end: the last writes to {} keys; {} lost, {} overwritten by the other side's, {} read \
+        "last acknowledged writes to {} keys: {} lost, {} overwritten by the other side's, {} read \
          differently at different nodes",
         fate.keys, fate.lost, fate.discarded, fate.differing
     )?;
+    writeln!(out)?;
+    write_sessions(out, probed)?;
+    writeln!(out)?;
     writeln!(out, "again: {}", row.command)?;
     writeln!(out, "kept in {}", row.folder.display())
+}
+
+/// PACELC and the three parts of BASE.
+fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
+    let during = |phase| probed.stretches.iter().filter(move |one| one.phase == phase);
+    if let Some(healthy) = during(Phase::Healthy).next() {
+        let stale: u64 = during(Phase::Healthy).map(|one| one.stale).sum();
+        let (read, write) = (median(&healthy.reads), median(&healthy.writes));
+        writeln!(
+            out,
+            "while healthy (PACELC): a read took {read}, a write {write}; stale reads: {stale}"
+        )?;
+    }
+    let (mut shares, mut lags) = (Vec::new(), Vec::new());
+    for lag in &probed.lags {
+        let mut all = Served::default();
+        for served in during(lag.phase).flat_map(|one| [one.reads, one.writes]) {
+            all.asked += served.asked;
+            all.answered += served.answered;
+        }
+        shares.push(format!("{} {}", lag.phase, percent(&all)));
+        lags.push(format!(
+            "{} {}",
+            lag.phase,
+            lag.versions.map(|most| most.to_string()).join(" ")
+        ));
+    }
+    writeln!(out, "basically available (answered): {}", shares.join(", "))?;
+    writeln!(
+        out,
+        "soft state (versions behind, over time): {}",
+        lags.join(", ")
+    )?;
+    writeln!(
+        out,
+        "eventually consistent (all agree after the partition): {}",
+        agreed(probed)
+    )
+}
+
+/// For how many sessions each guarantee held, with an example of the first one that did not.
+fn write_sessions(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
+    let (all, mut shown) = (probed.sessions.len(), false);
+    for (guarantee, _) in GUARANTEES {
+        let broken: Vec<_> = probed
+            .sessions
+            .iter()
+            .filter_map(|session| session.broken.get(&guarantee))
+            .collect();
+        writeln!(
+            out,
+            "{guarantee}: kept for {} of {all} sessions",
+            all - broken.len()
+        )?;
+        if let Some(story) = broken.first().filter(|_| !shown) {
+            writeln!(out, "  {}", story.join("\n  "))?;
+            shown = true;
+        }
+    }
+    Ok(())
 }
 
 /// The same for a program.
 pub fn json(row: &Row, seed: u64) -> serde_json::Value {
     serde_json::json!({
+        "name": row.name(),
         "system": row.system,
         "settings": row.settings,
         "mutant": row.mutant,

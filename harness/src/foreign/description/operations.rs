@@ -65,7 +65,7 @@ pub const OPERATIONS: &[Asked] = &[
 /// The keys under `[client]` that clients of a workload need.
 pub fn needed(workload: &str) -> &'static [&'static str] {
     match workload {
-        "register" => &["read", "write"],
+        "register" | "probe" => &["read", "write"],
         "cas" => &["read", "write", "cas"],
         "delete" => &["read", "write", "delete"],
         "append" => &["members", "append"],

@@ -16,16 +16,26 @@ crate::rules::planted_bugs! { "gossip":
     G03 core Easy "tie-without-tiebreak": "keeps its own of two versions with the same counter",
         source: "Cassandra (Jepsen): equal timestamps",
         test: "view" under "partition",
-        finding: "nodes that never agree (G-I5)",
+        finding: "nodes that never agree (G-I3, C-CONV)",
         mistake: Takes(|theirs, mine| mine.is_none_or(|mine| theirs.counter > mine.counter));
     G04 core Easy "no-tombstones": "removes what it holds of a key, and remembers nothing",
         source: "Demers et al., 1987, §2",
         test: "view" under "none",
-        finding: "a removed value comes back (G-I4)",
+        finding: "a removed value comes back (C-CONV)",
         mistake: RemembersRemovals(|| false);
     G05 core Medium "tombstone-expires-early": "forgets a removal while a node may not have heard of it",
         source: "Demers et al., 1987, §2.1; Scylla #8970",
         test: "view" under "partition" with "anti-entropy-ms=50",
-        finding: "a removed value comes back (G-I4)",
+        finding: "a removed value comes back (C-CONV)",
         mistake: KeepsRemoval(|age, _| age < Duration::from_millis(150));
+    G12 more Easy "unchecked-corruption": "takes entries without verifying their checksum",
+        source: "Amazon S3, outage of 20 July 2008",
+        test: "view" under "none" with "bit-flips-ppm=10000",
+        finding: "a value that nobody wrote (G-I2)",
+        mistake: Accepts(|_| true);
+    K02 more Easy "minority-accepts-conditional-writes": "answers a compare-and-set from its own state",
+        source: "Gilbert and Lynch, 2002",
+        test: "view" under "partition",
+        finding: "two clients that both set a key from nil",
+        mistake: ComparesLocally(|| true);
 }

@@ -3,5 +3,6 @@
 mod detection;
 mod entries;
 mod exchange;
+mod members;
 
-crate::rules::mutants!("gossip": entries, exchange, detection);
+crate::rules::mutants!("gossip": entries, exchange, detection, members);

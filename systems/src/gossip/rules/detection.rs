@@ -27,3 +27,24 @@ pub fn counts_again(reported_before: bool) -> bool {
 pub fn is_valid(age: Duration, window: Duration) -> bool {
     age <= window
 }
+
+/// Whether a node that declares a failure tells everybody: yes, since few others have the reports to see it (Redis).
+pub fn broadcasts_failure() -> bool {
+    true
+}
+
+/// Whether a gossip section names all suspects: yes, or in a large cluster reports expire before there are enough.
+pub fn names_suspects() -> bool {
+    true
+}
+
+/// Whether a node refutes an accusation: if it is about its current incarnation. Older ones are refuted already, and
+/// newer ones cannot exist (SWIM §4.2).
+pub fn refutes(accused: u32, own: u32) -> bool {
+    accused == own
+}
+
+/// The incarnation after a restart: above all that others may have declared dead.
+pub fn restart_incarnation(stored: u32) -> u32 {
+    stored + 1
+}

@@ -28,3 +28,13 @@ pub fn remembers_removals() -> bool {
 pub fn keeps_removal(age: Duration, retention: Duration) -> bool {
     age < retention
 }
+
+/// Whether an entry is accepted: only with the right checksum, since gossip spreads damage as well as anything else.
+pub fn accepts(intact: bool) -> bool {
+    intact
+}
+
+/// Whether a node answers a compare-and-set from its own state: never, since another node could grant the same one.
+pub fn compares_locally() -> bool {
+    false
+}

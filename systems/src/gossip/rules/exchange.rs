@@ -23,3 +23,8 @@ pub fn is_compared(cooled: bool) -> bool {
 pub fn answers_wants() -> bool {
     true
 }
+
+/// Whether the cached digest is rebuilt: after every change, or the peer would not ask for what is new here.
+pub fn rebuilds_digest(stale: bool) -> bool {
+    stale
+}

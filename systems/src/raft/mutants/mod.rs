@@ -6,10 +6,11 @@
 mod durability;
 mod elections;
 mod membership;
+mod partitions;
 mod reads;
 mod replication;
 mod snapshots;
 mod state;
 mod transactions;
 
-crate::rules::mutants!("raft": elections, replication, durability, snapshots, reads, state, transactions, membership);
+crate::rules::mutants!("raft": elections, replication, durability, snapshots, reads, state, transactions, membership, partitions);

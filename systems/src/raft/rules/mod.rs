@@ -16,6 +16,7 @@ use crate::rules::rules;
 pub mod durability;
 pub mod elections;
 pub mod membership;
+pub mod partitions;
 pub mod reads;
 pub mod replication;
 pub mod snapshots;
@@ -92,6 +93,10 @@ rules! {
     state::expires_sessions = ExpiresSessions(idle: Duration) -> bool;
     state::list_place = ListPlace(length: usize, chance: u32) -> usize;
     state::atomicity = Atomicity() -> Atomicity;
+
+    partitions::writes_alone = WritesAlone() -> bool;
+    partitions::reads_as_empty = ReadsAsEmpty() -> bool;
+    partitions::stays_read_only = StaysReadOnly() -> bool;
 
     membership::joint_agrees = JointAgrees(outgoing: bool, incoming: bool) -> bool;
     membership::may_switch_directly = MaySwitchDirectly(one_node: bool, single_allowed: bool) -> bool;

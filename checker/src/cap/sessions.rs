@@ -1,0 +1,192 @@
+//! The session guarantees of each client (Terry et al., 1994), across keys, and how far reads lag over time.
+//!
+//! Only an order that every store has to respect is used: nil precedes all values, and one process's writes to a key follow
+//! each other. A read *misses* the writes that come after its value in that order.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::serve::{reads, writes};
+use super::{Partition, Phase, ended, written};
+use crate::history::{History, Operation, Outcome, Value};
+use crate::words;
+
+/// Intervals of each phase in which the lag is measured.
+const INTERVALS: usize = 5;
+
+/// What a session may rely on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Guarantee {
+    /// It misses none of its own writes.
+    ReadYourWrites,
+    /// It misses no write that it has seen.
+    MonotonicReads,
+    /// Having seen a write, it misses no earlier one of the same writer.
+    MonotonicWrites,
+    /// Having seen a write, it misses none that the writer had seen before.
+    WritesFollowReads,
+    /// Having seen a write, it misses none that was acknowledged before that one began.
+    ConsistentPrefix,
+}
+
+impl fmt::Display for Guarantee {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Guarantee::ReadYourWrites => "read your writes",
+            Guarantee::MonotonicReads => "monotonic reads",
+            Guarantee::MonotonicWrites => "monotonic writes",
+            Guarantee::WritesFollowReads => "writes follow reads",
+            Guarantee::ConsistentPrefix => "consistent prefix",
+        })
+    }
+}
+
+/// What one process read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Session {
+    /// The process.
+    pub process: u64,
+    /// Its successful reads.
+    pub reads: u64,
+    /// The guarantees that were broken for it, each with the operations of the first violation.
+    pub broken: BTreeMap<Guarantee, Vec<String>>,
+    /// The longest that a write had been acknowledged when a read missed it, in nanoseconds.
+    pub staleness_ns: u64,
+    /// That write and that read.
+    pub stalest: Vec<String>,
+}
+
+/// The soft state of one phase.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lag {
+    /// The phase.
+    pub phase: Phase,
+    /// For each fifth of it, the most acknowledged versions of a key that a read missed.
+    pub versions: [u64; INTERVALS],
+}
+
+/// A read, and the write that it saw.
+type Sighting<'h> = (&'h Operation, &'h Operation);
+
+/// Who has seen which write, as the reads go by.
+#[derive(Default)]
+struct Sightings<'h> {
+    /// By write and reader: the first read.
+    readers: BTreeMap<usize, BTreeMap<u64, &'h Operation>>,
+    /// By reader and writer: the latest write.
+    latest: BTreeMap<u64, BTreeMap<u64, Sighting<'h>>>,
+}
+
+impl<'h> Sightings<'h> {
+    fn add(&mut self, read: &'h Operation, write: &'h Operation) {
+        self.readers
+            .entry(write.id)
+            .or_default()
+            .entry(read.process)
+            .or_insert(read);
+        let latest = self
+            .latest
+            .entry(read.process)
+            .or_default()
+            .entry(write.process)
+            .or_insert((read, write));
+        if latest.1.invoked.index < write.invoked.index {
+            *latest = (read, write);
+        }
+    }
+
+    /// The guarantees that oblige a process to see a write, each with the operations that create the obligation.
+    fn obligations(
+        &self,
+        process: u64,
+        write: &'h Operation,
+        acknowledged: bool,
+    ) -> Vec<(Guarantee, Vec<&'h Operation>)> {
+        let mut found = Vec::new();
+        let read_by = |process| self.readers.get(&write.id)?.get(&process).copied();
+        if acknowledged && write.process == process {
+            found.push((Guarantee::ReadYourWrites, Vec::new()));
+        }
+        found.extend(read_by(process).map(|read| (Guarantee::MonotonicReads, vec![read])));
+        for (writer, &(read, later)) in self.latest.get(&process).into_iter().flatten() {
+            if acknowledged && write.returned() < later.invoked.index {
+                found.push((Guarantee::ConsistentPrefix, vec![later, read]));
+                if *writer == write.process {
+                    found.push((Guarantee::MonotonicWrites, vec![later, read]));
+                }
+            }
+            if let Some(theirs) = read_by(*writer).filter(|theirs| theirs.invoked.index < later.invoked.index)
+            {
+                found.push((Guarantee::WritesFollowReads, vec![theirs, later, read]));
+            }
+        }
+        found
+    }
+}
+
+/// Judges every session, and measures the lag in each phase.
+pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, Vec<Lag>) {
+    let writes = writes(history);
+    let mut lags = [Phase::Healthy, Phase::Partitioned, Phase::Healed].map(|phase| Lag {
+        phase,
+        versions: [0; INTERVALS],
+    });
+    let (mut sessions, mut sightings) = (BTreeMap::new(), Sightings::default());
+    for read in history
+        .operations
+        .iter()
+        .filter(|one| reads(one) && one.completion.outcome == Outcome::Ok)
+    {
+        let (process, at) = (read.process, read.invoked.time);
+        let session = sessions.entry(process).or_insert(Session {
+            process,
+            ..Session::default()
+        });
+        session.reads += 1;
+        let Some(of_key) = read.key.as_ref().and_then(|key| writes.get(key)) else {
+            continue;
+        };
+        let source = of_key
+            .iter()
+            .find(|write| written(write) == Some(&read.completion.value));
+        let missed = of_key.iter().filter(|write| match source {
+            Some(source) => source.process == write.process && source.returned() < write.invoked.index,
+            None => read.completion.value == Value::Nil,
+        });
+        let mut behind = 0;
+        for write in missed {
+            let acknowledged =
+                write.completion.outcome == Outcome::Ok && write.returned() < read.invoked.index;
+            let tell = |between: Vec<&Operation>| {
+                [*write]
+                    .into_iter()
+                    .chain(between)
+                    .chain([read])
+                    .map(words::did)
+                    .collect()
+            };
+            for (guarantee, between) in sightings.obligations(process, write, acknowledged) {
+                session.broken.entry(guarantee).or_insert_with(|| tell(between));
+            }
+            behind += u64::from(acknowledged);
+            if acknowledged && at.saturating_sub(ended(write)) > session.staleness_ns {
+                (session.staleness_ns, session.stalest) = (at - ended(write), tell(Vec::new()));
+            }
+        }
+        for lag in &mut lags {
+            let times = partition.times(lag.phase);
+            if times.contains(&at) {
+                let most = &mut lag.versions
+                    [((at - times.start) * INTERVALS as u64 / (times.end - times.start)) as usize];
+                *most = behind.max(*most);
+            }
+        }
+        if let Some(source) = source {
+            sightings.add(read, source);
+        }
+    }
+    (sessions.into_values().collect(), lags.into())
+}

@@ -1,0 +1,208 @@
+//! Whether a failure detector is complete and accurate, judged by the members' lists that clients read.
+//!
+//! A list is a read of [`MEMBERS_KEY`] that returns `[["alive", 1, 2], ["suspected"], ["failed", 3]]`. No detector can tell
+//! a slow node from a dead one, so lists are held against the [`Outage`]s that are known to have happened:
+//!
+//! - **Complete:** a node that has been down for longer than the bound, with nothing else broken, is listed as failed.
+//! - **Accurate:** a node is listed as failed, or not at all, only if it was down or cut off from enough others. That excuse
+//!   ends when nothing has been broken for as long as the bound.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::verdict::{Finding, Verdict, Witness};
+use crate::words;
+
+/// The key under which a node lists the members.
+pub const MEMBERS_KEY: &str = "_members";
+
+/// What a failure detector promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Detector {
+    /// The members are the nodes from 1 to this.
+    pub nodes: u16,
+    /// How many members must miss a node for it to be declared failed.
+    pub quorum: usize,
+    /// The time to notice a failure everywhere, or its end, in nanoseconds.
+    pub bound_ns: u64,
+}
+
+/// A time in which something was broken, in nanoseconds since the start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// When it began.
+    pub from: u64,
+    /// When it ended.
+    pub until: u64,
+    /// What was broken.
+    pub effect: Effect,
+}
+
+/// What an outage breaks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// These nodes did not run.
+    Down(BTreeSet<u16>),
+    /// These links were cut, in one direction at least.
+    Cut(Vec<(u16, u16)>),
+    /// Any node may have seemed dead.
+    Unknown,
+}
+
+/// The outages since the cluster was last whole for as long as the bound.
+#[derive(Default)]
+struct Episode<'o> {
+    outages: Vec<&'o Outage>,
+    until: u64,
+    unknown: bool,
+    down: BTreeSet<u16>,
+    cut_from: BTreeMap<u16, BTreeSet<u16>>,
+}
+
+impl<'o> Episode<'o> {
+    fn end_before(&mut self, time: u64, detector: &Detector) {
+        if self.until.saturating_add(detector.bound_ns) < time {
+            *self = Episode::default();
+        }
+    }
+
+    fn add(&mut self, outage: &'o Outage) {
+        self.outages.push(outage);
+        self.until = self.until.max(outage.until);
+        match &outage.effect {
+            Effect::Down(nodes) => self.down.extend(nodes),
+            Effect::Cut(links) => {
+                for (one, other) in links {
+                    self.cut_from.entry(*one).or_default().insert(*other);
+                    self.cut_from.entry(*other).or_default().insert(*one);
+                }
+            }
+            Effect::Unknown => self.unknown = true,
+        }
+    }
+
+    /// Whether a node may be taken for dead. Nodes that were down may miss it too, until they are connected again.
+    fn excuses(&self, node: u16, detector: &Detector) -> bool {
+        let missing = self.cut_from.get(&node).map_or(0, BTreeSet::len) + self.down.len();
+        self.unknown || self.down.contains(&node) || missing >= detector.quorum
+    }
+
+    /// The nodes that a list has to name as failed, and since when they are down.
+    fn overdue(&self, list: &Operation, detector: &Detector) -> Option<(&'o BTreeSet<u16>, u64)> {
+        let (last, before) = self.outages.split_last()?;
+        let Effect::Down(nodes) = &last.effect else {
+            return None;
+        };
+        let due = last.from.saturating_add(detector.bound_ns) <= list.invoked.time
+            && list.completion.at?.time < last.until
+            && before.iter().all(|outage| outage.until <= last.from)
+            && usize::from(detector.nodes) >= nodes.len() + detector.quorum;
+        due.then_some((nodes, last.from))
+    }
+}
+
+/// The nodes that a list names under one of these headings.
+fn listed(list: &Operation, headings: &[&str]) -> BTreeSet<u16> {
+    let mut nodes = BTreeSet::new();
+    let Value::List(groups) = &list.completion.value else {
+        return nodes;
+    };
+    for group in groups.iter() {
+        if let Value::List(group) = group
+            && let [Value::Text(heading), members @ ..] = &group[..]
+            && headings.contains(&&**heading)
+        {
+            nodes.extend(members.iter().filter_map(|member| match member {
+                Value::Int(number) => u16::try_from(*number).ok(),
+                _ => None,
+            }));
+        }
+    }
+    nodes
+}
+
+/// Judges the members' lists of a history; none if the outages leave no list of which anything is promised.
+pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Option<Finding> {
+    let mut outages: Vec<&Outage> = outages.iter().collect();
+    outages.sort_by_key(|outage| outage.from);
+    let mut outages = outages.into_iter().peekable();
+    let lists = history.operations.iter().filter(|one| {
+        one.f == Function::Read
+            && one.key.as_deref() == Some(MEMBERS_KEY)
+            && one.completion.outcome == Outcome::Ok
+    });
+    let (mut episode, mut accurate, mut complete) = (Episode::default(), 0, 0);
+    for list in lists {
+        while let Some(outage) = outages.next_if(|outage| outage.from <= list.invoked.time) {
+            episode.end_before(outage.from, detector);
+            episode.add(outage);
+        }
+        episode.end_before(list.invoked.time, detector);
+        let ended = list.completion.at.map_or(u64::MAX, |at| at.time);
+        if outages.peek().is_some_and(|next| next.from <= ended) {
+            continue;
+        }
+        let observer = list.node.as_deref().unwrap_or("a node");
+        if let Some((down, since)) = episode.overdue(list, detector) {
+            complete += 1;
+            if let Some(node) = down.difference(&listed(list, &["failed"])).next() {
+                let (down, bound) = (
+                    words::span(list.invoked.time - since),
+                    words::span(detector.bound_ns),
+                );
+                let why = format!(
+                    "Node n{node} had been down for {down}, and {observer} did not list it as failed; the bound is {bound}."
+                );
+                return Some(finding(why, accurate + complete, Some(list)));
+            }
+        }
+        let mut healthy = (1..=detector.nodes)
+            .filter(|node| !episode.excuses(*node, detector))
+            .peekable();
+        accurate += usize::from(healthy.peek().is_some());
+        let living = listed(list, &["alive", "suspected"]);
+        if let Some(node) = healthy.find(|node| !living.contains(node)) {
+            let why =
+                format!("Node n{node} ran and could be reached, and {observer} took it for dead or gone.");
+            return Some(finding(why, accurate + complete, Some(list)));
+        }
+    }
+    let bound = words::span(detector.bound_ns);
+    let accuracy = match accurate {
+        0 => "Accuracy was not tested: faults excuse every list.".to_owned(),
+        _ => format!("None of {accurate} members' lists took a reachable node for dead."),
+    };
+    let completeness = match complete {
+        0 => format!("Completeness was not tested: no node was down for over {bound} with all else whole."),
+        _ => format!(
+            "All {complete} lists that were read over {bound} after a node went down named it as failed."
+        ),
+    };
+    (accurate + complete > 0)
+        .then(|| finding(format!("{accuracy} {completeness}"), accurate.max(complete), None))
+}
+
+fn finding(sentence: String, lists: usize, wrong: Option<&Operation>) -> Finding {
+    let witness = wrong.map(|list| Witness {
+        key: list.key.clone(),
+        operations: vec![list.clone()],
+        culprit: Some(list.id),
+        story: vec![words::did(list), sentence.clone()],
+        orders: Vec::new(),
+    });
+    Finding {
+        property: "failure detection".to_owned(),
+        verdict: if wrong.is_some() {
+            Verdict::Invalid
+        } else {
+            Verdict::Valid
+        },
+        sentence,
+        method: "members' lists".to_owned(),
+        operations: lists as u64,
+        states: 0,
+        witnesses: Vec::from_iter(witness),
+        linearizations: Vec::new(),
+        levels: Vec::new(),
+    }
+}

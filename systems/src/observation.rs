@@ -1,0 +1,31 @@
+//! What a report draws of a node's steps, in terms that do not depend on the system.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::Tag;
+use crate::replica::NodeId;
+
+/// What a failure detector says of a member, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Health {
+    /// Nothing speaks against it.
+    #[default]
+    Alive,
+    /// It did not answer in time.
+    Suspected,
+    /// It is taken for dead.
+    Failed,
+}
+
+/// A change of what a node knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// The node holds this version of a key.
+    Holds(Arc<str>, Tag),
+    /// The node started, and doubts nobody.
+    Started,
+    /// The node believes this of another one.
+    Believes(NodeId, Health),
+}

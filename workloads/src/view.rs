@@ -1,0 +1,122 @@
+//! The probe's reads and writes at every node, with removals, reads of the members' list, and attempts to take a lock.
+//!
+//! In the end the cluster is left alone for as long as it may take to agree, and every node is asked for every key
+//! ([`perjury_checker::convergence`]). A store may refuse locks, but must not grant one twice. The lists are judged by whoever
+//! knows the faults ([`perjury_checker::detection`]).
+
+use perjury_checker::detection::MEMBERS_KEY;
+use perjury_checker::models::Cell;
+use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, convergence};
+use rand_chacha::ChaCha8Rng;
+
+use crate::menu::Options;
+use crate::parts::{self, percent};
+use crate::probe::Probe;
+use crate::workload::{Call, Minimum, Workload};
+
+const LISTS_PERCENT: u32 = 10;
+const LOCKS_PERCENT: u32 = 2;
+/// Of the writes.
+const REMOVALS_PERCENT: u32 = 20;
+const ATTEMPTS_PER_LOCK: i64 = 3;
+
+/// The workload `view`.
+#[derive(Clone, Debug)]
+pub struct View {
+    probe: Probe,
+    attempts: i64,
+    locks_refused: bool,
+}
+
+impl View {
+    /// A workload of this shape.
+    pub fn new(options: &Options) -> Self {
+        View {
+            probe: Probe::new(options),
+            attempts: 0,
+            locks_refused: false,
+        }
+    }
+}
+
+/// Turns operations into ones that checkers pass over; the others keep their numbers.
+fn hide(mut history: History, hidden: fn(&Operation) -> bool) -> History {
+    for operation in history.operations.iter_mut().filter(|one| hidden(one)) {
+        (operation.f, operation.argument) = (Function::Read, Value::Nil);
+        (operation.completion.outcome, operation.completion.error) = (Outcome::Fail, None);
+    }
+    history
+}
+
+impl Workload for View {
+    fn name(&self) -> &'static str {
+        "view"
+    }
+
+    fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
+        if percent(rng, LISTS_PERCENT) {
+            return parts::read(MEMBERS_KEY.into());
+        }
+        if percent(rng, LOCKS_PERCENT) && !self.locks_refused {
+            let key = format!("lock-{}", self.attempts / ATTEMPTS_PER_LOCK).into();
+            self.attempts += 1;
+            return Call {
+                f: Function::Cas,
+                key,
+                value: vec![Value::Nil, Value::Int(self.attempts)].into(),
+            };
+        }
+        let mut call = self.probe.next(client, rng);
+        if call.f == Function::Write && percent(rng, REMOVALS_PERCENT) {
+            (call.f, call.value) = (Function::Delete, Value::Nil);
+        }
+        call
+    }
+
+    fn completed(&mut self, operation: &Operation) {
+        self.locks_refused |=
+            operation.f == Function::Cas && operation.completion.error.as_deref() == Some("invalid");
+        self.probe.completed(operation);
+    }
+
+    fn final_calls(&mut self) -> Vec<Call> {
+        let mut calls = self.probe.final_calls();
+        calls.push(parts::read(MEMBERS_KEY.into()));
+        calls
+    }
+
+    fn retries(&self) -> bool {
+        false
+    }
+
+    fn stays(&self) -> bool {
+        true
+    }
+
+    fn rests_ms(&self) -> u64 {
+        self.probe.rests_ms()
+    }
+
+    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+        let registers = hide(history.clone(), |one| {
+            one.f == Function::Cas || one.key.as_deref() == Some(MEMBERS_KEY)
+        });
+        let mut findings = self.probe.judge(&parts::writing_nil(&registers), options);
+        // Without a time within which nodes agree, that they do not proves nothing.
+        let rest_ns = self.rests_ms().saturating_mul(1_000_000);
+        findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns)));
+        if history
+            .operations
+            .iter()
+            .any(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok)
+        {
+            let locks = hide(history.clone(), |one| one.f != Function::Cas);
+            findings.push(perjury_checker::check(&locks, &Cell::cas_register(), options));
+        }
+        findings
+    }
+
+    fn minimum(&self) -> Minimum {
+        self.probe.minimum()
+    }
+}
