@@ -1,6 +1,6 @@
 //! Lines of a text that is read as it comes.
 
-use std::io::BufRead;
+use std::io::{BufRead, ErrorKind};
 
 use super::FormatError;
 
@@ -26,10 +26,20 @@ impl<R: BufRead> Lines<R> {
     pub(super) fn advance(&mut self) -> Result<bool, FormatError> {
         self.buffer.clear();
         self.number += 1;
-        let read = self.input.read_until(b'\n', &mut self.buffer);
-        let bytes = read.map_err(|error| FormatError::input(self.number, &error))?;
-        self.total += bytes as u64;
-        Ok(bytes > 0)
+        // As `read_until`, whose search for the line break is several times slower.
+        loop {
+            let piece = match self.input.fill_buf() {
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                piece => piece.map_err(|error| FormatError::input(self.number, &error))?,
+            };
+            let length = memchr::memchr(b'\n', piece).map_or(piece.len(), |at| at + 1);
+            self.buffer.extend_from_slice(&piece[..length]);
+            self.input.consume(length);
+            self.total += length as u64;
+            if length == 0 || self.broken() {
+                return Ok(!self.buffer.is_empty());
+            }
+        }
     }
 
     /// The line at which it stands, from 1.

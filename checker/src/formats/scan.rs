@@ -136,6 +136,16 @@ impl<'a> Scanner<'a> {
             self.at += 1;
             return Ok(None);
         }
+        // Comparing with the usual names takes a word at a time, and scanning a byte.
+        macro_rules! take_usual {
+            ($($name:literal),*) => {$(
+                if self.text[self.at..].starts_with(concat!('"', $name, "\":").as_bytes()) {
+                    self.at += $name.len() + 3;
+                    return Ok(Some($name.as_bytes()));
+                }
+            )*};
+        }
+        take_usual!("index", "type", "f", "process", "time", "value");
         let quoted = self.text[self.at] == b'"';
         let Scalar::Text(name) = self.scalar()? else {
             return Err(Trouble::Odd(
@@ -245,6 +255,28 @@ impl<'a> Scanner<'a> {
         })
     }
 
+    /// Takes a list that is the last field of the last JSON object, as the value of an event mostly is. Without another colon
+    /// no field can follow, so counting brackets is enough, which takes many bytes at a time.
+    fn last_list(&mut self) -> Option<&'a [u8]> {
+        let (before, rest) = self.text.split_at(self.at);
+        let list = rest.trim_ascii_end().strip_suffix(b"}")?;
+        if !before.trim_ascii_end().ends_with(b":")
+            || !list.ends_with(b"]")
+            || memchr::memchr(b':', list).is_some()
+        {
+            return None;
+        }
+        let nest = |depth: u8, &byte: &u8| {
+            depth
+                .wrapping_add(u8::from(byte == b'['))
+                .wrapping_sub(u8::from(byte == b']'))
+        };
+        (list.iter().fold(0, nest) == 0).then(|| {
+            self.at += list.len();
+            list
+        })
+    }
+
     /// The text of the next datum, whatever it is.
     pub(super) fn datum(&mut self) -> Result<&'a [u8], Trouble> {
         let first = self.peek().ok_or(Trouble::Short)?;
@@ -252,6 +284,9 @@ impl<'a> Scanner<'a> {
         if !matches!(first, b'[' | b'(' | b'{') {
             self.scalar()?;
             return Ok(&self.text[from..self.at]);
+        }
+        if let Some(list) = self.last_list() {
+            return Ok(list);
         }
         let mut depth = 0isize;
         let mut quoted = false;

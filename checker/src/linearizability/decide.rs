@@ -4,7 +4,7 @@ use super::Method;
 use super::cells::{Act, CellSpec};
 use super::methods::race::{Raced, Rules, race};
 use super::methods::search::{Answer, WIDEST};
-use super::methods::{lists, zones};
+use super::methods::{lists, phantom, zones};
 use super::problem::{Evidence, Found, Numbered, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
@@ -28,6 +28,11 @@ pub(crate) trait Decide: Spec {
     /// A legal order of the operations (indexes), once the method has found that there is one; none if finding
     /// it again costs more than the budget.
     fn linearize(&mut self, ops: &[Op], method: Method, budget: &Budget) -> Option<Vec<usize>>;
+
+    /// An operation that is illegal in every state that the others can lead to, if the model can tell without a search.
+    fn find_phantom(&self, _ops: &[Op]) -> Option<usize> {
+        None
+    }
 
     /// States from which the part of a history after `start` may begin, whatever happened before, as far as
     /// `ops` can tell them apart; none if the model cannot say. `before` are effects completed by then.
@@ -69,7 +74,8 @@ impl Decide for CellSpec {
             Method::Lists => lists::decide(ops, self).map(|answer| (answer, Method::Lists)),
             Method::Cheapest => lists::decide(ops, self)
                 .map(|answer| (answer, Method::Lists))
-                .or_else(|| zones::decide(ops, self).map(|answer| (answer, Method::Zones))),
+                .or_else(|| zones::decide(ops, self).map(|answer| (answer, Method::Zones)))
+                .or_else(|| Some((Found::Illegal(vec![self.find_phantom(ops)?].into()), Method::Own))),
         };
         match fast {
             Some((answer, method)) => Decided {
@@ -99,6 +105,10 @@ impl Decide for CellSpec {
                 order_by_race(&ops, self, method, budget)
             }
         }
+    }
+
+    fn find_phantom(&self, ops: &[Op]) -> Option<usize> {
+        phantom::find(ops, self)
     }
 
     fn roots(&mut self, ops: &[Op], before: &[Op]) -> Option<Vec<u32>> {

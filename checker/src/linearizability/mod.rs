@@ -25,7 +25,7 @@
 //! | method | applies to | cost | source |
 //! |---|---|---|---|
 //! | `lists` | append and read of lists or texts, each element appended once | linear in what was read | the list is its own history |
-//! | `own` | queues, stacks and sets whose values are added once each; versioned registers; a model that brings one | O(n log n) | [`Model::decide`] |
+//! | `own` | queues, stacks and sets whose values are added once each; versioned registers; a register in which a value was read that nobody wrote; a model that brings one | O(n log n) | [`Model::decide`] |
 //! | `zones` | read, write, compare-and-set, each value written once | O(n log n) | Gibbons and Korach, 1997 |
 //! | `frontier` | everything | exponential in what is in flight at once; memory as well | just-in-time linearization: Lowe, 2017 |
 //! | `search` | everything | exponential in what is in flight at once | Wing and Gong, 1993; Lowe, 2017 |

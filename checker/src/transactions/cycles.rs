@@ -267,14 +267,12 @@ fn meet(component: &[Option<u32>], edge: Edge) -> bool {
 /// The edges that may be used have no cycle of their own. So one pass in topological order tells for 64 ends at a time whom
 /// they reach.
 fn returning(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
-    let mut nodes: Vec<u32> = edges
-        .iter()
-        .chain(anti)
-        .flat_map(|edge| [edge.from, edge.to])
-        .collect();
-    nodes.sort_unstable();
-    nodes.dedup();
-    let number = |node: u32| nodes.binary_search(&node).unwrap_or_default() as u32;
+    let mut nodes: rustc_hash::FxHashMap<u32, u32> = rustc_hash::FxHashMap::default();
+    for node in anti.iter().chain(edges).flat_map(|edge| [edge.to, edge.from]) {
+        let next = nodes.len() as u32;
+        nodes.entry(node).or_insert(next);
+    }
+    let number = |node: u32| nodes[&node];
     let inside: Vec<Edge> = edges
         .iter()
         .map(|edge| Edge {
@@ -284,21 +282,7 @@ fn returning(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
         })
         .collect();
     let graph = Graph::new(nodes.len(), &inside);
-    let mut waits = vec![0u32; nodes.len()];
-    inside.iter().for_each(|edge| waits[edge.to as usize] += 1);
-    let mut sorted: Vec<u32> = (0..nodes.len() as u32)
-        .filter(|&node| waits[node as usize] == 0)
-        .collect();
-    let mut at = 0;
-    while at < sorted.len() {
-        for &(to, _) in graph.from(sorted[at]) {
-            waits[to as usize] -= 1;
-            if waits[to as usize] == 0 {
-                sorted.push(to);
-            }
-        }
-        at += 1;
-    }
+    let sorted = graph.sort_topologically();
     let mut anti: Vec<(u32, u32, Edge)> = anti
         .iter()
         .map(|&edge| (number(edge.to), number(edge.from), edge))

@@ -1,7 +1,7 @@
 //! The dependency graph: who has to come before whom, and why.
 
 use petgraph::algo::kosaraju_scc;
-use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::graph::DiGraph;
 
 /// Why one transaction has to come before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -115,6 +115,26 @@ impl Graph {
         self.offsets.len() - 1
     }
 
+    /// The nodes in topological order, without those that lie on a cycle or behind one.
+    pub(super) fn sort_topologically(&self) -> Vec<u32> {
+        let mut waits = vec![0u32; self.nodes()];
+        self.edges.iter().for_each(|&(to, _)| waits[to as usize] += 1);
+        let mut sorted: Vec<u32> = (0..self.nodes() as u32)
+            .filter(|&node| waits[node as usize] == 0)
+            .collect();
+        let mut at = 0;
+        while at < sorted.len() {
+            for &(to, _) in self.from(sorted[at]) {
+                waits[to as usize] -= 1;
+                if waits[to as usize] == 0 {
+                    sorted.push(to);
+                }
+            }
+            at += 1;
+        }
+        sorted
+    }
+
     pub(super) fn from(&self, node: u32) -> &[(u32, Kind)] {
         let at = node as usize;
         &self.edges[self.offsets[at] as usize..self.offsets[at + 1] as usize]
@@ -123,16 +143,31 @@ impl Graph {
 
 /// The number of each node's strongly connected component; none for nodes that lie on no cycle.
 pub(super) fn components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) -> Vec<Option<u32>> {
-    let mut graph: DiGraph<(), (), u32> = DiGraph::with_capacity(nodes, edges.size_hint().0);
-    for _ in 0..nodes {
-        graph.add_node(());
+    let link = |(from, to)| Edge {
+        from,
+        to,
+        kind: Kind::Link,
+    };
+    let edges: Vec<Edge> = edges.filter(|(from, to)| from != to).map(link).collect();
+    // Most nodes lie on no cycle, and a topological sort shows that several times faster than a search for components.
+    let mut acyclic = vec![false; nodes];
+    for node in Graph::new(nodes, &edges).sort_topologically() {
+        acyclic[node as usize] = true;
     }
-    graph.extend_with_edges(edges.filter(|(from, to)| from != to));
+    let mut graph: DiGraph<usize, (), u32> = DiGraph::new();
+    let kept: Vec<_> = (0..nodes)
+        .map(|node| (!acyclic[node]).then(|| graph.add_node(node)))
+        .collect();
+    graph.extend_with_edges(
+        edges
+            .iter()
+            .filter_map(|edge| kept[edge.from as usize].zip(kept[edge.to as usize])),
+    );
     let mut component = vec![None; nodes];
     let cycles = kosaraju_scc(&graph).into_iter().filter(|nodes| nodes.len() > 1);
     for (number, nodes) in cycles.enumerate() {
         for node in nodes {
-            component[NodeIndex::index(node)] = Some(number as u32);
+            component[graph[node]] = Some(number as u32);
         }
     }
     component

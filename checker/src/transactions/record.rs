@@ -52,6 +52,7 @@ impl Names {
         }
     }
 
+    #[inline]
     pub(super) fn value(&mut self, value: &Value) -> u32 {
         match value {
             Value::Int(value) => self.int(*value),
@@ -211,9 +212,12 @@ impl Transactions {
     }
 
     /// The number of a key.
+    #[inline]
     pub(crate) fn key(&mut self, name: &Value) -> u32 {
         let key = self.key_names.value(name);
-        self.keys.resize_with(self.key_names.len(), KeyRecord::default);
+        if key as usize == self.keys.len() {
+            self.keys.push(KeyRecord::default());
+        }
         key
     }
 

@@ -575,3 +575,12 @@ fn a_text_is_the_same_in_whatever_encoding_it_is_saved() {
         );
     }
 }
+
+#[test]
+fn a_phantom_among_repeated_values_needs_no_search() {
+    let writes = (0..300).map(|process| edn(process, "write", &(process % 5).to_string(), "info", "nil"));
+    let reads = [3, 1, 3, 6].map(|value| ok(300, "read", "nil", &value.to_string()));
+    let finding = judged(&writes.chain(reads).collect::<String>()).finding;
+    assert_eq!((finding.verdict, finding.states), (Verdict::Invalid, 0));
+    assert_eq!(finding.witnesses[0].operations.len(), 1);
+}

@@ -55,6 +55,12 @@ pub(crate) fn minimise<S: Decide>(
         gave_up: false,
     };
     let (ops, mut kernel) = minimiser.earliest(evidence);
+    if let Some(phantom) = minimiser.spec.find_phantom(&ops) {
+        return Kernel {
+            ops: vec![phantom],
+            minimal: true,
+        };
+    }
     minimiser.ops = &ops;
     kernel.retain(|&index| ops.get(index).is_some_and(|op| op.required));
     // What made an unknown operation count may be missing from the evidence.

@@ -2,6 +2,7 @@
 //!
 //! | | file | the idea | applies to |
 //! |---|---|---|---|
+//! | 0 | `phantom.rs` | a value that nobody wrote cannot be read; only refutes | all registers |
 //! | 1 | `lists.rs` | a read of a list shows the order of all appends, which only has to agree with real time | lists of unique elements |
 //! | 2 | `zones.rs` | a write and its reads claim a stretch of time, and no two claims may conflict | registers with unique values |
 //! | | `straight.rs`, `slots.rs` | the same in one pass over the history, for speed | integers, read and written |
@@ -16,6 +17,7 @@
 mod configurations;
 pub(super) mod frontier;
 pub(super) mod lists;
+pub(super) mod phantom;
 pub(super) mod race;
 pub(super) mod search;
 mod slots;
