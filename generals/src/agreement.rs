@@ -6,12 +6,13 @@ use std::fmt;
 use perjury_nemesis::{Node, stream};
 use serde::{Deserialize, Serialize};
 
+use crate::exhaustive::{Exhaustive, ExhaustiveSigned};
 use crate::oral::{self, Oral};
 use crate::order::Order;
 use crate::rounds::{self, General, Script, Slot, Talk, Traitors};
 use crate::rules::Rules;
 use crate::signed::{self, Signed};
-use crate::traitors::{Exhaustive, Liars, OralLiars, SignedLiars, Strategy};
+use crate::traitors::{Liars, OralLiars, SignedLiars, Strategy};
 
 /// How the generals speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -182,9 +183,15 @@ impl Agreement {
         }
     }
 
-    /// Carries out one of all oral agreements that there can be with these traitors.
+    /// Carries out one of all agreements that there can be with these traitors.
     pub fn exhaust(&self, traitors: &mut Exhaustive) -> (Outcome, Speech) {
-        self.oral(traitors)
+        match self.messages {
+            Messages::Oral => self.oral(traitors),
+            Messages::Signed => {
+                let (liars, held) = (self.liars(Strategy::Contradict), BTreeMap::new());
+                self.signed(&mut ExhaustiveSigned(traitors, SignedLiars { liars, held }))
+            }
+        }
     }
 
     fn oral(&self, traitors: &mut dyn Traitors<oral::Message>) -> (Outcome, Speech) {
@@ -295,11 +302,11 @@ impl Agreement {
         let others = u64::from(self.generals) - 1;
         let commands = u64::from(loyal(&self.commander));
         match self.messages {
-            Messages::Signed => messages <= commands * others + lieutenants * 2 * (others - 1),
+            Messages::Signed => messages <= commands * others + lieutenants * 2 * others.saturating_sub(1),
             Messages::Oral => {
                 let relayed = oral::messages(self.generals, self.bears) - others;
                 // Every lieutenant relays as much as every other.
-                messages == commands * others + lieutenants * relayed / others
+                messages == commands * others + lieutenants * relayed / others.max(1)
             }
         }
     }

@@ -6,10 +6,11 @@ use perjury_nemesis::{Node, stream};
 use rand::RngExt;
 
 use crate::agreement::{Agreement, Condition, Messages, Outcome, Speech};
+use crate::exhaustive::Exhaustive;
 use crate::order::Order;
 use crate::rounds::Slot;
 use crate::rules::{Mistake, Rules, too_few};
-use crate::traitors::{Exhaustive, Strategy};
+use crate::traitors::Strategy;
 
 /// What to try.
 #[derive(Clone, Debug)]
@@ -56,6 +57,8 @@ pub struct Tally {
     pub agreements: u64,
     /// Of these, how many had all that traitors can say tried, one after the other.
     pub exhausted: u64,
+    /// In how many of those loyal generals decided wrongly or not at all.
+    pub exhausted_failed: u64,
     /// How many broke any promise.
     pub failed: u64,
     /// Messages of loyal generals in all of them.
@@ -93,11 +96,7 @@ impl Campaign {
         let sets = subsets(self.generals, self.traitors);
         let everybody = if self.vector { self.generals } else { 1 };
         let commanders: Vec<Node> = (1..=everybody).map(Node).collect();
-        if self.messages == Messages::Oral
-            && self.generals <= 4
-            && self.traitors == 1
-            && self.strategies.is_empty()
-        {
+        if self.generals <= 5 && self.traitors == 1 && self.strategies.is_empty() {
             for (traitors, order) in pairs(&sets) {
                 for &commander in &commanders {
                     self.exhaust(&self.agreement(commander, order, traitors, self.seed), &mut tally);
@@ -111,7 +110,7 @@ impl Campaign {
         for (traitors, order) in pairs(&sets) {
             for &strategy in &strategies {
                 if stop() {
-                    return tally;
+                    break;
                 }
                 for &commander in &commanders {
                     let agreement = self.agreement(commander, order, traitors, self.seed);
@@ -165,6 +164,8 @@ impl Campaign {
         while let Some(mut traitors) = next {
             let (outcome, _) = agreement.exhaust(&mut traitors);
             tally.exhausted += 1;
+            tally.exhausted_failed +=
+                u64::from(outcome.broken.iter().any(|broken| *broken != Condition::Economy));
             tally.count(agreement, None, outcome);
             next = traitors.advance();
         }

@@ -20,6 +20,7 @@
 
 pub mod agreement;
 pub mod campaign;
+pub mod exhaustive;
 pub mod oral;
 pub mod order;
 pub mod planted;

@@ -64,8 +64,6 @@ pub struct Talk<M> {
     pub withheld: Vec<Said<M>>,
     /// What traitors said, with what they said where they were to be silent: enough to repeat it.
     pub script: BTreeMap<Slot, Vec<M>>,
-    /// What they would have said honestly, where it differs.
-    pub honest: BTreeMap<Slot, Vec<M>>,
 }
 
 /// Lets the generals talk for `rounds` rounds, and the traitors for one more.
@@ -79,7 +77,6 @@ pub fn talk<G: General>(
         said: Vec::new(),
         withheld: Vec::new(),
         script: BTreeMap::new(),
-        honest: BTreeMap::new(),
     };
     let nodes: Vec<Node> = generals.keys().copied().collect();
     for round in 1..=rounds + 1 {
@@ -136,9 +133,6 @@ fn record<M: Clone + PartialEq>(talk: &mut Talk<M>, slot: Slot, honest: &[M], to
     let kept = honest.iter().filter(|message| !told.contains(message));
     talk.withheld.extend(kept.map(|message| said(message, true)));
     talk.script.insert(slot, told.to_vec());
-    if honest != told {
-        talk.honest.insert(slot, honest.to_vec());
-    }
 }
 
 /// Traitors who say what is written down, and are honest where nothing is.

@@ -367,7 +367,7 @@ impl SignedLiars<'_> {
     }
 
     /// What a traitor makes of a message of his: the commander signs another order, anybody else can only spoil it.
-    fn with_order(&self, slot: Slot, message: &signed::Message, order: Order) -> signed::Message {
+    pub(crate) fn with_order(&self, slot: Slot, message: &signed::Message, order: Order) -> signed::Message {
         if message.order == order {
             return message.clone();
         }
@@ -378,6 +378,21 @@ impl SignedLiars<'_> {
             order,
             ..message.clone()
         }
+    }
+
+    /// Now and then, an order with a drawn chain of traitors' signatures; half of these chains are as long as is due.
+    fn draw_order(&mut self, slot: Slot) -> Option<signed::Message> {
+        let traitors: Vec<Node> = self.liars.traitors.iter().copied().collect();
+        let rng = &mut self.liars.rng;
+        if rng.random_range(0..4) > 0 {
+            return None;
+        }
+        let length = [slot.round, rng.random_range(1..=slot.round)][rng.random_range(0..2)];
+        let signers: Vec<Node> = (0..length)
+            .map(|_| traitors[rng.random_range(0..traitors.len())])
+            .collect();
+        let order = Order::BOTH[rng.random_range(0..2)];
+        Some(self.order_by(self.liars.instance, order, signers))
     }
 
     /// What is said besides what the protocol has the traitor say.
@@ -460,50 +475,8 @@ impl Traitors<signed::Message> for SignedLiars<'_> {
                 let late = self.held.insert((slot.from, slot.to), said);
                 return late.unwrap_or_default();
             }
+            Random => said.extend(self.draw_order(slot)),
             _ => said.extend(self.besides(slot)),
-        }
-        said
-    }
-}
-
-/// Traitors who try everything: each message is sent with either order or not at all, one combination a run.
-#[derive(Clone, Debug, Default)]
-pub struct Exhaustive {
-    digits: Vec<u8>,
-    next: usize,
-}
-
-impl Exhaustive {
-    /// The next combination; none after the last.
-    pub fn advance(mut self) -> Option<Self> {
-        self.next = 0;
-        while let Some(digit) = self.digits.pop() {
-            if digit < 2 {
-                self.digits.push(digit + 1);
-                return Some(self);
-            }
-        }
-        None
-    }
-}
-
-impl Traitors<oral::Message> for Exhaustive {
-    fn say(&mut self, _: Slot, honest: &[oral::Message]) -> Vec<oral::Message> {
-        let mut said = Vec::new();
-        for message in honest {
-            if self.next == self.digits.len() {
-                self.digits.push(0);
-            }
-            let order = match self.digits[self.next] {
-                0 => Some(Order::Retreat),
-                1 => Some(Order::Attack),
-                _ => None,
-            };
-            self.next += 1;
-            said.extend(order.map(|order| oral::Message {
-                path: message.path.clone(),
-                order,
-            }));
         }
         said
     }

@@ -34,6 +34,33 @@ fn four_generals_bear_one_traitor_whatever_he_says() {
 }
 
 #[test]
+fn signed_messages_survive_every_combination_of_lies_of_one_traitor() {
+    let tally = run(&campaign(Messages::Signed, 4, 1, 0));
+    assert_eq!((tally.exhausted, tally.failed), (2 * 125 + 3 * 2 * 25, 0));
+}
+
+#[test]
+fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
+    // 18 of a commander's 27 combinations tell some lieutenants to attack, and not all. With one round less, a lieutenant
+    // has nothing to say.
+    for (id, expected) in [
+        ("B01", (36, 60)),
+        ("B02", (36, 108)),
+        ("B04", (0, 108)),
+        ("B05", (0, 108)),
+    ] {
+        let planted = PLANTED
+            .iter()
+            .find(|planted| planted.info.id == id)
+            .expect("planted");
+        let mut campaign = campaign(Messages::Oral, 4, 1, 0);
+        campaign.mistake = Some(planted.mistake);
+        let tally = run(&campaign);
+        assert_eq!((tally.exhausted_failed, tally.exhausted), expected, "{id}");
+    }
+}
+
+#[test]
 fn all_learn_the_same_vector_if_everybody_commands_once() {
     for (messages, generals, traitors) in [(Messages::Oral, 4, 1), (Messages::Signed, 4, 2)] {
         let mut campaign = campaign(messages, generals, traitors, 2_000);

@@ -57,13 +57,14 @@ fn usual() -> Result<TestArgs, Trouble> {
     }
 }
 
-const HEADS: [&str; 6] = [
+const HEADS: [&str; 7] = [
     "planted bug",
     "id",
     "found",
     "generals",
-    "broke a promise",
     "first finding",
+    "its rate",
+    "exhaustive cases failed",
 ];
 
 /// Tries the correct protocol and each of its planted bugs, and prints a table.
@@ -133,6 +134,10 @@ struct Row {
     agreements: u64,
     failed: u64,
     finding: String,
+    /// Agreements with that finding.
+    with_finding: u64,
+    /// Exhaustive cases that failed, and all of them.
+    exhaustive: (u64, u64),
 }
 
 impl Row {
@@ -151,6 +156,8 @@ impl Row {
             agreements: 0,
             failed: 0,
             finding: String::new(),
+            with_finding: 0,
+            exhaustive: (0, 0),
         };
         for campaign in 0..args.campaigns {
             let campaign = Campaign {
@@ -175,6 +182,12 @@ impl Row {
         if let Some(broken) = tally.broken.first().filter(|_| self.finding.is_empty()) {
             self.finding = broken.condition.name().to_owned();
         }
+        let same = tally
+            .broken
+            .iter()
+            .find(|broken| broken.condition.name() == self.finding);
+        self.with_finding += same.map_or(0, |broken| broken.times);
+        self.exhaustive = (tally.exhausted_failed, tally.exhausted);
     }
 
     fn name(&self) -> String {
@@ -192,11 +205,15 @@ impl Row {
             self.planted.map_or("", |planted| planted.info.id).to_owned(),
             format!("{} of {}", self.found, self.campaigns),
             format!("{generals}, {traitors} of them traitors"),
+            self.finding.clone(),
             format!(
                 "{:.2} %",
-                100.0 * self.failed as f64 / self.agreements.max(1) as f64
+                100.0 * self.with_finding as f64 / self.agreements.max(1) as f64
             ),
-            self.finding.clone(),
+            match self.exhaustive {
+                (_, 0) => String::new(),
+                (failed, all) => format!("{failed} of {all}"),
+            },
         ]
     }
 
@@ -212,6 +229,9 @@ impl Row {
             "agreements": self.agreements,
             "failed": self.failed,
             "finding": self.finding,
+            "with_finding": self.with_finding,
+            "exhaustive_failed": self.exhaustive.0,
+            "exhaustive": self.exhaustive.1,
         })
     }
 }
