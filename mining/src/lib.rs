@@ -21,4 +21,4 @@
 pub mod formula;
 mod race;
 
-pub use race::{CONFIRMATIONS, Network, race};
+pub use race::{CONFIRMATIONS, Network, punctual_race, race};

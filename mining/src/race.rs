@@ -106,6 +106,27 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
     race.undone
 }
 
+/// The race without delays under the assumption of Nakamoto's formula: until the merchant accepts, every honest block takes
+/// exactly the mean time. The attacker's blocks, and all later ones, come at random.
+pub fn punctual_race(share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] {
+    // The most that the attacker ever gains afterwards does not depend on when the merchant accepts.
+    let (mut gain, mut best_gain) = (0_i64, 0_i64);
+    while gain > -i64::from(GIVES_UP) && best_gain < CONFIRMATIONS as i64 {
+        gain += if rng.random::<f64>() < share { 1 } else { -1 };
+        best_gain = best_gain.max(gain);
+    }
+    let mut draw_interval = || -(1.0 - rng.random::<f64>()).ln() / share;
+    let (mut secret_blocks, mut next_block_at) = (1_i64, draw_interval());
+    std::array::from_fn(|index| {
+        let confirmations = index as i64 + 1;
+        while next_block_at < confirmations as f64 / (1.0 - share) {
+            secret_blocks += 1;
+            next_block_at += draw_interval();
+        }
+        secret_blocks + best_gain > confirmations
+    })
+}
+
 impl Race<'_> {
     fn is_parted(&self, now: f64) -> bool {
         now < self.network.partition

@@ -1,6 +1,6 @@
 //! What is measured agrees with what can be computed, and a worse network helps the attacker.
 
-use perjury_mining::{CONFIRMATIONS, Network, formula, race};
+use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -36,6 +36,23 @@ fn without_delays_the_chance_is_the_exact_one_and_not_nakamotos() {
         }
     }
     assert!(furthest > 5.0, "the approximation would pass too: {furthest}");
+}
+
+#[test]
+fn with_punctual_honest_blocks_the_chance_is_nakamotos() {
+    let mut rng = ChaCha8Rng::seed_from_u64(30);
+    for share in [0.1, 0.3, 0.45] {
+        let races: Vec<_> = (0..20_000).map(|_| punctual_race(share, &mut rng)).collect();
+        for index in 0..CONFIRMATIONS {
+            let undone = races.iter().filter(|race| race[index]).count() as f64;
+            let chance = formula::nakamoto(share, index as u32 + 1);
+            let expected = chance * races.len() as f64;
+            assert!(
+                (undone - expected).abs() < 5.0 * (expected * (1.0 - chance)).sqrt(),
+                "{share}: {undone}, not {expected}"
+            );
+        }
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread;
 
 use clap::Args;
-use perjury_mining::{CONFIRMATIONS, Network, formula, race};
+use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use perjury_nemesis::stream;
 use perjury_runner::exit;
 
@@ -64,6 +64,8 @@ type Chances = [f64; CONFIRMATIONS];
 struct Measured {
     percent: u8,
     undisturbed: Chances,
+    /// With honest blocks at fixed intervals, as Nakamoto's formula assumes.
+    punctual: Chances,
     /// With the delays and the partition that were asked for, if any were.
     disturbed: Option<Chances>,
 }
@@ -78,8 +80,8 @@ impl Measured {
     }
 
     /// By how many standard deviations the measurement is away from a formula, at most.
-    fn off(&self, formula: fn(f64, u32) -> f64, runs: u32) -> f64 {
-        let pairs = self.undisturbed.into_iter().zip(self.expected(formula));
+    fn off(&self, measured: Chances, formula: fn(f64, u32) -> f64, runs: u32) -> f64 {
+        let pairs = measured.into_iter().zip(self.expected(formula));
         let off = pairs.map(|(measured, expected)| {
             let deviation = (expected * (1.0 - expected) / f64::from(runs)).sqrt();
             (measured - expected).abs() / deviation
@@ -101,10 +103,19 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
     shares.dedup();
     let all: Vec<Measured> = thread::scope(|scope| {
         let measure = |percent: u8| {
-            scope.spawn(move || Measured {
-                percent,
-                undisturbed: chances(&Network::PERFECT, percent, args.runs, seed),
-                disturbed: (network != Network::PERFECT).then(|| chances(&network, percent, args.runs, seed)),
+            scope.spawn(move || {
+                let share = f64::from(percent) / 100.0;
+                let measure_in = |network: &Network| {
+                    let mut rng = stream(seed, &format!("race/{percent}"));
+                    chances(args.runs, || race(network, share, &mut rng))
+                };
+                let mut rng = stream(seed, &format!("punctual/{percent}"));
+                Measured {
+                    percent,
+                    undisturbed: measure_in(&Network::PERFECT),
+                    punctual: chances(args.runs, || punctual_race(share, &mut rng)),
+                    disturbed: (network != Network::PERFECT).then(|| measure_in(&network)),
+                }
             })
         };
         let running: Vec<_> = shares.into_iter().map(measure).collect();
@@ -116,38 +127,39 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         std::fs::write(path, picture::draw(&all))
             .map_err(|error| Trouble::Harness(format!("cannot write {}: {error}", path.display())))?;
     }
-    let furthest = |formula: fn(f64, u32) -> f64| {
-        let off = all.iter().map(|measured| measured.off(formula, args.runs));
+    let furthest = |row: fn(&Measured) -> Chances, formula: fn(f64, u32) -> f64| {
+        let off = all
+            .iter()
+            .map(|measured| measured.off(row(measured), formula, args.runs));
         off.fold(0.0, f64::max)
     };
-    let (exact, nakamoto) = (furthest(formula::exact), furthest(formula::nakamoto));
+    let exact = furthest(|measured| measured.undisturbed, formula::exact);
+    let nakamoto = furthest(|measured| measured.undisturbed, formula::nakamoto);
+    let punctual = furthest(|measured| measured.punctual, formula::nakamoto);
     let mut out = std::io::stdout().lock();
     if args.json {
-        let json = json(args, seed, &all, (exact, nakamoto));
+        let json = json(args, seed, &all, (exact, nakamoto, punctual));
         writeln!(out, "{json}")?;
     } else {
         table(&mut out, &all, &disturbance(&network))?;
         writeln!(
             out,
             "\nWithout disturbance, what was measured is at most {exact:.1} standard deviations away from the exact formula, \
-             and {nakamoto:.1} from Nakamoto's."
+             and {nakamoto:.1} from Nakamoto's.\n\
+             With punctual honest blocks, which Nakamoto's formula assumes, it is at most {punctual:.1} away from that."
         )?;
     }
-    Ok(if exact > DEVIATIONS {
+    Ok(if exact.max(punctual) > DEVIATIONS {
         exit::VIOLATION
     } else {
         exit::VALID
     })
 }
 
-fn chances(network: &Network, percent: u8, runs: u32, seed: u64) -> Chances {
-    let mut rng = stream(seed, &format!("race/{percent}"));
+fn chances(runs: u32, mut race: impl FnMut() -> [bool; CONFIRMATIONS]) -> Chances {
     let mut undone = [0_u32; CONFIRMATIONS];
     for _ in 0..runs {
-        for (count, undone) in undone
-            .iter_mut()
-            .zip(race(network, f64::from(percent) / 100.0, &mut rng))
-        {
+        for (count, undone) in undone.iter_mut().zip(race()) {
             *count += u32::from(undone);
         }
     }
@@ -177,6 +189,7 @@ fn table(out: &mut impl Write, all: &[Measured], disturbance: &str) -> std::io::
         let rows = [
             ("measured", Some(measured.undisturbed)),
             ("exact", Some(measured.expected(formula::exact))),
+            ("punctual", Some(measured.punctual)),
             ("Nakamoto", Some(measured.expected(formula::nakamoto))),
             (disturbance, measured.disturbed),
         ];
@@ -198,13 +211,14 @@ fn json(
     args: &ProofOfWorkArgs,
     seed: u64,
     all: &[Measured],
-    (exact, nakamoto): (f64, f64),
+    (exact, nakamoto, punctual): (f64, f64, f64),
 ) -> serde_json::Value {
     let share = |measured: &Measured| {
         serde_json::json!({
             "share_percent": measured.percent,
             "measured": measured.undisturbed,
             "exact": measured.expected(formula::exact),
+            "punctual": measured.punctual,
             "nakamoto": measured.expected(formula::nakamoto),
             "disturbed": measured.disturbed,
         })
@@ -216,6 +230,7 @@ fn json(
         "partition": args.partition,
         "deviations_from_exact": exact,
         "deviations_from_nakamoto": nakamoto,
+        "punctual_deviations_from_nakamoto": punctual,
         "shares": all.iter().map(share).collect::<Vec<_>>(),
     })
 }
@@ -229,15 +244,16 @@ mod tests {
         let measured = Measured {
             percent: 10,
             undisturbed: [0.2; CONFIRMATIONS],
+            punctual: [0.2; CONFIRMATIONS],
             disturbed: Some([0.25; CONFIRMATIONS]),
         };
         let mut out = Vec::new();
         table(&mut out, &[measured], "delay 0.1").expect("written");
         let text = String::from_utf8(out).expect("text");
         let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(lines.len(), 5, "{text}");
+        assert_eq!(lines.len(), 6, "{text}");
         assert!(lines[1].starts_with(" 10 %  measured    20.000 %"), "{text}");
-        assert!(lines[3].contains("Nakamoto    20.459 %"), "{text}");
-        assert!(lines[4].starts_with("       delay 0.1   25.000 %"), "{text}");
+        assert!(lines[4].contains("Nakamoto    20.459 %"), "{text}");
+        assert!(lines[5].starts_with("       delay 0.1   25.000 %"), "{text}");
     }
 }
