@@ -289,7 +289,7 @@ pub const MENU: &[Entry] = &[
     },
     Entry {
         name: TRAITORS,
-        about: "nodes lie to the others; for systems that promise to bear it (om, sm), and with --unsafe for any",
+        about: "nodes lie to the others; for systems that promise to bear it (pbft, om, sm), and with --unsafe for any",
         parts: &[],
     },
     Entry {

@@ -116,6 +116,12 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     let bit: u64 = verdict.coverage.faults.values().map(|bites| bites.bit).sum();
     let under = if verdict.is_check_only() {
         "checked".to_owned()
+    } else if !evidence.test.traitors.is_empty() {
+        let traitors = words::plural(evidence.test.traitors.len() as u64, "traitor");
+        format!(
+            "with {traitors} and {} that took effect",
+            words::plural(bit, "other fault")
+        )
     } else if evidence.faults.is_empty() {
         "without faults".to_owned()
     } else {
@@ -268,10 +274,12 @@ fn surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
 
 /// `active fault: partition {n1} | {n2,n3}`, the first few.
 fn broken(evidence: &Evidence, from: u64, to: u64) -> Option<String> {
+    let traitors = evidence.test.traitors.iter();
     let active: Vec<_> = evidence
         .faults_during(from, to)
         .take(3)
         .map(|fault| words::fault(fault, FAULT))
+        .chain(traitors.map(|(node, lie)| format!("traitor {node} ({lie})")))
         .collect();
     (!active.is_empty()).then(|| {
         let faults = if active.len() == 1 { "fault" } else { "faults" };

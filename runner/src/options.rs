@@ -34,6 +34,10 @@ pub struct Options {
     /// twice.
     #[serde(default)]
     pub once: bool,
+    /// Whether some nodes lie. They use up the failures that the system tolerates, so coverage does not ask for operations
+    /// that succeed during other faults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_traitors: bool,
     /// What all random streams of the test are derived from.
     pub seed: u64,
 }
@@ -51,6 +55,7 @@ impl Default for Options {
             start_limit_ms: 30_000,
             stop_on_violation: false,
             once: false,
+            has_traitors: false,
             seed: 0,
         }
     }

@@ -355,12 +355,13 @@ impl Runner {
     /// before the end.
     pub fn finish(self) -> Finished {
         let asked = self.faults.asked();
-        let coverage = self.counter.finish(
-            self.faults.records(),
-            &asked,
-            &self.workload.minimum(),
-            self.options.nodes,
-        );
+        let mut minimum = self.workload.minimum();
+        if self.options.has_traitors {
+            minimum.during_each_fault = 0;
+        }
+        let coverage = self
+            .counter
+            .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
         Finished {
             history: self.recorder.into_history(),
             faults: self.faults.into_records(),

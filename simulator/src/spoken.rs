@@ -16,6 +16,9 @@ enum Value<'t> {
 /// A step's name and fields, as `Debug` writes them, in words: `BecameLeader { term: 2 }` is `became leader (term 2)`.
 /// What `Debug` did not write is left as it is.
 pub fn spoken(step: &str) -> String {
+    if let Some(lie) = Lie::parse(step) {
+        return lie.sentence;
+    }
     let Some(value) = parsed(step) else {
         return step.to_owned();
     };
@@ -32,6 +35,89 @@ pub fn spoken(step: &str) -> String {
         lowered(name)
     } else {
         format!("{} ({told})", lowered(name))
+    }
+}
+
+/// A traitor's lie, reduced to what it falsifies.
+#[derive(Clone, Debug)]
+pub struct Lie {
+    /// The receiver: `n2`.
+    pub to: String,
+    /// The false fields, with their values.
+    pub said: Vec<(String, String)>,
+    sentence: String,
+}
+
+/// Fields that the sentence of a lie names at most, of the true ones and of the false ones.
+const LIE_FIELDS: usize = 3;
+
+impl Lie {
+    /// Reads what `Debug` writes of a [`perjury_systems::traitor::Lied`].
+    pub fn parse(step: &str) -> Option<Self> {
+        let Value::Fields(_, fields) = step.starts_with("Lied {").then(|| parsed(step))?? else {
+            return None;
+        };
+        let [(_, to), (_, lie), (_, truth)] = &fields[..] else {
+            return None;
+        };
+        let (Value::Fields(kind, _) | Value::Items(kind, _)) = lie else {
+            return None;
+        };
+        let [mut said, mut meant] = [lie, truth].map(|message| {
+            let mut values = Vec::new();
+            leaves("", message, &mut values);
+            values
+        });
+        let same = said
+            .iter()
+            .zip(&meant)
+            .take_while(|(one, other)| one == other)
+            .count();
+        let mut context: Vec<_> = said.drain(..same).collect();
+        meant.drain(..same);
+        while !said.is_empty() && said.last() == meant.last() {
+            said.pop();
+            context.insert(same, meant.pop()?);
+        }
+        let list = |values: &[(String, String)]| {
+            let shown = values.iter().take(LIE_FIELDS);
+            let mut parts: Vec<String> = shown
+                .map(|(field, value)| format!("{} {value}", field.replace('_', " ")).trim().to_owned())
+                .collect();
+            parts.extend((values.len() > LIE_FIELDS).then(|| "…".to_owned()));
+            if parts.is_empty() {
+                "nothing".to_owned()
+            } else {
+                parts.join(", ")
+            }
+        };
+        let to = words(to);
+        let context = if context.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", list(&context))
+        };
+        let sentence = format!(
+            "lied to {to} in {}{context}: {} instead of {}",
+            lowered(kind),
+            list(&said),
+            list(&meant)
+        );
+        Some(Lie { to, said, sentence })
+    }
+}
+
+/// Every innermost value, with the name of the nearest field around it.
+fn leaves(field: &str, value: &Value<'_>, found: &mut Vec<(String, String)>) {
+    match value {
+        Value::Fields(_, fields) => fields
+            .iter()
+            .for_each(|(field, value)| leaves(field, value, found)),
+        Value::Items("NodeId", _) => found.push((field.to_owned(), words(value))),
+        Value::Items(_, items) | Value::Several(_, items) if !items.is_empty() => {
+            items.iter().for_each(|item| leaves(field, item, found));
+        }
+        _ => found.push((field.to_owned(), words(value))),
     }
 }
 
@@ -228,6 +314,10 @@ mod tests {
                 "voted (term 3, candidate n1)",
             ),
             ("Amnesiac", "amnesiac"),
+            (
+                "Lied { to: NodeId(2), said: Vote { term: 3, granted: true }, instead_of: Vote { term: 3, granted: false } }",
+                "lied to n2 in vote (term 3): granted true instead of granted false",
+            ),
             ("an error: { not Debug", "an error: { not Debug"),
         ] {
             assert_eq!(spoken(step), words);

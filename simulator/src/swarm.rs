@@ -117,9 +117,11 @@ impl Draws {
 pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie> {
     let mut rng = stream(seed, "traitors");
     let mut traitors = BTreeMap::new();
+    // Traitors with one strategy support each other's lies.
+    let shared = percent(&mut rng, 50).then(|| pick(&mut rng, &Lie::ALL));
     while traitors.len() < usize::from(count.min(nodes)) {
         let node = NodeId(1 + below(&mut rng, u64::from(nodes)) as u16);
-        traitors.insert(node, pick(&mut rng, &Lie::ALL));
+        traitors.insert(node, shared.unwrap_or_else(|| pick(&mut rng, &Lie::ALL)));
     }
     traitors
 }
@@ -189,9 +191,8 @@ impl Swarm {
         };
         let hinted = hint.is_some_and(|hint| hint.nemesis.contains(TRAITORS));
         let asked = hinted || nemesis.has_traitors();
-        if asked && self.draws.nodes {
-            let least = (1..=16).find(|nodes| (system.bears)(*nodes) > 0);
-            setup.options.nodes = setup.options.nodes.max(least.unwrap_or(0));
+        if self.draws.nodes {
+            setup.options.nodes = setup.options.nodes.max(system.nodes_for_traitors(1).unwrap_or(0));
         }
         let (nodes, seed) = (setup.options.nodes, setup.options.seed);
         let bears = (system.bears)(nodes);
@@ -201,10 +202,11 @@ impl Swarm {
                 setup.system
             )));
         }
-        let lies = asked || (nemesis.is_swarm() && percent(&mut stream(seed, "liars"), 60));
+        let lies = asked || (nemesis.is_swarm() && percent(&mut stream(seed, "liars"), 80));
         if lies && setup.traitors.is_empty() {
             setup.traitors = draw_traitors(bears, nodes, seed);
         }
+        setup.options.has_traitors = !setup.traitors.is_empty();
         Ok(())
     }
 
@@ -365,6 +367,10 @@ fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
     }
     setup.options.concurrency = pick(rng, &[3, 5, 8, 10, 15]);
     setup.options.rate = pick(rng, &[30.0, 60.0, 100.0, 200.0, 400.0]);
+    // To tolerate traitors all nodes talk to all, so an operation takes n times as many messages.
+    if registry::system(&setup.system).is_some_and(|system| (system.bears)(setup.options.nodes) > 0) {
+        setup.options.rate /= f64::from(setup.options.nodes);
+    }
     setup.options.request_timeout_ms = pick(rng, &[250, 500, 1_000]);
 }
 

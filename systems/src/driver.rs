@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::context::{Context, Output};
 use crate::replica::{Cluster, Durable, Event, Lsn, NodeId, Replica};
-use crate::traitor::Liar;
+use crate::traitor::{Liar, Lied};
 
 /// A node's monotonic and its wall clock, as they are now.
 pub type Clocks = (Duration, Duration);
@@ -20,7 +20,7 @@ pub struct Driver<R: Replica> {
     replica: R,
     context: Context<R>,
     /// Rewrites what the node says, if it is a traitor.
-    liar: Option<Liar>,
+    liar: Option<Box<Liar<R>>>,
 }
 
 impl<R: Replica> Driver<R> {
@@ -34,7 +34,7 @@ impl<R: Replica> Driver<R> {
         out: &mut Vec<Output<R>>,
     ) -> Self {
         let lie = cluster.traitors.get(&me);
-        let mut liar = lie.map(|lie| Liar::new(me, *lie, &rng));
+        let mut liar = lie.map(|lie| Box::new(Liar::new(*lie, &rng)));
         let mut context = Context::new(rng, durable.end);
         (context.now, context.wall) = clocks;
         let before = out.len();
@@ -59,6 +59,11 @@ impl<R: Replica> Driver<R> {
     /// The replica, for status pages, invariants and reports.
     pub fn replica(&self) -> &R {
         &self.replica
+    }
+
+    /// Takes the oldest of a traitor's recent lies.
+    pub fn take_lie(&mut self) -> Option<Lied<R::Message>> {
+        self.liar.as_mut()?.log.pop_front()
     }
 
     /// The last position known to be durable.

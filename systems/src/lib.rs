@@ -23,6 +23,7 @@ pub mod node_map;
 pub mod nwr;
 pub mod observation;
 pub mod paxos;
+pub mod pbft;
 pub mod raft;
 pub mod registry;
 pub mod replica;

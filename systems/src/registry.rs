@@ -7,6 +7,7 @@ use crate::gossip;
 use crate::marks::Mark;
 use crate::nwr;
 use crate::paxos;
+use crate::pbft;
 use crate::raft;
 use crate::replica::{MutantInfo, Replica};
 use crate::settings::Setting;
@@ -42,6 +43,13 @@ pub struct System {
     pub marks: &'static [Mark],
 }
 
+impl System {
+    /// The size of the smallest cluster that tolerates so many traitors, if any does.
+    pub fn nodes_for_traitors(&self, traitors: u16) -> Option<u16> {
+        (1..=u16::from(u8::MAX)).find(|nodes| (self.bears)(*nodes) >= traitors)
+    }
+}
+
 /// What systems serve that replicate a whole store.
 const REPLICATED: &[&str] = &[
     "cas",
@@ -71,6 +79,7 @@ pub const SYSTEMS: &[System] = &[
     GOSSIP,
     OUTBOX,
     MQ,
+    PBFT,
 ];
 
 const RAFT: System = System {
@@ -310,6 +319,30 @@ const GOSSIP: System = System {
     marks: gossip::MARKS,
 };
 
+const PBFT: System = System {
+    name: pbft::Pbft::NAME,
+    about: "PBFT: a key-value store that tolerates nodes that lie; three phases, checkpoints, view changes, state transfer",
+    promise: "linearizable, with up to f traitors among 3f + 1 nodes",
+    workloads: REPLICATED,
+    cannot: &["membership", "wipe"],
+    leaderless: pbft::Pbft::LEADERLESS,
+    bears: pbft::max_traitors,
+    drift_limit_ppm: |_| None,
+    story: &[
+        "Recovered",
+        "LeftView",
+        "EnteredView",
+        "PrePrepared",
+        "Prepared",
+        "Executed",
+        "Checkpointed",
+        "StateInstalled",
+    ],
+    settings: pbft::SETTINGS,
+    mutants: pbft::MUTANTS,
+    marks: pbft::MARKS,
+};
+
 /// Evaluates an expression with the type of the bundled system that has this name: `None` if there is none.
 ///
 /// `with_system!(name, R => R::validate(&cluster))` validates a cluster of whichever system `name` is. A new system is
@@ -334,6 +367,7 @@ macro_rules! with_system {
             $crate::nwr::Nwr,
             $crate::commit::Commit,
             $crate::gossip::Gossip,
+            $crate::pbft::Pbft,
         )
     };
 }
@@ -391,6 +425,7 @@ mod tests {
         ),
         ("outbox", "T40 T41 T42 T43 T44 T45"),
         ("mq", "T48 T49"),
+        (pbft::Pbft::NAME, ""),
     ];
 
     #[test]
@@ -441,6 +476,7 @@ mod tests {
             ("gossip", 25),
             ("outbox", 8),
             ("mq", 2),
+            ("pbft", 12),
         ];
         assert_eq!(counts.collect::<Vec<_>>(), wanted);
     }

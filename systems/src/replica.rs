@@ -25,7 +25,7 @@ use crate::breach::{Judge, Narration};
 use crate::context::Context;
 use crate::marks::Marks;
 use crate::observation::Observation;
-use crate::traitor::Lie;
+use crate::traitor::{Forger, Lie};
 
 /// A node of the cluster, counted from 1; shown as `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -249,6 +249,8 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     const FIFO: bool;
     /// Every node serves clients, and none ever leads.
     const LEADERLESS: bool = false;
+    /// The lies of traitors that forge; without it they change a field at random.
+    const FORGE: Option<Forger<Self::Message>> = None;
 
     /// Checks settings and mutant before any node starts.
     ///
@@ -350,12 +352,6 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     fn is_of_a_client(message: &Self::Message) -> bool {
         let _ = message;
         false
-    }
-
-    /// A message of a node that lies, with what proves that it is of that node.
-    fn signed_anew(message: Self::Message, by: NodeId) -> Self::Message {
-        let _ = by;
-        message
     }
 
     /// Which of the system's marks this incarnation has reached.

@@ -1,47 +1,54 @@
-//! Nodes that lie: their messages are rewritten on their way out.
+//! Traitors: nodes whose messages are rewritten on their way out.
 //!
-//! A traitor runs the same code as everybody, and so knows what there is to say; what the others hear is something else. The
-//! rewriting knows nothing of the protocol: it takes a message apart into words and numbers, changes some or takes them from
-//! what the node said before, and puts it together again. What a node passes on for a client is the client's, and stays.
+//! A traitor runs the same code as the others, so it knows what there is to say. Most strategies know nothing of the
+//! protocol and change the encoded message; those that forge ask the system for a plausible lie ([`Replica::FORGE`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::str::FromStr;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::context::Output;
 use crate::replica::{NodeId, Replica};
 
-/// How a traitor lies.
+/// A traitor's strategy. "Half" of the nodes are those with even numbers, so that traitors deceive the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lie {
-    /// He says nothing.
+    /// Sends nothing.
     Silent,
-    /// He says nothing to half of the others.
+    /// Sends nothing to half of the nodes.
     SilentHalf,
-    /// He changes a word of what he says.
+    /// Changes one field of every message.
     Alter,
-    /// He does that to half of the others only.
+    /// Does that for half of the nodes.
     AlterHalf,
-    /// He mixes in what he said before.
+    /// Splices every message with an earlier one of its kind.
     Repeat,
-    /// Each of these, and now and then the truth.
+    /// Sends a forgery in place of every message.
+    Forge,
+    /// Does that for half of the nodes.
+    Equivocate,
+    /// Sends both the truth and the forgery; half of the nodes get the forgery first.
+    Contradict,
+    /// Draws one of these, or the truth, for every message.
     Mixed,
 }
 
 impl Lie {
     /// All of them.
-    pub const ALL: [Lie; 6] = [
+    pub const ALL: [Lie; 9] = [
         Lie::Silent,
         Lie::SilentHalf,
         Lie::Alter,
         Lie::AlterHalf,
         Lie::Repeat,
+        Lie::Forge,
+        Lie::Equivocate,
+        Lie::Contradict,
         Lie::Mixed,
     ];
 
@@ -53,6 +60,9 @@ impl Lie {
             Lie::Alter => "alter",
             Lie::AlterHalf => "alter-half",
             Lie::Repeat => "repeat",
+            Lie::Forge => "forge",
+            Lie::Equivocate => "equivocate",
+            Lie::Contradict => "contradict",
             Lie::Mixed => "mixed",
         }
     }
@@ -72,182 +82,172 @@ impl FromStr for Lie {
             .into_iter()
             .find(|lie| lie.name() == name)
             .ok_or_else(|| {
-                let names: Vec<&str> = Lie::ALL.iter().map(|lie| lie.name()).collect();
-                format!("nobody lies as {name:?} says; traitors can: {}", names.join(", "))
+                format!(
+                    "there is no strategy {name:?}; there are: {}",
+                    Lie::ALL.map(Lie::name).join(", ")
+                )
             })
     }
 }
 
-/// Of each kind of message so many earlier ones are remembered.
-const REMEMBERED: usize = 8;
-/// A changed message that makes no sense is changed otherwise, so often.
-const TRIES: usize = 6;
+/// A function that knows a protocol and makes a plausible lie of a message; none if the message is best left true.
+pub type Forger<M> = fn(&M) -> Option<M>;
 
-/// Rewrites what one node says.
+/// A false message, for the story of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Liar {
-    me: NodeId,
-    lie: Lie,
-    rng: ChaCha8Rng,
-    /// What was said, by its kind.
-    said: BTreeMap<String, Vec<Value>>,
-    /// What was changed last, and into what: whoever else is to hear the same hears the same lie.
-    latest: Option<(Value, Value)>,
+pub struct Lied<M> {
+    /// Its receiver.
+    pub to: NodeId,
+    /// The message that was sent.
+    pub said: M,
+    /// The message that the protocol wanted.
+    pub instead_of: M,
 }
 
-impl Liar {
-    /// A traitor who draws from a stream of his own, beside the node's.
-    pub(crate) fn new(me: NodeId, lie: Lie, node: &ChaCha8Rng) -> Self {
+/// Earlier messages that are kept of each kind.
+const REMEMBERED: usize = 8;
+/// Attempts at a change after which a message can still be decoded.
+const TRIES: usize = 6;
+/// Lies that are kept until the environment takes them.
+const LOGGED: usize = 64;
+
+/// The rewriter of one node's messages.
+#[derive(Clone, Debug)]
+pub(crate) struct Liar<R: Replica> {
+    lie: Lie,
+    mutator: Mutator,
+    /// The last message that was changed, encoded, and the result: all receivers of a broadcast hear the same lie.
+    latest: Option<(Vec<u8>, R::Message)>,
+    pub(crate) log: VecDeque<Lied<R::Message>>,
+}
+
+impl<R: Replica> Liar<R> {
+    /// A traitor that draws from a stream of its own, beside the node's.
+    pub(crate) fn new(lie: Lie, node: &ChaCha8Rng) -> Self {
         let mut rng = node.clone();
         rng.set_stream(1);
+        let earlier = BTreeMap::new();
         Liar {
-            me,
             lie,
-            rng,
-            said: BTreeMap::new(),
+            mutator: Mutator { rng, earlier },
             latest: None,
+            log: VecDeque::new(),
         }
     }
 
-    /// Rewrites the messages among what is to be done, from this place on.
-    pub(crate) fn rewrite<R: Replica>(&mut self, out: &mut Vec<Output<R>>, from: usize) {
-        let rest = out.split_off(from);
-        out.extend(rest.into_iter().filter_map(|output| match output {
-            Output::Send { to, message } if !R::is_of_a_client(&message) => {
-                let message = self.say::<R>(to, message)?;
-                Some(Output::Send { to, message })
+    /// Rewrites the messages among the outputs from index `from` on.
+    pub(crate) fn rewrite(&mut self, out: &mut Vec<Output<R>>, from: usize) {
+        for output in out.split_off(from) {
+            match output {
+                Output::Send { to, message } if !R::is_of_a_client(&message) => self.send(to, message, out),
+                other => out.push(other),
             }
-            other => Some(other),
-        }));
-    }
-
-    fn say<R: Replica>(&mut self, to: NodeId, message: R::Message) -> Option<R::Message> {
-        let favoured = to.0.is_multiple_of(2);
-        let lie = match self.lie {
-            Lie::Mixed => match self.rng.random_range(0..10) {
-                0 => Lie::Silent,
-                1..=3 => Lie::Alter,
-                4..=6 => Lie::Repeat,
-                _ => return Some(message),
-            },
-            lie => lie,
-        };
-        match lie {
-            Lie::Silent => None,
-            Lie::SilentHalf => (!favoured).then_some(message),
-            Lie::AlterHalf if favoured => Some(message),
-            Lie::Alter | Lie::AlterHalf => Some(self.change::<R>(message, false)),
-            Lie::Repeat | Lie::Mixed => Some(self.change::<R>(message, true)),
         }
+        self.latest = None;
     }
 
-    /// The message with something else in one place; as it was, if nothing else makes sense there.
-    fn change<R: Replica>(&mut self, message: R::Message, repeats: bool) -> R::Message {
-        let Ok(honest) = serde_json::to_value(&message) else {
-            return message;
+    fn send(&mut self, to: NodeId, truth: R::Message, out: &mut Vec<Output<R>>) {
+        let deceived = to.0.is_multiple_of(2);
+        let strategy = match self.lie {
+            Lie::Mixed => Lie::ALL[self.mutator.rng.random_range(0..Lie::ALL.len())],
+            strategy => strategy,
         };
-        let kind = match &honest {
-            Value::Object(fields) => fields.keys().next().cloned().unwrap_or_default(),
-            _ => return message,
+        let lie = match (strategy, deceived) {
+            (Lie::Silent, _) | (Lie::SilentHalf, true) => return,
+            (Lie::Mixed, _) | (Lie::SilentHalf | Lie::AlterHalf | Lie::Equivocate, false) => None,
+            (Lie::Alter | Lie::AlterHalf, _) => self.mutate(&truth, Mutator::alter),
+            (Lie::Repeat, _) => self.mutate(&truth, Mutator::splice),
+            (Lie::Forge | Lie::Equivocate | Lie::Contradict, _) => match R::FORGE {
+                Some(forge) => forge(&truth),
+                None => self.mutate(&truth, Mutator::alter),
+            },
         };
-        if let Some((_, lie)) = self
-            .latest
-            .as_ref()
-            .filter(|(told, _)| !repeats && *told == honest)
-            && let Ok(lie) = serde_json::from_value::<R::Message>(lie.clone())
+        let Some(said) = lie else {
+            return out.push(Output::Send { to, message: truth });
+        };
+        out.push(Output::Send {
+            to,
+            message: said.clone(),
+        });
+        if strategy == Lie::Contradict {
+            let message = truth.clone();
+            out.insert(out.len() - usize::from(!deceived), Output::Send { to, message });
+        }
+        if self.log.len() == LOGGED {
+            self.log.pop_front();
+        }
+        self.log.push_back(Lied {
+            to,
+            said,
+            instead_of: truth,
+        });
+    }
+
+    /// A well-formed message that differs from the truth, if `change` finds one.
+    fn mutate(
+        &mut self,
+        truth: &R::Message,
+        change: fn(&mut Mutator, &[u8]) -> Vec<u8>,
+    ) -> Option<R::Message> {
+        let encoded = postcard::to_allocvec(truth)
+            .ok()
+            .filter(|bytes| bytes.len() > 1)?;
+        if let Some((known, lie)) = &self.latest
+            && *known == encoded
         {
-            return R::signed_anew(lie, self.me);
+            return Some(lie.clone());
         }
         for _ in 0..TRIES {
-            let mut changed = honest.clone();
-            let earlier = self
-                .said
-                .get(&kind)
-                .filter(|earlier| repeats && !earlier.is_empty());
-            match earlier {
-                Some(earlier) => {
-                    let one = &earlier[self.rng.random_range(0..earlier.len())];
-                    mix_in(&mut changed, one, &mut self.rng);
-                }
-                None => alter(&mut changed, &mut self.rng),
-            }
-            if changed == honest {
-                continue;
-            }
-            if let Ok(lie) = serde_json::from_value::<R::Message>(changed.clone()) {
-                self.latest = Some((honest.clone(), changed));
-                self.remember(kind, honest);
-                return R::signed_anew(lie, self.me);
-            }
-        }
-        self.remember(kind, honest);
-        message
-    }
-
-    fn remember(&mut self, kind: String, honest: Value) {
-        let earlier = self.said.entry(kind).or_default();
-        if earlier.len() < REMEMBERED {
-            earlier.push(honest);
-        } else {
-            let place = self.rng.random_range(0..REMEMBERED);
-            earlier[place] = honest;
-        }
-    }
-}
-
-/// Changes one word or number somewhere in it.
-fn alter(value: &mut Value, rng: &mut ChaCha8Rng) {
-    match value {
-        Value::Null => {}
-        Value::Bool(yes) => *yes = !*yes,
-        Value::Number(number) => {
-            let known = number.as_u64().unwrap_or(1);
-            let other = match rng.random_range(0..4) {
-                0 => known.saturating_sub(1),
-                1 => known.wrapping_add(rng.random_range(2..100)),
-                _ => known.wrapping_add(1),
-            };
-            *value = other.into();
-        }
-        Value::String(text) => text.push('x'),
-        Value::Array(items) if items.is_empty() => {}
-        Value::Array(items) => {
-            let place = rng.random_range(0..items.len());
-            match rng.random_range(0..6) {
-                0 => drop(items.remove(place)),
-                1 => items.push(items[place].clone()),
-                2 => items.reverse(),
-                _ => alter(&mut items[place], rng),
-            }
-        }
-        Value::Object(fields) => {
-            let place = rng.random_range(0..fields.len().max(1));
-            if let Some(field) = fields.values_mut().nth(place) {
-                alter(field, rng);
-            }
-        }
-    }
-}
-
-/// Puts one field of an earlier message in the place of this one's.
-fn mix_in(value: &mut Value, earlier: &Value, rng: &mut ChaCha8Rng) {
-    match (value, earlier) {
-        (Value::Object(fields), Value::Object(earlier)) if fields.len() == 1 => {
-            for (name, field) in fields {
-                if let Some(earlier) = earlier.get(name) {
-                    mix_in(field, earlier, rng);
-                }
-            }
-        }
-        (Value::Object(fields), Value::Object(earlier)) if !fields.is_empty() => {
-            let place = rng.random_range(0..fields.len());
-            if let Some((name, field)) = fields.iter_mut().nth(place)
-                && let Some(earlier) = earlier.get(name)
+            let changed = change(&mut self.mutator, &encoded);
+            if changed != encoded
+                && let Ok((lie, [])) = postcard::take_from_bytes::<R::Message>(&changed)
             {
-                field.clone_from(earlier);
+                self.latest = Some((encoded, lie.clone()));
+                return Some(lie);
             }
         }
-        (value, earlier) => value.clone_from(earlier),
+        None
+    }
+}
+
+/// Changes to encoded messages. The first byte, which is the message's kind, stays.
+#[derive(Clone, Debug)]
+struct Mutator {
+    rng: ChaCha8Rng,
+    earlier: BTreeMap<u8, Vec<Vec<u8>>>,
+}
+
+impl Mutator {
+    /// Favours the front, where terms, views and indexes stand.
+    fn draw_position(&mut self, length: usize) -> usize {
+        let last = self.rng.random_range(1..length);
+        self.rng.random_range(1..=last)
+    }
+
+    /// Changes one number, flag or letter, mostly by one. A byte's top bit says that a number goes on, and stays.
+    fn alter(&mut self, message: &[u8]) -> Vec<u8> {
+        let mut changed = message.to_vec();
+        let byte = &mut changed[self.draw_position(message.len())];
+        let low = *byte & 0x7f;
+        let other = match self.rng.random_range(0..5) {
+            0 | 1 => low.saturating_sub(1),
+            2 | 3 => low + 1,
+            _ => low + self.rng.random_range(2..100),
+        };
+        *byte = (*byte & 0x80) | (other & 0x7f);
+        changed
+    }
+
+    /// The beginning of this message with the end of an earlier one.
+    fn splice(&mut self, message: &[u8]) -> Vec<u8> {
+        let (cut, index) = (
+            self.draw_position(message.len()),
+            self.rng.random_range(0..REMEMBERED),
+        );
+        let earlier = self.earlier.entry(message[0]).or_default();
+        earlier.resize_with(REMEMBERED, || message.to_vec());
+        let old = std::mem::replace(&mut earlier[index], message.to_vec());
+        [&message[..cut], old.get(cut..).unwrap_or_default()].concat()
     }
 }
 
@@ -256,19 +256,30 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::raft::Raft;
+    use crate::raft::{Message, Raft};
 
     #[test]
-    fn a_lie_is_a_message_that_the_node_could_have_sent() {
-        let rng = ChaCha8Rng::seed_from_u64(7);
-        let mut liar = Liar::new(NodeId(1), Lie::Alter, &rng);
-        let message = crate::raft::Message::TimeoutNow { term: 3 };
-        let lies: Vec<_> = (0..50)
-            .map(|_| liar.say::<Raft>(NodeId(2), message.clone()).expect("he speaks"))
-            .collect();
-        assert!(lies.iter().all(|lie| *lie != message), "{lies:?}");
-        liar.lie = Lie::SilentHalf;
-        let hears = |liar: &mut Liar, node| liar.say::<Raft>(NodeId(node), message.clone()).is_some();
-        assert_eq!([2, 3].map(|node| hears(&mut liar, node)), [false, true]);
+    fn each_strategy_deceives_the_nodes_that_it_names() {
+        // Whether each message that n2 and n3 receive is true.
+        let cases: [(Lie, [&[bool]; 2]); 7] = [
+            (Lie::Silent, [&[], &[]]),
+            (Lie::SilentHalf, [&[], &[true]]),
+            (Lie::Alter, [&[false], &[false]]),
+            (Lie::AlterHalf, [&[false], &[true]]),
+            (Lie::Forge, [&[false], &[false]]),
+            (Lie::Equivocate, [&[false], &[true]]),
+            (Lie::Contradict, [&[false, true], &[true, false]]),
+        ];
+        let truth = Message::TimeoutNow { term: 3 };
+        for (lie, expected) in cases {
+            let mut liar = Liar::<Raft>::new(lie, &ChaCha8Rng::seed_from_u64(7));
+            let heard = [2, 3].map(|node| {
+                let mut out = Vec::new();
+                liar.send(NodeId(node), truth.clone(), &mut out);
+                let is_true = |output| matches!(output, Output::Send { message, .. } if message == truth);
+                out.into_iter().map(is_true).collect::<Vec<_>>()
+            });
+            assert_eq!(heard, expected, "{lie}");
+        }
     }
 }

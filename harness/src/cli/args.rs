@@ -241,6 +241,14 @@ pub struct TestArgs {
     /// run, such as `shrink` writes, real processes repeat it step by step.
     #[arg(long, env = "PERJURY_PLAN", value_name = "FILE")]
     pub plan: Option<PathBuf>,
+    /// Nodes that lie under `--nemesis traitors`, and how, comma-separated: `n1=equivocate,n4`. Drawn if not given.
+    #[arg(
+        long = "traitor",
+        env = "PERJURY_TRAITOR",
+        value_name = "NODE[=STRATEGY]",
+        value_delimiter = ','
+    )]
+    pub traitors: Vec<super::traitors::TraitorArg>,
     /// Try what the system promises nothing about: more traitors than the nodes can bear.
     #[arg(long = "unsafe", env = "PERJURY_UNSAFE")]
     pub unsafe_: bool,

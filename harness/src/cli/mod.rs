@@ -35,6 +35,7 @@ mod shrink;
 mod spec;
 mod store;
 mod test;
+mod traitors;
 mod transactions;
 mod verdict;
 

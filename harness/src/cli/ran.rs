@@ -111,6 +111,7 @@ impl Ready {
             stop_on_violation: record.stop_on_violation,
             seed: record.seed,
             once: record.description.is_some() || record.maelstrom,
+            has_traitors: !record.traitors.is_empty(),
             ..Options::default()
         };
         if let Some(description) = foreign::recorded(record)? {

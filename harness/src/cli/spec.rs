@@ -7,8 +7,7 @@ use std::path::Path;
 
 use clap::Parser as _;
 use perjury_checker::quorum::Promise;
-use perjury_nemesis::menu::TRAITORS;
-use perjury_nemesis::{Class, Nemesis, Node, Plan, stream};
+use perjury_nemesis::{Class, Nemesis, Plan, stream};
 use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
 use perjury_simulator::Case;
 use perjury_systems::registry::{self, SYSTEMS, System};
@@ -112,7 +111,7 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
                 .map_err(|error| usage(error.to_string()))?
         }
     };
-    let traitors = traitors(args, nodes, &nemesis, seed)?;
+    let traitors = super::traitors::choose(args, nodes, &nemesis, seed)?;
     let started_at = Timestamp::now();
     let nemesis: Vec<String> = match nemesis.to_string().as_str() {
         "none" => Vec::new(),
@@ -213,6 +212,7 @@ pub fn overruled(args: &TestArgs) -> Vec<&'static str> {
         ("--system", args.system != usual.system),
         ("--workload", args.workload != usual.workload),
         ("--nemesis", args.nemesis != usual.nemesis),
+        ("--traitor", !args.traitors.is_empty()),
         ("--nodes", args.nodes != usual.nodes),
         ("--concurrency", args.concurrency != usual.concurrency),
         ("--rate", args.rate != usual.rate),
@@ -369,39 +369,6 @@ pub fn never_planned(record: &TestRecord) -> Vec<&'static str> {
     asked.into_iter().filter(|kind| !planned.contains(kind)).collect()
 }
 
-/// Who lies, and how: as many as the system bears, or one if it bears none and the user wants to see what becomes of it.
-fn traitors(
-    args: &TestArgs,
-    nodes: u16,
-    nemesis: &Nemesis,
-    seed: u64,
-) -> Result<BTreeMap<Node, String>, Trouble> {
-    if !nemesis.has_traitors() {
-        return Ok(BTreeMap::new());
-    }
-    let name = args.maelstrom.as_ref().unwrap_or(&args.system);
-    let Some(system) = registry::system(name).filter(|_| args.maelstrom.is_none()) else {
-        return Err(Trouble::Usage(format!(
-            "only the nodes of bundled systems can be made to lie, and {name} is none"
-        )));
-    };
-    let bears = (system.bears)(nodes);
-    if bears == 0 && !args.unsafe_ {
-        return Err(Trouble::Usage(format!(
-            "{} with {} nodes promises nothing if one of them lies: --unsafe shows what becomes of it; om and sm bear traitors",
-            args.system, nodes
-        )));
-    }
-    // Beside other faults there is room for a node that is down: all that may fail are not traitors then.
-    let alone = nemesis.to_string() == TRAITORS;
-    let traitors = if alone { bears } else { bears.saturating_sub(1) };
-    let drawn = perjury_simulator::draw_traitors(traitors.max(1), nodes, seed);
-    Ok(drawn
-        .into_iter()
-        .map(|(node, lie)| (Node(node.0), lie.to_string()))
-        .collect())
-}
-
 fn class(target: TargetArg) -> Class {
     match target {
         TargetArg::One => Class::One,
@@ -437,6 +404,9 @@ fn command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
     }
     add("workload", &workload);
     add("nemesis", &args.nemesis.join(","));
+    for traitor in &args.traitors {
+        add("traitor", traitor);
+    }
     add("nodes", &nodes);
     add("concurrency", &args.concurrency);
     add("rate", &args.rate);

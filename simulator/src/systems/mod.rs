@@ -5,6 +5,7 @@ mod commit;
 mod gossip;
 mod nwr;
 mod paxos;
+mod pbft;
 mod raft;
 mod zab;
 

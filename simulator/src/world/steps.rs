@@ -215,6 +215,9 @@ impl<R: Replica, A> World<R, A> {
         let node = Node(place as u16 + 1);
         self.observe(place);
         self.cued(place);
+        while let Some(lie) = self.machines[place].driver.as_mut().and_then(Driver::take_lie) {
+            self.describe(place, Topic::Step, |_| format!("{lie:?}"));
+        }
         let mut out = std::mem::take(&mut self.out);
         let mut carried_out = 0u64;
         let mut doom = None;

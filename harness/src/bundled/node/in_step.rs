@@ -201,6 +201,9 @@ impl<R: Replica> InStep<R> {
                     trace.record(turn.at, what);
                 }
             }
+            while let Some(lie) = self.driver.take_lie() {
+                trace.record_lie(turn.at, &lie);
+            }
             trace
                 .flush()
                 .map_err(|error| (EXIT_DISK, format!("cannot write the trace: {error}")))?;

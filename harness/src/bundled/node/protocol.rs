@@ -355,6 +355,9 @@ impl<R: Replica> Protocol<R> {
                     trace.record(at, what);
                 }
             }
+            while let Some(lie) = self.driver.take_lie() {
+                trace.record_lie(at, &lie);
+            }
             trace
                 .flush()
                 .map_err(|error| (EXIT_DISK, format!("cannot write the trace: {error}")))?;

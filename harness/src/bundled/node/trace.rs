@@ -1,7 +1,7 @@
 //! What a replica did, line by line, for invariants that are checked after the run.
 //!
 //! Each line is `{"at":…,"trace":…}`; `at` is the machine's wall clock in nanoseconds, never bent, so that the
-//! files of several nodes can be merged.
+//! files of several nodes can be merged. A traitor also writes its lies, as `{"at":…,"lie":"…"}`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -42,6 +42,11 @@ impl TraceFile {
             Ok(()) => self.buffer.push(b'\n'),
             Err(_) => self.buffer.truncate(before),
         }
+    }
+
+    pub fn record_lie(&mut self, at: Duration, lie: &dyn std::fmt::Debug) {
+        let line = serde_json::json!({ "at": at.as_nanos() as u64, "lie": format!("{lie:?}") });
+        self.buffer.extend(format!("{line}\n").bytes());
     }
 
     pub fn flush(&mut self) -> io::Result<()> {

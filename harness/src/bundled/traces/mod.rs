@@ -64,7 +64,7 @@ fn judge_as<R: Replica>(
     // A stable sort: what one node wrote stays in its order.
     lines.sort_by_key(|line| line.at);
     for line in &lines {
-        if let Some(observation) = R::observation(&line.trace) {
+        if let Some(observation) = line.trace().and_then(R::observation) {
             let at = line.at.saturating_sub(began.as_nanos() as u64);
             observed.push((at, perjury_nemesis::Node(line.node.0), observation));
         }
@@ -94,7 +94,9 @@ fn judged<R: Replica>(
         finding(Verdict::Invalid, sentence, steps, vec![witness])
     };
     for (position, line) in lines.iter().enumerate() {
-        if let Err(breach) = judge.observe(line.node, &line.trace) {
+        if let Entry::Trace(trace) = &line.entry
+            && let Err(breach) = judge.observe(line.node, trace)
+        {
             let seconds = Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64();
             let sentence = format!("At {seconds:.3} s {breach}.");
             let told = told_of::<R>(&lines[..=position], began, story, &breach, &sentence);
@@ -152,7 +154,7 @@ fn told_of<R: Replica>(
             node: Node(line.node.0),
             topic: Topic::Step,
             text: String::new(),
-            narration: R::narrate(&line.trace),
+            narration: line.trace().and_then(R::narrate),
         };
         let lines: Vec<Described> = (0..).zip(lines).map(describe).collect();
         return tell_transaction(&lines, subject);
@@ -161,7 +163,10 @@ fn told_of<R: Replica>(
         event: position as u64,
         seconds: Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64(),
         node: line.node.to_string(),
-        text: format!("{:?}", line.trace),
+        text: match &line.entry {
+            Entry::Trace(trace) => format!("{trace:?}"),
+            Entry::Lie(lie) => lie.clone(),
+        },
     });
     chosen(steps, story, sentence)
 }
@@ -196,7 +201,21 @@ pub fn retold(system: &str, lines: &[Described], subject: Option<&str>, sentence
 struct Line<T> {
     at: u64,
     node: NodeId,
-    trace: T,
+    entry: Entry<T>,
+}
+
+impl<T> Line<T> {
+    fn trace(&self) -> Option<&T> {
+        match &self.entry {
+            Entry::Trace(trace) => Some(trace),
+            Entry::Lie(_) => None,
+        }
+    }
+}
+
+enum Entry<T> {
+    Trace(T),
+    Lie(String),
 }
 
 /// Adds a node's traces. A line that was cut short when the node was killed is left out; the next incarnation
@@ -205,7 +224,8 @@ fn read<T: DeserializeOwned>(node: NodeId, path: &Path, lines: &mut Vec<Line<T>>
     #[derive(Deserialize)]
     struct Raw<T> {
         at: u64,
-        trace: T,
+        trace: Option<T>,
+        lie: Option<String>,
     }
     let file = match File::open(path) {
         Ok(file) => file,
@@ -213,8 +233,10 @@ fn read<T: DeserializeOwned>(node: NodeId, path: &Path, lines: &mut Vec<Line<T>>
         Err(error) => return Err(error),
     };
     for line in BufReader::new(file).split(b'\n') {
-        if let Ok(Raw { at, trace }) = serde_json::from_slice(&line?) {
-            lines.push(Line { at, node, trace });
+        if let Ok(Raw { at, trace, lie }) = serde_json::from_slice(&line?)
+            && let Some(entry) = trace.map(Entry::Trace).or(lie.map(Entry::Lie))
+        {
+            lines.push(Line { at, node, entry });
         }
     }
     Ok(())

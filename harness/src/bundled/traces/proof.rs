@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use perjury_simulator::spoken::{named, spoken};
+use perjury_simulator::spoken::{Lie, named, spoken};
 
 /// Sentences of a story at most.
 const SENTENCES: usize = 8;
@@ -74,6 +74,8 @@ pub(super) fn chosen(
             }
         }
     };
+    let lies = lies(broken, before);
+    add(&mut lies.into_iter().map(|place| breaking + place), SENTENCES);
     let akin = akin(broken, before, story, sentence);
     add(
         &mut akin.into_iter().map(|place| breaking + place),
@@ -83,6 +85,21 @@ pub(super) fn chosen(
     add(&mut (breaking..steps.len()).filter(wanted), SENTENCES);
     places.sort_unstable();
     places.iter().rev().map(|place| steps[*place].told()).collect()
+}
+
+/// The lies that most likely caused the breach: the last one that the breaking node was told, and the last one whose
+/// falsified values the breaking steps name.
+fn lies(broken: &[Step], before: &[Step]) -> Vec<usize> {
+    let values: Vec<(String, String)> = broken.iter().flat_map(|step| named(&step.text)).collect();
+    let lies = || {
+        before
+            .iter()
+            .enumerate()
+            .filter_map(|(place, step)| Some((place, Lie::parse(&step.text)?)))
+    };
+    let told = lies().find(|(_, lie)| broken.iter().any(|step| step.node == lie.to));
+    let named = lies().find(|(_, lie)| lie.said.iter().any(|value| values.contains(value)));
+    told.into_iter().chain(named).map(|(place, _)| place).collect()
 }
 
 /// If a read broke it: when it was asked for, and the newest write that was acknowledged before.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_generals::planted::{PLANTED, Planted};
+use perjury_generals::rules::Mistake;
 use perjury_generals::{
     Agreement, Broken, Campaign, Condition, Messages, Outcome as Agreed, Strategy, Tally,
 };
@@ -115,13 +116,21 @@ fn campaign(
     seed: u64,
 ) -> Result<(Campaign, Option<&'static Planted>), Trouble> {
     let usage = |problem: String| Trouble::Usage(problem);
+    if !args.traitors.is_empty() {
+        return Err(usage(format!(
+            "{} tries every set of traitors, so --traitor does not apply: use --set traitors=N and --set strategy=NAME",
+            protocol.name
+        )));
+    }
     let planted = planted(args, protocol)?;
     let mut settings: BTreeMap<&str, &str> = args
         .settings
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    let generals = planted.map_or(args.nodes.unwrap_or(spec::NODES), |planted| planted.generals);
+    let generals = args
+        .nodes
+        .unwrap_or(planted.map_or(spec::NODES, |planted| planted.generals));
     let bears = match protocol.messages {
         Messages::Oral => (usize::from(generals) - 1) / 3,
         Messages::Signed => usize::from(generals).saturating_sub(2),
@@ -181,7 +190,7 @@ fn campaign(
         seed,
     };
     match campaign.too_few() {
-        Some(why) if !args.unsafe_ && planted.is_none() => {
+        Some(why) if !args.unsafe_ && campaign.mistake != Some(Mistake::GuardMissing) => {
             Err(usage(format!("{why} (--unsafe tries it all the same)")))
         }
         _ => Ok((campaign, planted)),

@@ -1,0 +1,102 @@
+//! The traitors of a test: those that `--traitor` names, or as many as the system tolerates, drawn from the seed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use perjury_nemesis::{Nemesis, Node};
+use perjury_simulator::draw_traitors;
+use perjury_systems::registry;
+use perjury_systems::replica::NodeId;
+use perjury_systems::traitor::Lie;
+
+use super::Trouble;
+use super::args::TestArgs;
+
+/// A value of `--traitor`: `n2`, or `n2=equivocate`.
+#[derive(Clone, Copy, Debug)]
+pub struct TraitorArg {
+    node: NodeId,
+    lie: Option<Lie>,
+}
+
+impl FromStr for TraitorArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (node, lie) = match text.split_once('=') {
+            Some((node, lie)) => (node, Some(lie.trim().parse()?)),
+            None => (text, None),
+        };
+        let number = node
+            .trim()
+            .strip_prefix('n')
+            .and_then(|number| number.parse().ok());
+        let node = NodeId(number.ok_or("give a node, with or without a strategy: n2, n2=equivocate")?);
+        Ok(TraitorArg { node, lie })
+    }
+}
+
+impl fmt::Display for TraitorArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.lie {
+            Some(lie) => write!(f, "{}={lie}", self.node),
+            None => write!(f, "{}", self.node),
+        }
+    }
+}
+
+/// Chooses the traitors and their strategies. More than the system tolerates need `--unsafe`.
+pub fn choose(
+    args: &TestArgs,
+    nodes: u16,
+    nemesis: &Nemesis,
+    seed: u64,
+) -> Result<BTreeMap<Node, String>, Trouble> {
+    let refuse = |problem: String| Err(Trouble::Usage(problem));
+    if !nemesis.has_traitors() {
+        return match args.traitors[..] {
+            [] => Ok(BTreeMap::new()),
+            _ => refuse("--traitor needs `traitors` in --nemesis".to_owned()),
+        };
+    }
+    let name = args.maelstrom.as_ref().unwrap_or(&args.system);
+    let Some(system) = registry::system(name).filter(|_| args.maelstrom.is_none()) else {
+        return refuse(format!(
+            "only nodes of bundled systems can be made to lie, not those of {name}"
+        ));
+    };
+    let tolerated = (system.bears)(nodes);
+    let strategies = draw_traitors(nodes, nodes, seed);
+    let mut traitors = BTreeMap::new();
+    for TraitorArg { node, lie } in &args.traitors {
+        let Some(drawn) = strategies.get(node) else {
+            return refuse(format!("--traitor {node}: the nodes are n1 to n{nodes}"));
+        };
+        if traitors.insert(*node, lie.unwrap_or(*drawn)).is_some() {
+            return refuse(format!("--traitor names {node} twice"));
+        }
+    }
+    if traitors.is_empty() {
+        traitors = draw_traitors(tolerated.max(1), nodes, seed);
+        if tolerated == 0 {
+            // A control has to lie: silence is no worse than a crash.
+            traitors.values_mut().for_each(|lie| *lie = Lie::Mixed);
+        }
+    }
+    let count = traitors.len() as u16;
+    if count > tolerated && !args.unsafe_ {
+        let remedy = match system.nodes_for_traitors(count) {
+            Some(needed) => format!("that takes {needed} nodes"),
+            None => "pbft, om and sm tolerate traitors".to_owned(),
+        };
+        let lie = if count == 1 { "lies" } else { "lie" };
+        return refuse(format!(
+            "{name} with {nodes} nodes promises nothing if {count} of them {lie}: {remedy}; --unsafe runs the test all the same"
+        ));
+    }
+    Ok(traitors
+        .into_iter()
+        .map(|(node, lie)| (Node(node.0), lie.to_string()))
+        .collect())
+}

@@ -1,0 +1,132 @@
+//! PBFT in simulation: its invariants, its timer, and what campaigns draw of it.
+
+use std::collections::BTreeMap;
+
+use perjury_systems::pbft::{self, Pbft, Timer};
+use perjury_systems::replica::Cluster;
+use rand_chacha::ChaCha8Rng;
+
+use super::{Drawing, Drawn, Simulated};
+use crate::setup::Setup;
+use crate::swarm::moments::Event::{Message, Step};
+use crate::swarm::moments::Moment;
+use crate::swarm::{percent, pick};
+use crate::world::{Invariants, Strike};
+
+impl Simulated for Pbft {
+    // A quorum is more than a majority, and traitors among it may say nothing.
+    fn majority_serves(_: &Cluster) -> bool {
+        false
+    }
+
+    // What a node has forgotten it may contradict: it would be one more traitor.
+    fn survives_a_lost_disk(_: &Cluster) -> bool {
+        false
+    }
+
+    fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
+        Box::new(pbft::invariants::Watch::new(cluster))
+    }
+
+    fn timer(name: &str) -> Option<Timer> {
+        match name {
+            "heartbeat" => Some(Timer::Tick),
+            _ => None,
+        }
+    }
+}
+
+impl Drawn for Pbft {
+    const DRAWING: Drawing = Drawing {
+        workloads: &[
+            "cas", "cas", "register", "register", "append", "append", "counter", "set",
+        ],
+        steps: STEPS,
+        moments: MOMENTS,
+        settings: draw_settings,
+    };
+}
+
+const STEPS: &[&str] = &[
+    "PrePrepared",
+    "Prepared",
+    "Executed",
+    "Checkpointed",
+    "LeftView",
+    "EnteredView",
+    "Stable",
+    "StateInstalled",
+    "Recovered",
+];
+
+const MOMENTS: &[Moment] = &[
+    // A replica that is out of reach as soon as it has executed something: the others may not know.
+    Moment {
+        name: "execute",
+        strikes: &[
+            (Step("Executed"), Strike::CutOff),
+            (Step("Executed"), Strike::KillAfter),
+            (Step("Prepared"), Strike::CutOff),
+            (Message("Commit"), Strike::CutOff),
+            (Message("Commit"), Strike::KillAfter),
+        ],
+        heal_ms: &[150, 400, 1_000],
+        every_ms: &[150, 400],
+        nodes: &[4, 4, 5, 7],
+        hectic: true,
+    },
+    // A view that ends or begins while messages are under way.
+    Moment {
+        name: "view",
+        strikes: &[
+            (Step("EnteredView"), Strike::CutOff),
+            (Step("EnteredView"), Strike::KillAfter),
+            (Step("LeftView"), Strike::CutOffLeader),
+            (Message("NewView"), Strike::CutOff),
+            (Message("PrePrepare"), Strike::CutOff),
+            (Message("PrePrepare"), Strike::KillAfter),
+        ],
+        heal_ms: &[60, 150, 400],
+        every_ms: &[150, 400],
+        nodes: &[4, 4, 5, 7],
+        hectic: true,
+    },
+    // A crash between a checkpoint, its announcement and the compaction of the log.
+    Moment {
+        name: "checkpoint",
+        strikes: &[
+            (Message("Checkpoint"), Strike::KillAfter),
+            (Step("Stable"), Strike::KillAfter),
+            (Step("Stable"), Strike::CutOffLeader),
+            (Step("StateInstalled"), Strike::KillAfter),
+            (Step("StateInstalled"), Strike::CutOffLeader),
+        ],
+        heal_ms: &[5, 150, 400],
+        every_ms: &[150, 400],
+        nodes: &[4, 4, 5, 7],
+        hectic: false,
+    },
+];
+
+/// Settings that are legal together.
+fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
+    let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
+    let given = |name: &str| setup.settings.contains_key(name);
+    let heartbeat: u64 = if hectic { 20 } else { pick(rng, &[20, 50, 100]) };
+    let timeout = heartbeat * pick(rng, &[4, 6, 10]);
+    if !given("heartbeat-ms") && !given("view-timeout-ms") {
+        drawn.insert("heartbeat-ms", heartbeat.to_string());
+        drawn.insert("view-timeout-ms", timeout.to_string());
+    }
+    let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
+        if percent(rng, chance) {
+            drawn.insert(name, pick(rng, choices).to_owned());
+        }
+    };
+    some(70, "snapshot-every", &["1", "2", "5", "20", "100"]);
+    some(40, "max-batch", &["1", "2", "8"]);
+    some(40, "chunk-bytes", &["256", "1024", "4096"]);
+    some(20, "session-capacity", &["3", "100"]);
+    some(25, "request-timeout-ms", &["300", "600"]);
+    drawn
+}

@@ -1,0 +1,200 @@
+//! Invariants of the correct replicas, whatever the traitors do (Castro and Liskov 2002, §4.3 to §4.5). They need only
+//! traces, so runs of real processes are judged too.
+
+use std::collections::BTreeMap;
+
+use super::crypto::Digest;
+use super::types::{Seq, Timestamp, Trace, Vote};
+use super::{Pbft, quorum_of};
+use crate::breach::{Breach, Invariants, Judge};
+use crate::node_map::NodeMap;
+use crate::replica::{Cluster, Lsn, NodeId};
+
+type Name = (&'static str, &'static str);
+
+const ONE_BATCH: Name = ("B-I1", "one prepared batch per sequence number and view");
+const AGREEMENT: Name = ("B-I2", "agreement");
+const SAME_STATE: Name = ("B-I3", "equal states");
+const ONCE: Name = ("B-I4", "executed once");
+const SURVIVES: Name = ("B-I5", "committed batches survive view changes");
+const COMMITTED: Name = ("B-I6", "only committed batches are executed");
+const STABLE: Name = ("B-I7", "a quorum holds a stable checkpoint");
+
+/// The steps of correct replicas at one sequence number.
+#[derive(Clone, Debug, Default)]
+struct Facts {
+    prepared: Vec<(Vote, NodeMap<()>)>,
+    executed: Option<(NodeId, Digest)>,
+    state: Option<(NodeId, u64)>,
+    holders: NodeMap<()>,
+    stable_at: Option<NodeId>,
+}
+
+impl Facts {
+    /// The votes for the executed batch that enough correct replicas prepared.
+    fn certificates(&self, needed: usize) -> impl Iterator<Item = &Vote> {
+        let executed = self.executed.map(|(_, digest)| digest);
+        self.prepared
+            .iter()
+            .filter(move |(vote, nodes)| Some(vote.digest) == executed && nodes.len() >= needed)
+            .map(|(vote, _)| vote)
+    }
+}
+
+/// The observer of a cluster's traces.
+#[derive(Clone, Debug, Default)]
+pub struct Watch {
+    traitors: Vec<NodeId>,
+    /// The correct replicas that any quorum contains.
+    needed: usize,
+    facts: BTreeMap<Seq, Facts>,
+    applied: BTreeMap<(NodeId, Timestamp), Seq>,
+    /// Sequence numbers whose quorums are still to be counted; that needs the traces of all nodes up to then.
+    uncounted: Vec<Seq>,
+}
+
+impl Watch {
+    /// Watches a cluster that has not started.
+    pub fn new(cluster: &Cluster) -> Self {
+        Watch {
+            traitors: cluster.traitors.keys().copied().collect(),
+            needed: quorum_of(cluster.nodes.len()).saturating_sub(cluster.traitors.len()),
+            ..Watch::default()
+        }
+    }
+
+    fn at(&mut self, seq: Seq) -> &mut Facts {
+        self.facts.entry(seq).or_default()
+    }
+
+    fn check_state(&mut self, node: NodeId, seq: Seq, hash: u64) -> Result<(), (Name, String)> {
+        match *self.at(seq).state.get_or_insert((node, hash)) {
+            (_, known) if known == hash => Ok(()),
+            (other, _) => Err((
+                SAME_STATE,
+                format!("its state after seq {seq} differs from that of {other}"),
+            )),
+        }
+    }
+
+    fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), (Name, String)> {
+        let needed = self.needed;
+        match *trace {
+            Trace::Recovered { seq, hash } | Trace::StateInstalled { seq, hash } => {
+                self.check_state(node, seq, hash)?
+            }
+            Trace::PrePrepared(Vote { view, seq, digest }) => {
+                if let Some(old) = self
+                    .at(seq)
+                    .certificates(needed)
+                    .find(|old| old.view < view && old.digest != digest)
+                {
+                    let what = format!(
+                        "it accepted digest {digest:?} for seq {seq} in view {view}, but digest {:?} was committed in view {}",
+                        old.digest, old.view
+                    );
+                    return Err((SURVIVES, what));
+                }
+            }
+            Trace::Prepared(vote @ Vote { view, seq, digest }) => {
+                let prepared = &mut self.at(seq).prepared;
+                match prepared.iter_mut().find(|(known, _)| known.view == view) {
+                    None => prepared.push((vote, [(node, ())].into_iter().collect())),
+                    Some((known, nodes)) if *known == vote => {
+                        nodes.insert(node, ());
+                    }
+                    Some((Vote { digest: other, .. }, _)) => {
+                        let what = format!(
+                            "digest {digest:?} and digest {other:?} are both prepared for seq {seq} in view {view}"
+                        );
+                        return Err((ONE_BATCH, what));
+                    }
+                }
+            }
+            Trace::Executed { seq, digest, hash } => {
+                let (first, known) = *self.at(seq).executed.get_or_insert((node, digest));
+                if known != digest {
+                    let what = format!(
+                        "it executed digest {digest:?} at seq {seq}, and {first} executed digest {known:?}"
+                    );
+                    return Err((AGREEMENT, what));
+                }
+                self.uncounted.extend((first == node).then_some(seq));
+                self.check_state(node, seq, hash)?;
+            }
+            Trace::Applied {
+                seq,
+                client,
+                timestamp,
+            } => {
+                let first = *self.applied.entry((client, timestamp)).or_insert(seq);
+                if first != seq {
+                    return Err((
+                        ONCE,
+                        format!("a request of {client} took effect at seq {first} and at seq {seq}"),
+                    ));
+                }
+            }
+            Trace::Checkpointed { seq } => {
+                self.at(seq).holders.insert(node, ());
+            }
+            Trace::Stable { seq } => {
+                self.at(seq).stable_at = Some(node);
+                self.uncounted.push(seq);
+            }
+            Trace::LeftView { .. } | Trace::EnteredView { .. } => {}
+        }
+        Ok(())
+    }
+}
+
+impl Judge<Trace> for Watch {
+    fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+        if self.traitors.contains(&node) {
+            return Ok(());
+        }
+        self.check(node, trace)
+            .map_err(|(name, what)| Breach::new(name, node, what))
+    }
+
+    fn finish(&mut self) -> Result<(), Breach> {
+        let needed = self.needed;
+        while let Some(seq) = self.uncounted.pop() {
+            let facts = self.at(seq);
+            if let Some((node, digest)) = facts.executed
+                && needed > 0
+                && facts.certificates(needed).next().is_none()
+            {
+                let what = format!(
+                    "it executed digest {digest:?} at seq {seq}, which fewer than {needed} correct replicas had prepared"
+                );
+                return Err(Breach::new(COMMITTED, node, what));
+            }
+            if let Some(node) = facts.stable_at.filter(|_| facts.holders.len() < needed) {
+                let what = format!(
+                    "it discarded its log up to seq {seq}, though fewer than {needed} correct replicas held that checkpoint"
+                );
+                return Err(Breach::new(STABLE, node, what));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Invariants<Pbft> for Watch {
+    fn observe(&mut self, node: NodeId, _: &Pbft, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
+        for trace in traces {
+            Judge::observe(self, node, trace)?;
+        }
+        // The simulator shows steps in causal order, so nothing is still to come.
+        self.finish()
+    }
+
+    fn stopped(&mut self, _: NodeId) {}
+
+    fn wiped(&mut self, _: NodeId) {}
+
+    fn full(&mut self, _: &BTreeMap<NodeId, &Pbft>) -> Result<(), Breach> {
+        Ok(())
+    }
+}

@@ -1,0 +1,22 @@
+//! Mistakes in requests and replies.
+
+crate::rules::planted_bugs! { "pbft":
+    B26 more Easy "client-accepts-one-reply":
+        "believes the first reply instead of waiting for f + 1 equal ones",
+        source: "Castro and Liskov 2002, §4.2",
+        test: "register" under "traitors",
+        finding: "linearizability",
+        mistake: RepliesNeeded(|_| 1);
+    B29 more Medium "request-not-authenticated":
+        "accepts requests from the primary without checking their MACs",
+        source: "Castro and Liskov 2002, §4.3",
+        test: "append" under "traitors",
+        finding: "linearizability",
+        mistake: AcceptsRequests(|_| true);
+    B30 more Easy "executed-twice":
+        "executes a request again that a new primary proposes again",
+        source: "Castro and Liskov 2002, §4.3",
+        test: "counter" under "traitors,partition" at "view",
+        finding: "a request executed twice (B-I4)",
+        mistake: Executes(|_| true);
+}

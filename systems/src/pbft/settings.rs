@@ -1,0 +1,70 @@
+//! PBFT's options, as `name=value`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::types::Seq;
+use crate::replica::ConfigError;
+use crate::settings::{setting, settings, shared};
+
+/// Checkpoint intervals between the water marks.
+pub(super) const WINDOW_CHECKPOINTS: u64 = 3;
+
+settings! { "pbft":
+    heartbeat: Duration = setting!("heartbeat-ms", 50, milliseconds(1, 60_000),
+        "How often nodes report their progress to each other, and lost messages are sent again.");
+    view_timeout: Duration = setting!("view-timeout-ms", 500,
+        milliseconds(4, 600_000, "at least four times heartbeat-ms"),
+        "How long a request may wait before the primary is replaced; doubled after every f + 1 view changes in a row.");
+    max_batch: usize = setting!("max-batch", 64, number(1, 10_000), "The most requests that are decided at once.");
+    checkpoint_every: Seq = setting!("snapshot-every", 32, number(1, 1_000_000),
+        "After so many batches replicas take a checkpoint, and discard the log once a quorum has the same one.");
+    chunk_bytes: usize = setting!("chunk-bytes", 65_536, number(1, 16_777_216),
+        "The bytes of one piece of a state that is sent to another node.");
+    request_timeout: Duration = shared::REQUEST_TIMEOUT;
+    session_capacity: usize = shared::SESSION_CAPACITY;
+}
+
+impl Settings {
+    /// Reads the options that were given; those that were not have their defaults.
+    ///
+    /// # Errors
+    /// An unknown option, a value out of range, or options that contradict each other, with what would be right.
+    pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
+        let settings = Settings::read(given)?;
+        if settings.view_timeout < 4 * settings.heartbeat {
+            return Err(ConfigError(format!(
+                "view-timeout-ms={} is less than four times heartbeat-ms={}: a primary would be replaced before a lost \
+                 message is sent again; raise the one or lower the other",
+                settings.view_timeout.as_millis(),
+                settings.heartbeat.as_millis()
+            )));
+        }
+        Ok(settings)
+    }
+
+    /// The distance between the low and the high water mark (L in the paper).
+    pub(super) fn window(&self) -> Seq {
+        WINDOW_CHECKPOINTS * self.checkpoint_every
+    }
+
+    /// The view time-out in heartbeats.
+    pub(super) fn view_timeout_ticks(&self) -> u64 {
+        self.view_timeout.as_millis().div_ceil(self.heartbeat.as_millis()) as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_option_is_refused_with_what_would_be_right() {
+        let cases = [
+            ("hartbeat-ms=5", "heartbeat-ms"),
+            ("snapshot-every=0", "1 to 1000000"),
+            ("heartbeat-ms=200", "four times heartbeat-ms"),
+        ];
+        crate::settings::assert_refused(Settings::parse, &cases);
+    }
+}
