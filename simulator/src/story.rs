@@ -81,7 +81,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     // One sentence says what is left out.
     let room = most.saturating_sub(told.len() + 1);
     let (chosen, left_out) = match outcome.violations.iter().find_map(Violation::subject) {
-        Some(subject) if sentences.len() > room => {
+        Some(subject) if sentences.len() > room || (!written && most < usize::MAX) => {
             let chosen = of_transaction(&lines, subject, room);
             let others = sentences.len() - chosen.len();
             (chosen, Some(format!("left out: {others} other steps")))
