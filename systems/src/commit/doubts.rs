@@ -85,7 +85,7 @@ impl Commit {
             let Some(doubt) = self.doubts.get_mut(&tx) else {
                 continue;
             };
-            doubt.pause = back_off(doubt.pause, self.settings.retry);
+            doubt.pause = back_off(doubt.pause, &self.settings);
             doubt.at = cx.now + doubt.pause;
             let alone = own.and_then(|stage| self.rules.decides_alone(stage, doubt.restarted));
             let uncertain = doubt.answers.len();

@@ -4,18 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::types::{Message, Record, Steps, Trace, Tx};
-use super::{Commit, Cx};
+use super::{Commit, Cx, Settings};
 use crate::api::MicroOp;
 use crate::replica::NodeId;
 use crate::rules::Gate;
 
-/// The longest time until somebody is told again. Who is down for long would otherwise be sent everything that was decided
-/// meanwhile, again and again.
-const LONGEST: Duration = Duration::from_millis(500);
-
-/// The pause before the next attempt: twice the last one, from `retry` up to a limit.
-pub(super) fn back_off(last: Duration, retry: Duration) -> Duration {
-    (last * 2).clamp(retry, LONGEST.max(retry))
+/// The pause before somebody is told or asked again: twice the last one, up to half of the time that a request may wait. Who is
+/// down for long would otherwise be sent everything that was decided meanwhile, again and again.
+pub(super) fn back_off(last: Duration, settings: &Settings) -> Duration {
+    (last * 2).min(settings.request_timeout / 2).max(settings.retry)
 }
 
 /// A decision that some participant may not know.
@@ -99,7 +96,7 @@ impl Commit {
         }
         // Thousands pile up while a participant is away: the more there are, the less often they are looked through.
         let retry = self.settings.retry;
-        let pause = back_off(retry * (self.telling.len() / 32) as u32, retry);
+        let pause = back_off(retry * (self.telling.len() / 32) as u32, &self.settings);
         self.retell_at = (!self.telling.is_empty()).then_some(cx.now + pause);
         let late = |(tx, telling): (&Tx, &Telling)| (telling.at <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.telling.iter().filter_map(late).collect();
@@ -110,7 +107,7 @@ impl Commit {
                 continue;
             }
             if let Some(telling) = self.telling.get_mut(&tx) {
-                telling.pause = back_off(telling.pause, self.settings.retry);
+                telling.pause = back_off(telling.pause, &self.settings);
                 telling.at = cx.now + telling.pause;
                 for (node, parts) in &telling.left {
                     cx.send(*node, outcome(tx, telling.commit, parts));
