@@ -1,6 +1,6 @@
 //! What has to hold of any bytes that are read as a history.
 
-use perjury_checker::formats::{Format, mark_as_own, open, read};
+use perjury_checker::formats::{FileFormat, mark_as_own, open, read_as};
 use perjury_checker::{Event, History, Value};
 
 /// Reads the bytes; whether they are a history.
@@ -8,9 +8,9 @@ use perjury_checker::{Event, History, Value};
 /// # Panics
 /// If the error names no line of the text or no mend, or if the history is another one after it was written and
 /// read again.
-pub fn judge(bytes: &[u8], format: Option<Format>) -> bool {
+pub fn judge(bytes: &[u8], format: Option<FileFormat>) -> bool {
     let lines = bytes.iter().filter(|byte| **byte == b'\n').count() as u64 + 1;
-    match read(bytes, format) {
+    match read_as(bytes, format) {
         Err(error) => {
             assert!((1..=lines).contains(&error.line), "{error} in {lines} lines");
             assert!(!error.problem.is_empty() && !error.mend.is_empty());
@@ -25,16 +25,16 @@ pub fn judge(bytes: &[u8], format: Option<Format>) -> bool {
             }
             let events = parsed.history.clone().into_events();
             if events.iter().all(shallow) {
-                let again = again(&events, Format::Jsonl).expect("what was written is a history");
+                let again = again(&events, FileFormat::Jsonl).expect("what was written is a history");
                 assert_eq!(again.into_events(), events);
-                assert!(self::again(&events, Format::Edn).is_some());
+                assert!(self::again(&events, FileFormat::Edn).is_some());
             }
             true
         }
     }
 }
 
-fn again(events: &[Event], format: Format) -> Option<History> {
+fn again(events: &[Event], format: FileFormat) -> Option<History> {
     let mut text = Vec::new();
     for event in events {
         let mut line = Vec::new();
@@ -44,7 +44,7 @@ fn again(events: &[Event], format: Format) -> Option<History> {
         }
         text.append(&mut line);
     }
-    let parsed = read(&text[..], Some(format)).ok()?;
+    let parsed = read_as(&text[..], Some(format)).ok()?;
     parsed.torn.is_none().then_some(parsed.history)
 }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{Format, write_event};
+use perjury_checker::formats::{FileFormat, write_event};
 use perjury_checker::generate::{Load, Recipe, linearizable, make_stale};
 use perjury_checker::models::Cell;
 use perjury_checker::{Event, History, Method, Options, Verdict, check};
@@ -358,7 +358,7 @@ impl Table {
             let (mut operations, mut slowest, mut invalid) = (0, (Duration::ZERO, String::new()), 0);
             for file in &files {
                 let text = std::fs::read_to_string(file).expect("a log");
-                let format = Format::detect(&text).expect("a known format");
+                let format = FileFormat::detect(&text).expect("a known format");
                 let history = format.read(text.as_bytes()).expect("a readable log").history;
                 let (cost, finding) = fastest(|| check(&history, &Cell::cas_register(), &options));
                 operations += history.operations.len() as u64;
@@ -435,7 +435,7 @@ impl Table {
         self.row("write history.jsonl", 500_000, &cost, 0, &size);
         let text = String::from_utf8(text).expect("JSON is UTF-8");
         let (cost, parsed) = fastest(|| {
-            Format::Jsonl
+            FileFormat::Jsonl
                 .read(text.as_bytes())
                 .expect("what was written can be read")
         });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{Format, read};
+use perjury_checker::formats::{FileFormat, read};
 use perjury_checker::generate::{Load, Recipe, linearizable, make_stale};
 use perjury_checker::models::{Cell, Model, ModelName, ModelOptions, Unsupported};
 use perjury_checker::{
@@ -248,7 +248,7 @@ fn every_name_of_a_model_and_of_a_format_is_understood() {
         assert_eq!(model.name().parse(), Ok(model));
         assert!(!model.describe().is_empty());
     }
-    for format in Format::ALL {
+    for format in FileFormat::ALL {
         assert_eq!(format.name().parse(), Ok(format));
         assert!(!format.describe().is_empty());
     }
@@ -259,7 +259,13 @@ fn every_name_of_a_model_and_of_a_format_is_understood() {
             .to_string()
             .contains("register, cas-register")
     );
-    assert!("xml".parse::<Format>().unwrap_err().to_string().contains("jsonl"));
+    assert!(
+        "xml"
+            .parse::<FileFormat>()
+            .unwrap_err()
+            .to_string()
+            .contains("jsonl")
+    );
 }
 
 const STALE_EDN: &str = "; a comment
@@ -294,22 +300,22 @@ fn each_format_is_detected_and_read_as_it_is_meant() {
     for (text, format, model, initial, verdict) in [
         (
             STALE_EDN,
-            Format::Edn,
+            FileFormat::Edn,
             ModelName::Register,
             Some(Value::Int(0)),
             Verdict::Invalid,
         ),
         (
             ETCD,
-            Format::EtcdLog,
+            FileFormat::EtcdLog,
             ModelName::CasRegister,
             None,
             Verdict::Invalid,
         ),
-        (KV, Format::KvLog, ModelName::KeyValue, None, Verdict::Valid),
+        (KV, FileFormat::KvLog, ModelName::KeyValue, None, Verdict::Valid),
         (
             ELLE_JSON,
-            Format::Json,
+            FileFormat::Json,
             ModelName::MultiRegister,
             None,
             Verdict::Valid,
@@ -317,13 +323,13 @@ fn each_format_is_detected_and_read_as_it_is_meant() {
         // It failed because it saw nil, and expected nil.
         (
             JSONL,
-            Format::Jsonl,
+            FileFormat::Jsonl,
             ModelName::CasRegister,
             None,
             Verdict::Invalid,
         ),
     ] {
-        assert_eq!(Format::detect(text), Some(format));
+        assert_eq!(FileFormat::detect(text), Some(format));
         let parsed = format.read(text.as_bytes()).unwrap();
         let options = ModelOptions {
             initial: initial.or(parsed.options.initial),
@@ -332,14 +338,14 @@ fn each_format_is_detected_and_read_as_it_is_meant() {
         let finding = model.check(&parsed.history, &options, &Options::default());
         assert_eq!(finding.verdict, verdict, "{format}: {}", finding.sentence);
     }
-    assert_eq!(Format::detect("<xml/>"), None);
-    assert_eq!(Format::detect(""), None);
+    assert_eq!(FileFormat::detect("<xml/>"), None);
+    assert_eq!(FileFormat::detect(""), None);
 }
 
 #[test]
 fn a_read_of_nil_says_nothing_in_knossos_files() {
     let text = STALE_EDN.replace(":value 0}", ":value nil}");
-    let parsed = Format::Edn.read(text.as_bytes()).unwrap();
+    let parsed = FileFormat::Edn.read(text.as_bytes()).unwrap();
     let finding = ModelName::Register.check(&parsed.history, &parsed.options, &Options::default());
     assert_eq!(finding.verdict, Verdict::Valid);
     let strict = ModelOptions::default();
@@ -397,29 +403,29 @@ fn what_is_no_history_is_refused_with_the_mend() {
 fn malformed_files_are_errors_with_the_line() {
     for (format, text, line) in [
         (
-            Format::Edn,
+            FileFormat::Edn,
             "[{:process 0, :type :invoke, :f :read}\n {:process 0}]",
             2,
         ),
-        (Format::Edn, "{:process 0\n{:process 1}\n", 1),
-        (Format::Edn, "[{:process 0, :type :invoke, :f :read}] 7", 1),
+        (FileFormat::Edn, "{:process 0\n{:process 1}\n", 1),
+        (FileFormat::Edn, "[{:process 0, :type :invoke, :f :read}] 7", 1),
         (
-            Format::Json,
+            FileFormat::Json,
             "[{\"process\": 0, \"type\": \"invoke\"},\n{\"process\": 1}]",
             1,
         ),
-        (Format::Edn, "{:process 0, :type :invoke, :f :read}\n7", 2),
+        (FileFormat::Edn, "{:process 0, :type :invoke, :f :read}\n7", 2),
         (
-            Format::Edn,
+            FileFormat::Edn,
             "{:process 1, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read}",
             2,
         ),
         (
-            Format::EtcdLog,
+            FileFormat::EtcdLog,
             "\nINFO  jepsen.util - 0\t:ok\t:write\t1\nINFO  jepsen.util - 1\t:invoke\t:read\tnil\n",
             2,
         ),
-        (Format::KvLog, "{:process -1, :type :ok, :f :get}", 1),
+        (FileFormat::KvLog, "{:process -1, :type :ok, :f :get}", 1),
     ] {
         let error = format.read(text.as_bytes()).unwrap_err();
         assert_eq!(error.line, line, "{error}");
@@ -441,7 +447,7 @@ fn judged(lines: &[&str], initial: Option<Value>) -> Finding {
     for (index, line) in lines.iter().enumerate() {
         text += &format!("{{\"index\":{index},\"time\":{},{line}}}\n", index * 10_000_000);
     }
-    let parsed = Format::Jsonl.read(text.as_bytes()).unwrap();
+    let parsed = FileFormat::Jsonl.read(text.as_bytes()).unwrap();
     let options = ModelOptions {
         initial,
         ..ModelOptions::default()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::Format;
+use perjury_checker::formats::FileFormat;
 use perjury_checker::models::{Cell, Model, Unsupported, VersionedRegister};
 use perjury_checker::{Finding, History, HistoryBuilder, Operation, Options, Outcome, Value, Verdict};
 use perjury_checker::{check, counter, models, quorum};
@@ -13,7 +13,7 @@ use perjury_checker::{check, counter, models, quorum};
 fn history(events: &[&str]) -> History {
     let line = |(index, event): (usize, &&str)| format!("{{\"index\":{index},\"time\":{index},{event}}}\n");
     let text: String = events.iter().enumerate().map(line).collect();
-    Format::Jsonl.read(text.as_bytes()).unwrap().history
+    FileFormat::Jsonl.read(text.as_bytes()).unwrap().history
 }
 
 /// Operations of key x, one after the other.

@@ -1,6 +1,6 @@
 //! Made histories are legal, planted violations are found whatever else happens, and every format says it all.
 
-use perjury_checker::formats::{Format, read};
+use perjury_checker::formats::{FileFormat, read_as};
 use perjury_checker::generate::{Generator, Load, Plant, Recipe};
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::models::ModelOptions;
@@ -79,11 +79,11 @@ fn what_is_written_is_read_again() {
                 ..recipe.clone()
             };
             for (format, recipe) in [
-                (Format::Jsonl, &recipe),
-                (Format::Json, &recipe),
-                (Format::Edn, &recipe),
-                (Format::KvLog, &recipe),
-                (Format::EtcdLog, &one_key),
+                (FileFormat::Jsonl, &recipe),
+                (FileFormat::Json, &recipe),
+                (FileFormat::Edn, &recipe),
+                (FileFormat::KvLog, &recipe),
+                (FileFormat::EtcdLog, &one_key),
             ] {
                 let events: Vec<Event> = Generator::new(recipe).collect();
                 let mut text = Vec::new();
@@ -94,21 +94,21 @@ fn what_is_written_is_read_again() {
                 if let Err(error) = written {
                     // Not every format has words for everything.
                     assert!(
-                        matches!(format, Format::KvLog | Format::EtcdLog),
+                        matches!(format, FileFormat::KvLog | FileFormat::EtcdLog),
                         "{format}: {error}"
                     );
                     continue;
                 }
-                let parsed = read(&text[..], Some(format)).unwrap();
+                let parsed = read_as(&text[..], Some(format)).unwrap();
                 let original = match format {
-                    Format::EtcdLog => History::from_events(events.into_iter().map(keyless)).unwrap(),
+                    FileFormat::EtcdLog => History::from_events(events.into_iter().map(keyless)).unwrap(),
                     _ => History::from_events(events).unwrap(),
                 };
-                if format == Format::Jsonl {
+                if format == FileFormat::Jsonl {
                     assert_eq!(parsed.history, original, "{format} {load:?}");
                     continue;
                 }
-                if matches!(format, Format::Json | Format::Edn) {
+                if matches!(format, FileFormat::Json | FileFormat::Edn) {
                     assert_eq!(parsed.history, distrusted(original), "{format} {load:?}");
                     continue;
                 }

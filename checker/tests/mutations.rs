@@ -7,7 +7,7 @@
 mod judge;
 mod support;
 
-use perjury_checker::formats::Format;
+use perjury_checker::formats::FileFormat;
 use perjury_checker::generate::{Generator, Load, Recipe};
 use support::Rng;
 
@@ -43,7 +43,7 @@ const BY_HAND: [&str; 13] = [
     "time;type;f;process;value\n3;invoke;read;0;\n1.5;ok;read;0;NaN\n0;invoke;write;1;7\n",
 ];
 
-fn corpus(format: Format) -> Vec<Vec<u8>> {
+fn corpus(format: FileFormat) -> Vec<Vec<u8>> {
     let mut files: Vec<Vec<u8>> = BY_HAND.iter().map(|text| text.as_bytes().to_vec()).collect();
     for load in Load::ALL {
         let recipe = Recipe {
@@ -94,7 +94,7 @@ fn damage(file: &mut Vec<u8>, other: &[u8], rng: &mut Rng) {
 
 #[test]
 fn damaged_files_are_refused_or_read_but_never_harm() {
-    for (seed, format) in (1..).zip(Format::ALL) {
+    for (seed, format) in (1..).zip(FileFormat::ALL) {
         let corpus = corpus(format);
         let mut rng = Rng(seed);
         let (mut read, mut refused) = (0u64, 0u64);

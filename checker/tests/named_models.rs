@@ -1,6 +1,6 @@
 //! Models by name: what a history does not tell is unknown, whichever model is asked.
 
-use perjury_checker::formats::{self, Format};
+use perjury_checker::formats::{self, FileFormat};
 use perjury_checker::models::{ModelName, ModelOptions, NilRead};
 use perjury_checker::{Finding, History, HistoryBuilder, Options, Outcome, Value, Verdict};
 
@@ -59,10 +59,10 @@ fn a_history_without_operations_is_not_valid() {
 #[test]
 fn a_log_of_which_every_line_is_skipped_is_refused() {
     let line = "2015-01-01 12:00:00,000 INFO  jepsen.core - 0 begins\n";
-    let error = formats::read(line.as_bytes(), Some(Format::EtcdLog)).unwrap_err();
+    let error = formats::read_as(line.as_bytes(), Some(FileFormat::EtcdLog)).unwrap_err();
     assert_eq!(error.line, 1, "{error}");
     assert!(error.mend.contains("history.txt"), "{error}");
-    assert!(formats::read(&b""[..], Some(Format::EtcdLog)).is_ok());
+    assert!(formats::read_as(&b""[..], Some(FileFormat::EtcdLog)).is_ok());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Histories that others write, where it is easy to take one thing for another.
 
-use perjury_checker::formats::{Format, FormatError, Parsed, read};
+use perjury_checker::formats::{FileFormat, FormatError, Parsed, read};
 use perjury_checker::models::ModelName;
 use perjury_checker::{Finding, Options, Value, Verdict};
 
@@ -64,10 +64,10 @@ fn edn_with_keys_is_not_taken_for_a_key_value_log_of_porcupine() {
         (&nil, ModelName::Register),
         (&texts, ModelName::AppendList),
     ] {
-        assert_eq!(Format::detect(text), Some(Format::Edn), "{text}");
+        assert_eq!(FileFormat::detect(text), Some(FileFormat::Edn), "{text}");
         let finding = judged(text, model);
         assert_ne!(finding.verdict, Verdict::Invalid, "{}", finding.sentence);
-        assert!(Format::KvLog.read(text.as_bytes()).is_err(), "{text}");
+        assert!(FileFormat::KvLog.read(text.as_bytes()).is_err(), "{text}");
     }
 }
 
@@ -205,7 +205,7 @@ fn json_is_recognised_over_however_many_lines_it_is_spread() {
     let text = "[\n  {\n    \"process\": 0,\n    \"type\": \"invoke\",\n    \"f\": \"write\",\n    \"value\": 1\n  },\n  \
                 {\n    \"process\": 0,\n    \"type\": \"ok\",\n    \"f\": \"write\",\n    \"value\": 1\n  }\n]\n";
     for text in [text, text.trim_matches(['[', ']', '\n'])] {
-        assert_eq!(Format::detect(text), Some(Format::Json), "{text}");
+        assert_eq!(FileFormat::detect(text), Some(FileFormat::Json), "{text}");
         assert_eq!(parsed(text).history.operations.len(), 1);
     }
 }

@@ -1,5 +1,5 @@
 //! The interface of release 0.1.0, item by item. If this file stops building, so do the programs of users: keep the old item,
-//! as a deprecated alias if need be. Enums may gain variants.
+//! as a deprecated alias if need be.
 
 #![allow(deprecated, clippy::type_complexity)]
 
@@ -46,10 +46,11 @@ macro_rules! record {
     };
 }
 
-/// An enum has these variants.
+/// An enum has exactly these variants.
 macro_rules! variants {
     ($name:ident: $($variant:ident $(($($type:ty),*))?),*) => {
         $(let _ $(: fn($($type),*) -> $name)? = $name::$variant;)*
+        let _ = |any: $name| match any { $($name::$variant { .. } => ()),* };
     };
 }
 
@@ -142,7 +143,7 @@ fn functions_keep_their_signatures() {
     let _: fn(&History, i64) -> Finding = counter::check;
     let _: fn(&Event, &mut Vec<u8>) = formats::write_event;
     let _: fn(Format, &Event, &mut Vec<u8>) -> Result<(), Unwritable> = Format::write;
-    let _: &[Format] = &Format::ALL;
+    let _: [Format; 5] = Format::ALL;
     let _: fn(Format) -> &'static str = Format::name;
     let _: fn(Format) -> &'static str = Format::describe;
     let _: fn(&str) -> Option<Format> = Format::detect;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{Format, open};
+use perjury_checker::formats::{FileFormat, open};
 use perjury_checker::judging::{Question, judge as judge_reading};
 use perjury_checker::models::{ModelName, ModelOptions};
 use perjury_checker::{Finding, Method, Options, Value, Verdict};
@@ -32,7 +32,8 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 
 fn judge(file: &Path, model: ModelName, initial: Option<Value>) -> Finding {
     let text = fs::read_to_string(file).unwrap();
-    let format = Format::detect(&text).unwrap_or_else(|| panic!("{} has no known format", file.display()));
+    let format =
+        FileFormat::detect(&text).unwrap_or_else(|| panic!("{} has no known format", file.display()));
     let parsed = format
         .read(text.as_bytes())
         .unwrap_or_else(|error| panic!("{}: {error}", file.display()));

@@ -4,8 +4,8 @@
 #[path = "../judge.rs"]
 mod judge;
 
-use perjury_checker::formats::Format;
+use perjury_checker::formats::FileFormat;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    judge::judge(bytes, Some(Format::Csv));
+    judge::judge(bytes, Some(FileFormat::Csv));
 });

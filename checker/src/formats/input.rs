@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-use super::{Format, FormatError, Raw};
+use super::{FileFormat, FormatError, Raw};
 
 /// How much of an input is looked at to tell its format, in bytes.
 const HEAD_BYTES: usize = 1 << 16;
@@ -19,7 +19,10 @@ pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
 pub(super) const JEPSEN: &[u8] = b"JEPSEN";
 
 /// Reads in the format that is given, or else the one that the beginning shows.
-pub(super) fn read(mut input: impl BufRead, format: Option<Format>) -> Result<(Format, Raw), FormatError> {
+pub(super) fn read(
+    mut input: impl BufRead,
+    format: Option<FileFormat>,
+) -> Result<(FileFormat, Raw), FormatError> {
     let head = head_of(&mut input)?;
     let Some(encoding) = utf16(&head) else {
         return in_utf8(head, input, format);
@@ -32,7 +35,11 @@ pub(super) fn read(mut input: impl BufRead, format: Option<Format>) -> Result<(F
     in_utf8(head, text, format)
 }
 
-fn in_utf8(head: Vec<u8>, rest: impl BufRead, format: Option<Format>) -> Result<(Format, Raw), FormatError> {
+fn in_utf8(
+    head: Vec<u8>,
+    rest: impl BufRead,
+    format: Option<FileFormat>,
+) -> Result<(FileFormat, Raw), FormatError> {
     let start = if head.starts_with(BYTE_ORDER_MARK) {
         BYTE_ORDER_MARK.len()
     } else {
@@ -44,7 +51,7 @@ fn in_utf8(head: Vec<u8>, rest: impl BufRead, format: Option<Format>) -> Result<
         true => shown,
         false => shown.replace('\r', "\n").into(),
     };
-    let format = match format.or_else(|| Format::detect(&shown)) {
+    let format = match format.or_else(|| FileFormat::detect(&shown)) {
         Some(format) if !binary => format,
         _ => return Err(FormatError::undetected(&head[start..])),
     };

@@ -100,7 +100,7 @@ fn plain(mut event: Event, line: u64, record: &mut Record) -> Entry {
     }
 }
 
-/// Marks a line that [`write_event`] or [`Format::write`](super::Format::write) made as the first of a file of Perjury's
+/// Marks a line that [`write_event`] or [`FileFormat::write`](super::FileFormat::write) made as the first of a file of Perjury's
 /// own, in which `null` is what a read finds where nothing is, and `precondition-failed` says that a value was compared and
 /// differed. In other files neither is certain.
 pub fn mark_as_own(line: &mut Vec<u8>) {
@@ -234,7 +234,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::formats::{Format, Parsed};
+    use crate::formats::{FileFormat, Parsed};
     use crate::history::{Function, Outcome, Quorum, Tag};
 
     fn event(index: u64, kind: EventKind) -> Event {
@@ -319,7 +319,7 @@ mod tests {
     }
 
     fn read(text: &[u8]) -> Result<Parsed, FormatError> {
-        Format::Jsonl.read(text)
+        FileFormat::Jsonl.read(text)
     }
 
     fn lines(events: &[Event]) -> String {

@@ -34,6 +34,7 @@ mod operations;
 mod order;
 mod reading;
 mod record;
+mod released;
 mod scan;
 mod table;
 pub mod transactions;
@@ -53,11 +54,13 @@ use order::Sequenced;
 pub use jsonl::{mark_as_own, write_event};
 pub use order::Order;
 pub use reading::{Keys, Reading, open};
+pub use released::{Format, read};
 pub use write::Unwritable;
 
 /// A file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Format {
+#[non_exhaustive]
+pub enum FileFormat {
     /// Perjury's own: one JSON object a line.
     Jsonl,
     /// Jepsen's, Knossos's and Elle's EDN: a vector of maps, or one map a line. A read of `nil` says nothing.
@@ -78,51 +81,51 @@ pub enum Format {
     Csv,
 }
 
-impl Format {
+impl FileFormat {
     /// Every format.
-    pub const ALL: [Format; 8] = [
-        Format::Jsonl,
-        Format::Edn,
-        Format::Json,
-        Format::EtcdLog,
-        Format::KvLog,
-        Format::Operations,
-        Format::EtcdOperations,
-        Format::Csv,
+    pub const ALL: [FileFormat; 8] = [
+        FileFormat::Jsonl,
+        FileFormat::Edn,
+        FileFormat::Json,
+        FileFormat::EtcdLog,
+        FileFormat::KvLog,
+        FileFormat::Operations,
+        FileFormat::EtcdOperations,
+        FileFormat::Csv,
     ];
 
     /// The name as it is written on a command line.
     pub fn name(self) -> &'static str {
         match self {
-            Format::Jsonl => "jsonl",
-            Format::Edn => "edn",
-            Format::Json => "json",
-            Format::EtcdLog => "etcd-log",
-            Format::KvLog => "kv-log",
-            Format::Operations => "operations",
-            Format::EtcdOperations => "etcd-operations",
-            Format::Csv => "csv",
+            FileFormat::Jsonl => "jsonl",
+            FileFormat::Edn => "edn",
+            FileFormat::Json => "json",
+            FileFormat::EtcdLog => "etcd-log",
+            FileFormat::KvLog => "kv-log",
+            FileFormat::Operations => "operations",
+            FileFormat::EtcdOperations => "etcd-operations",
+            FileFormat::Csv => "csv",
         }
     }
 
     /// One line on what it is.
     pub fn describe(self) -> &'static str {
         match self {
-            Format::Jsonl => "Perjury's history.jsonl: one JSON object a line",
-            Format::Edn => "EDN of Jepsen, Knossos and Elle: a vector of maps, or one map a line",
-            Format::Json => "JSON of Elle and elle-cli: an array of objects, or one object a line",
-            Format::EtcdLog => "Jepsen's history.txt and its log, of any version",
-            Format::KvLog => "the key-value logs of Porcupine: one EDN map with a key a line",
-            Format::Operations => "JSON with one object an operation, which has its begin and its end",
-            Format::EtcdOperations => "operations.json of etcd's robustness tests",
-            Format::Csv => {
+            FileFormat::Jsonl => "Perjury's history.jsonl: one JSON object a line",
+            FileFormat::Edn => "EDN of Jepsen, Knossos and Elle: a vector of maps, or one map a line",
+            FileFormat::Json => "JSON of Elle and elle-cli: an array of objects, or one object a line",
+            FileFormat::EtcdLog => "Jepsen's history.txt and its log, of any version",
+            FileFormat::KvLog => "the key-value logs of Porcupine: one EDN map with a key a line",
+            FileFormat::Operations => "JSON with one object an operation, which has its begin and its end",
+            FileFormat::EtcdOperations => "operations.json of etcd's robustness tests",
+            FileFormat::Csv => {
                 "a table with a row an operation or an event, as spreadsheets and data frames save it"
             }
         }
     }
 
     /// Tells the format from the beginning of a text; none if it is none of ours.
-    pub fn detect(text: &str) -> Option<Format> {
+    pub fn detect(text: &str) -> Option<FileFormat> {
         let mut text = text.trim_start();
         while text.starts_with(';') {
             text = text.split_once('\n').map_or("", |(_, rest)| rest).trim_start();
@@ -136,28 +139,32 @@ impl Format {
             Some(Self::of_objects(text, line))
         } else if line.starts_with('#') && table::separator(text).is_some() {
             // A comment above a table.
-            Some(Format::Csv)
+            Some(FileFormat::Csv)
         } else if line.starts_with("# ") && text.lines().any(log::is_event) {
-            Some(Format::EtcdLog)
+            Some(FileFormat::EtcdLog)
         } else if line.starts_with(['[', '(', '{', '#']) {
             let porcupine = line.starts_with("{:") && kv_log::detect(text);
-            Some(if porcupine { Format::KvLog } else { Format::Edn })
+            Some(if porcupine {
+                FileFormat::KvLog
+            } else {
+                FileFormat::Edn
+            })
         } else if text.lines().any(log::is_event) {
-            Some(Format::EtcdLog)
+            Some(FileFormat::EtcdLog)
         } else {
-            table::separator(text).map(|_| Format::Csv)
+            table::separator(text).map(|_| FileFormat::Csv)
         }
     }
 
     /// Tells formats of JSON apart by their first object.
-    fn of_objects(text: &str, line: &str) -> Format {
+    fn of_objects(text: &str, line: &str) -> FileFormat {
         let mut reader = Reader::new(text.as_bytes(), Notation::Json);
         let first = reader.enter().and_then(|_| reader.next());
         match first {
-            Ok(Next::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => Format::EtcdOperations,
-            Ok(Next::Datum(Edn::Map(pairs))) if operations::is_operation(&pairs) => Format::Operations,
-            _ if serde_json::from_str::<Event>(line).is_ok() => Format::Jsonl,
-            _ => Format::Json,
+            Ok(Next::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => FileFormat::EtcdOperations,
+            Ok(Next::Datum(Edn::Map(pairs))) if operations::is_operation(&pairs) => FileFormat::Operations,
+            _ if serde_json::from_str::<Event>(line).is_ok() => FileFormat::Jsonl,
+            _ => FileFormat::Json,
         }
     }
 
@@ -171,23 +178,25 @@ impl Format {
 
     fn raw(self, input: impl BufRead) -> Result<Raw, FormatError> {
         match self {
-            Format::Jsonl => jsonl::read(input),
-            Format::Edn => maps::events(input, Notation::Edn, |_| Ok(())),
-            Format::Json => maps::events(input, Notation::Json, |_| Ok(())),
-            Format::EtcdLog => log::read(input),
-            Format::KvLog => kv_log::read(input),
-            Format::Operations => operations::read(input),
-            Format::EtcdOperations => etcd::read(input),
-            Format::Csv => table::read(input),
+            FileFormat::Jsonl => jsonl::read(input),
+            FileFormat::Edn => maps::events(input, Notation::Edn, |_| Ok(())),
+            FileFormat::Json => maps::events(input, Notation::Json, |_| Ok(())),
+            FileFormat::EtcdLog => log::read(input),
+            FileFormat::KvLog => kv_log::read(input),
+            FileFormat::Operations => operations::read(input),
+            FileFormat::EtcdOperations => etcd::read(input),
+            FileFormat::Csv => table::read(input),
         }
     }
 
     /// How files of this format are meant, as far as the format says.
     fn options(self) -> ModelOptions {
         ModelOptions {
-            initial: (self == Format::KvLog).then(|| Value::from("")),
+            initial: (self == FileFormat::KvLog).then(|| Value::from("")),
             nil_read: match self {
-                Format::Edn | Format::Json | Format::Operations | Format::Csv => NilRead::Unknown,
+                FileFormat::Edn | FileFormat::Json | FileFormat::Operations | FileFormat::Csv => {
+                    NilRead::Unknown
+                }
                 _ => NilRead::Absent,
             },
         }
@@ -219,12 +228,12 @@ impl Raw {
 ///
 /// # Errors
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
-pub fn read(input: impl BufRead, format: Option<Format>) -> Result<Parsed, FormatError> {
+pub fn read_as(input: impl BufRead, format: Option<FileFormat>) -> Result<Parsed, FormatError> {
     let (format, raw) = input::read(input, format)?;
     reading::parsed(format, raw)
 }
 
-impl FromStr for Format {
+impl FromStr for FileFormat {
     type Err = UnknownFormat;
 
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
@@ -232,14 +241,14 @@ impl FromStr for Format {
             "jepsen-log" | "history.txt" => "etcd-log",
             name => name,
         };
-        Format::ALL
+        FileFormat::ALL
             .into_iter()
             .find(|format| format.name() == name)
             .ok_or_else(|| UnknownFormat(name.to_owned()))
     }
 }
 
-impl fmt::Display for Format {
+impl fmt::Display for FileFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -251,7 +260,7 @@ pub struct UnknownFormat(pub String);
 
 impl fmt::Display for UnknownFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = Format::ALL.map(Format::name).join(", ");
+        let names = FileFormat::ALL.map(FileFormat::name).join(", ");
         write!(f, "there is no format {:?}; the formats are {names}", self.0)
     }
 }
@@ -300,7 +309,7 @@ impl FormatError {
     }
 
     fn undetected(head: &[u8]) -> Self {
-        let names = Format::ALL.map(Format::name).join(", ");
+        let names = FileFormat::ALL.map(FileFormat::name).join(", ");
         if head.trim_ascii().is_empty() {
             FormatError::new(
                 1,

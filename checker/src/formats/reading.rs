@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use super::order::{Order, Sequenced};
-use super::{Format, FormatError, Parsed, Raw, clock, input, meaning, tuples};
+use super::{FileFormat, FormatError, Parsed, Raw, clock, input, meaning, tuples};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
 
@@ -30,7 +30,7 @@ pub struct Reading {
     /// Where the keys stood.
     pub keys: Keys,
     /// The format; none if the history is from no file.
-    pub format: Option<Format>,
+    pub format: Option<FileFormat>,
     /// The initial value that the format has.
     pub initial: Option<Value>,
     /// What a read of `nil` says, where the format or the file tells.
@@ -73,7 +73,7 @@ impl Reading {
 ///
 /// # Errors
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
-pub fn open(input: impl BufRead, format: Option<Format>) -> Result<Reading, FormatError> {
+pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, FormatError> {
     let (format, mut raw) = input::read(input, format)?;
     let Some(loose) = raw.sequenced.loosened() else {
         return interpreted(format, raw);
@@ -90,10 +90,10 @@ pub fn open(input: impl BufRead, format: Option<Format>) -> Result<Reading, Form
 }
 
 /// What events mean that stand in order.
-fn interpreted(format: Format, raw: Raw) -> Result<Reading, FormatError> {
+fn interpreted(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
     let options = format.options();
-    let (own, certain) = (raw.own || format == Format::KvLog, raw.certain);
-    let said = own || certain || format == Format::EtcdOperations;
+    let (own, certain) = (raw.own || format == FileFormat::KvLog, raw.certain);
+    let said = own || certain || format == FileFormat::EtcdOperations;
     let mut sequenced = raw.sequenced;
     let mut reading = Reading {
         format: Some(format),
@@ -133,12 +133,12 @@ fn interpreted(format: Format, raw: Raw) -> Result<Reading, FormatError> {
 }
 
 /// The same without what [`open`] tells besides. Perjury's own format is taken as it stands.
-pub(super) fn parsed(format: Format, raw: Raw) -> Result<Parsed, FormatError> {
+pub(super) fn parsed(format: FileFormat, raw: Raw) -> Result<Parsed, FormatError> {
     let mut sequenced = raw.sequenced;
     if let Some(loose) = sequenced.loosened().filter(|_| sequenced.instants) {
         sequenced = loose;
     }
-    if !raw.own && !matches!(format, Format::Jsonl | Format::KvLog) {
+    if !raw.own && !matches!(format, FileFormat::Jsonl | FileFormat::KvLog) {
         if !raw.certain {
             meaning::distrust_errors(&mut sequenced);
         }

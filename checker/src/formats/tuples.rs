@@ -143,7 +143,7 @@ fn may_be_tuple(operation: &Operation) -> bool {
 }
 #[cfg(test)]
 mod tests {
-    use crate::formats::Format;
+    use crate::formats::FileFormat;
     use crate::models::ModelName;
     use crate::{Options, Verdict};
 
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn keys_inside_values_are_not_taken_for_values() {
-        let parsed = Format::Edn.read(TWO_KEYS.as_bytes()).expect("well-formed");
+        let parsed = FileFormat::Edn.read(TWO_KEYS.as_bytes()).expect("well-formed");
         let shown: Vec<String> = parsed
             .history
             .operations
@@ -184,7 +184,7 @@ mod tests {
         let text = "{:process 0, :type :invoke, :f :cas, :value [1 5]}
             {:process 0, :type :ok, :f :cas, :value [1 5]}
             {:process 0, :type :invoke, :f :read, :value nil}";
-        let parsed = Format::Edn.read(text.as_bytes()).expect("well-formed");
+        let parsed = FileFormat::Edn.read(text.as_bytes()).expect("well-formed");
         assert!(
             parsed
                 .history

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Format, write_event};
+use super::{FileFormat, write_event};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
 /// An event that a format has no words for.
@@ -22,17 +22,17 @@ impl fmt::Display for Unwritable {
 
 impl std::error::Error for Unwritable {}
 
-impl Format {
+impl FileFormat {
     /// Appends the event's line to `out`, newline included. Events that are written one after the other are a file
     /// of this format.
     ///
     /// ```
-    /// use perjury_checker::formats::{Format, read};
+    /// use perjury_checker::formats::{FileFormat, read};
     /// use perjury_checker::generate::{Recipe, linearizable};
     ///
     /// let mut file = Vec::new();
     /// for event in linearizable(&Recipe::default()) {
-    ///     Format::Edn.write(&event, &mut file)?;
+    ///     FileFormat::Edn.write(&event, &mut file)?;
     /// }
     /// assert_eq!(read(&file[..], None)?.history.operations.len(), 1000);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -43,17 +43,17 @@ impl Format {
     /// nothing but `get`, `put` and `append` of texts and integers.
     pub fn write(self, event: &Event, out: &mut Vec<u8>) -> Result<(), Unwritable> {
         match self {
-            Format::Jsonl | Format::Json => {
+            FileFormat::Jsonl | FileFormat::Json => {
                 write_event(event, out);
                 Ok(())
             }
-            Format::Edn => {
+            FileFormat::Edn => {
                 map(event, event.f.name(), &event.value, true, out);
                 Ok(())
             }
-            Format::EtcdLog => etcd_line(event, out),
-            Format::KvLog => kv_line(event, out),
-            Format::Operations | Format::EtcdOperations | Format::Csv => {
+            FileFormat::EtcdLog => etcd_line(event, out),
+            FileFormat::KvLog => kv_line(event, out),
+            FileFormat::Operations | FileFormat::EtcdOperations | FileFormat::Csv => {
                 Err("it has whole operations, and this writes events".to_owned())
             }
         }

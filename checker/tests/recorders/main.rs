@@ -2,7 +2,7 @@
 
 mod times;
 
-use perjury_checker::formats::{Format, open};
+use perjury_checker::formats::{FileFormat, open};
 use perjury_checker::judging::{Judgement, Question, judge};
 use perjury_checker::models::NilRead;
 use perjury_checker::{Options, Value, Verdict};
@@ -312,7 +312,11 @@ fn every_text_form_of_jepsen_is_read() {
         };
         // The last line is whole, it only lacks its newline.
         for end in ["\n", "", "\r\n"] {
-            assert_eq!(Format::detect(&text(end)), Some(Format::EtcdLog), "{prefix}");
+            assert_eq!(
+                FileFormat::detect(&text(end)),
+                Some(FileFormat::EtcdLog),
+                "{prefix}"
+            );
             expect(&text(end), Verdict::Invalid, &["stale read"]);
         }
         let cut = text("");

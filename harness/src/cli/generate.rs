@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use perjury_checker::formats::{Format, mark_as_own};
+use perjury_checker::formats::{FileFormat, mark_as_own};
 use perjury_checker::generate::{Generator, Load, Plant, Recipe};
 use perjury_checker::models::ModelName;
 use perjury_runner::exit;
@@ -15,7 +15,7 @@ use super::{Outcome, Trouble, spec};
 /// Makes a history and prints it, or writes it into a file.
 pub fn generate(args: &GenerateArgs) -> Outcome {
     let load = load(&args.model)?;
-    let format: Format = parsed(&args.format)?;
+    let format: FileFormat = parsed(&args.format)?;
     let plant = args.plant.as_deref().map(|name| plant(name, load)).transpose()?;
     if args.values.is_some() && !load.draws_values() {
         let problem = format!(
@@ -24,7 +24,7 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
         );
         return Err(Trouble::Usage(problem));
     }
-    if format == Format::EtcdLog && args.keys > 1 {
+    if format == FileFormat::EtcdLog && args.keys > 1 {
         let problem = "--format etcd-log has no keys; leave --keys at 1, or choose another format";
         return Err(Trouble::Usage(problem.to_owned()));
     }
@@ -65,9 +65,9 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn write(generator: &mut Generator, format: Format, mut out: impl Write) -> Result<(), Trouble> {
+fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> Result<(), Trouble> {
     let mut line = Vec::new();
-    let mut first = matches!(format, Format::Jsonl | Format::Json | Format::Edn);
+    let mut first = matches!(format, FileFormat::Jsonl | FileFormat::Json | FileFormat::Edn);
     for event in generator {
         line.clear();
         format.write(&event, &mut line).map_err(|error| {

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use perjury_checker::formats::Format;
+use perjury_checker::formats::FileFormat;
 use perjury_checker::models::ModelName;
 use perjury_checker::transactions::TransactionModel;
 use perjury_generals::planted::{PLANTED, Planted};
@@ -76,7 +76,7 @@ pub fn list(args: &ListArgs) -> Outcome {
             )
             .map(|(name, about)| Row::new(name, &[("about", about)]))
             .collect(),
-        Listed::Formats => Format::ALL
+        Listed::Formats => FileFormat::ALL
             .iter()
             .map(|format| Row::new(format.name(), &[("about", format.describe())]))
             .collect(),

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use perjury_checker::formats::{Format, Reading};
+use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::reconcile_orders;
 use perjury_checker::models::transactions_of;
 use perjury_checker::transactions::{
@@ -90,10 +90,10 @@ impl Question {
     pub fn of_file(
         &self,
         file: &PathBuf,
-        format: Option<Format>,
+        format: Option<FileFormat>,
         witness: bool,
         memory: &Memory,
-    ) -> Result<Option<(Found, Format)>, Unread> {
+    ) -> Result<Option<(Found, FileFormat)>, Unread> {
         if self.elsewhere || file == Path::new("-") || !file.is_file() {
             return Ok(None);
         }
@@ -102,7 +102,7 @@ impl Question {
             .take(HEAD_BYTES)
             .read_to_end(&mut head)
             .map_err(Trouble::from)?;
-        let detected = Format::detect(&String::from_utf8_lossy(&head))
+        let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
             .filter(|detected| format.is_none_or(|format| format == *detected));
         let (Some(model), Some(detected)) = (self.model.or_else(|| recognised(&head)), detected) else {
             return Ok(None);

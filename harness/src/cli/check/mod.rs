@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{Format, Reading};
+use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::{self, Judgement, Question, ReadAs};
 use perjury_checker::models::ModelName;
 use perjury_checker::{Finding, Options, Value, Verdict};
@@ -61,7 +61,7 @@ struct How<'a> {
     args: &'a CheckArgs,
     question: Question,
     transactions: transactions::Question,
-    format: Option<Format>,
+    format: Option<FileFormat>,
     memory: Memory,
 }
 
@@ -210,7 +210,7 @@ impl<'a> How<'a> {
         Judged {
             findings: vec![found.finding],
             read_as: ReadAs {
-                format: reading.format.map(Format::name),
+                format: reading.format.map(FileFormat::name),
                 model: (self.transactions.model != Some(found.model)).then(|| found.model.name()),
                 order: reading.sorted_by.map(|order| order.to_string()),
                 time_origin_s: reading.time_origin_s,

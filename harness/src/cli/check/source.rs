@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use perjury_checker::formats::{self, Format, FormatError, Reading};
+use perjury_checker::formats::{self, FileFormat, FormatError, Reading};
 use perjury_results::RunFolder;
 
 use super::memory::{Memory, Watched};
@@ -90,7 +90,7 @@ pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
     let file = run.history();
     if run.test().is_ok_and(|test| test.is_recorded()) {
         let reading = read(&[&file], memory, |input| {
-            formats::open(input, Some(Format::Jsonl))
+            formats::open(input, Some(FileFormat::Jsonl))
         })?;
         return Ok(Reading {
             nil_read: None,
@@ -98,7 +98,7 @@ pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
         });
     }
     let parsed = read(&[&file], memory, |input| {
-        formats::read(input, Some(Format::Jsonl))
+        formats::read_as(input, Some(FileFormat::Jsonl))
     })?;
     Ok(Reading {
         torn: parsed.torn,
@@ -107,7 +107,7 @@ pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
 }
 
 /// Reads a history that anything recorded.
-pub fn of_files(files: &[PathBuf], format: Option<Format>, memory: &Memory) -> Result<Reading, Unread> {
+pub fn of_files(files: &[PathBuf], format: Option<FileFormat>, memory: &Memory) -> Result<Reading, Unread> {
     let own = |file: &PathBuf| {
         let folder = file.parent()?;
         let in_run = file.file_name()? == "history.jsonl" && folder.join("test.json").exists();
@@ -115,7 +115,7 @@ pub fn of_files(files: &[PathBuf], format: Option<Format>, memory: &Memory) -> R
     };
     if let [file] = files
         && let Some(run) = own(file)
-        && format.is_none_or(|format| format == Format::Jsonl)
+        && format.is_none_or(|format| format == FileFormat::Jsonl)
     {
         return of_run(&run, memory);
     }
