@@ -85,3 +85,10 @@ fn what_the_schemes_cost_and_that_only_the_textbook_breaks_its_promises() {
         "{broken:?}"
     );
 }
+
+#[test]
+fn a_broker_works_off_its_backlog_though_consumers_are_often_silent() {
+    let mut one = campaign("outbox", 1);
+    one.first_seed = 2964;
+    campaigns::never_accused(one, 0);
+}

@@ -134,8 +134,14 @@ impl Commit {
         let Some((node, parts)) = self.current(tx).filter(|_| !is_over).cloned() else {
             return self.finish(tx, cx);
         };
+        let has_broker = self.has_broker();
         if let Some(run) = self.runs.get_mut(&tx) {
-            run.due = cx.now + self.settings.vote_timeout;
+            let mut patience = self.settings.vote_timeout;
+            if has_broker {
+                // All later events of the producer wait behind this one, so a lost delivery is repeated soon.
+                patience = patience.min(self.settings.retry * (1 + run.tries as u32 / 4));
+            }
+            run.due = cx.now + patience;
         }
         if self.state.sagas.get(&tx).is_some_and(|saga| saga.back) {
             cx.send(node, Message::Abort { tx, parts });
