@@ -266,8 +266,11 @@ impl Swarm {
             draw_small_logs(&mut setup, &self.base, &mut stream(seed, "small-logs"));
             draw_quorums(&mut setup, &self.base, &mut stream(seed, "quorums"));
         }
-        let promise = systems::promised(&setup.system, &setup.as_asked());
-        let judges = |name: &str| perjury_workloads::judges(name, promise);
+        let cluster = setup.as_asked();
+        let promise = systems::promised(&setup.system, &cluster);
+        // A planted bug names its workload together with its settings.
+        let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);
+        let judges = |name: &str| perjury_workloads::judges(name, promise) && can_pass(name);
         if !judges(&setup.workload.name)
             && let Some(fit) = drawing.workloads.iter().find(|name| judges(name))
         {

@@ -132,3 +132,21 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
         );
     }
 }
+
+#[test]
+fn sets_are_drawn_only_with_settings_that_keep_them() {
+    for (name, value, drawn) in [
+        ("sloppy", "on", false),
+        ("versions", "clock", false),
+        ("sloppy", "off", true),
+    ] {
+        let mut swarm = campaign("nwr", 1).swarm;
+        swarm.base.settings.insert(name.to_owned(), value.to_owned());
+        let mut setups = (0..50).filter_map(|seed| swarm.setup(seed).ok());
+        assert_eq!(
+            setups.any(|setup| setup.workload.name == "set"),
+            drawn,
+            "{name}={value}"
+        );
+    }
+}

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use clap::Args;
 use perjury_checker::quorum::Promise;
 use perjury_results::TestRecord;
-use perjury_systems::nwr::settings::{ReadMode, Versions};
 use perjury_systems::nwr::{Nwr, Settings};
 use perjury_systems::replica::{Cluster, Replica};
 
@@ -43,7 +42,7 @@ pub fn is_judged(system: &str, workload: &str, settings: &BTreeMap<String, Strin
     let Ok(parsed) = Settings::parse(settings) else {
         return Ok(());
     };
-    if parsed.versions == Versions::Vector && parsed.reads == ReadMode::Abd && parsed.is_strict() {
+    if parsed.keeps_sets() {
         return Ok(());
     }
     Err(Trouble::Usage(

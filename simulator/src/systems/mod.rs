@@ -52,6 +52,11 @@ pub trait Drawn: Simulated {
     /// What an operation may cost.
     const BUDGETS: &'static [Budget] = &[];
 
+    /// Whether the cluster's settings promise all that a workload checks, besides what its registers promise.
+    fn can_pass(_: &Cluster, _workload: &str) -> bool {
+        true
+    }
+
     /// Adapts a drawn run to the system, within what the campaign leaves to chance. Says whether it may be slowed down.
     fn adapt(_: &mut Setup, _: &Swarm) -> bool {
         true
@@ -120,6 +125,11 @@ pub fn drawing(system: &str) -> Result<Drawing, ConfigError> {
 /// Adapts a drawn run to its system; see [`Drawn::adapt`].
 pub(crate) fn adapt(setup: &mut Setup, swarm: &Swarm) -> bool {
     with_system!(&*swarm.base.system, R => R::adapt(setup, swarm)).unwrap_or(true)
+}
+
+/// See [`Drawn::can_pass`].
+pub(crate) fn can_pass(system: &str, cluster: &Cluster, workload: &str) -> bool {
+    with_system!(system, R => R::can_pass(cluster, workload)).unwrap_or(true)
 }
 
 /// What an operation of a system may cost.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use perjury_systems::nwr::{self, Nwr};
+use perjury_systems::nwr::{self, Nwr, Settings};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
@@ -46,6 +46,10 @@ impl Simulated for Nwr {
 }
 
 impl Drawn for Nwr {
+    fn can_pass(cluster: &Cluster, workload: &str) -> bool {
+        workload != "set" || Settings::parse(&cluster.settings).is_ok_and(|settings| settings.keeps_sets())
+    }
+
     const DRAWING: Drawing = Drawing {
         workloads: &["register", "register", "register", "delete", "set"],
         steps: STEPS,

@@ -75,6 +75,11 @@ const fn quorum(name: &'static str, help: &'static str) -> TypedSetting<usize> {
 }
 
 impl Settings {
+    /// Whether every read of a set has every element that was acknowledged or read before.
+    pub fn keeps_sets(&self) -> bool {
+        self.versions == Versions::Vector && self.reads == ReadMode::Abd && self.is_strict()
+    }
+
     /// Reads options; those that are not given have their defaults.
     ///
     /// # Errors
