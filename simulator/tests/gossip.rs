@@ -62,3 +62,10 @@ fn what_a_node_sends_does_not_grow_with_their_number() {
         "{few:.1} messages a second of 10 nodes, {many:.1} of 1,000"
     );
 }
+
+#[test]
+fn a_delay_that_outlasts_its_fault_is_not_held_against_convergence() {
+    let mut one = campaign("gossip", 1);
+    one.first_seed = 71_342;
+    assert!(campaigns::hunt(&one).is_clean());
+}

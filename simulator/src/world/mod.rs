@@ -288,6 +288,10 @@ impl<R: Replica, A> World<R, A> {
     pub(crate) fn calm(&mut self) {
         self.calm = true;
         self.network.calm_down();
+        // Its time to agree counts from now, so no connection may stay stuck behind a packet that a fault delayed.
+        if !R::FIFO && R::agrees_within(&self.cluster).is_some() {
+            self.network.drop_connections();
+        }
         self.sleeping.clear();
         self.watching.clear();
         for trigger in 0..self.triggers.len() {

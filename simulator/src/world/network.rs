@@ -214,6 +214,14 @@ impl Network {
         line.broken &= line.told_at > now;
     }
 
+    /// From now on packets travel without connections, and overtake those that are still held up.
+    pub(crate) fn drop_connections(&mut self) {
+        self.connected = false;
+        for line in &mut self.lines {
+            line.broken = false;
+        }
+    }
+
     /// A packet leaves. Says when it arrives, if it does.
     pub(crate) fn send(&mut self, now: u64, from: usize, to: usize) -> Arrivals {
         self.sent += 1;
