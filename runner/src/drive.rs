@@ -32,8 +32,9 @@ impl Runner {
         last: bool,
         out: &mut Vec<Action>,
     ) {
+        let usual_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
+        let patience_ms = self.extend_timeout(usual_ms);
         let state = &mut self.clients[client];
-        let patience_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = self.recorder.invoke(self.now_ns, state.process, node, &call, out);
         state.begin(operation, call, node, deadline_ns, last);
@@ -43,6 +44,7 @@ impl Runner {
     /// Sends the open operation of a client to the node that it has chosen.
     fn send(&mut self, client: usize, out: &mut Vec<Action>) {
         let id = self.name_attempt(client);
+        let timeout_ms = self.extend_timeout(self.options.request_timeout_ms);
         let Some(open) = self.clients[client].open.as_mut() else {
             return;
         };
@@ -56,7 +58,7 @@ impl Runner {
             node: open.node,
             call: open.call.clone(),
             session: open.session,
-            timeout_ms: left_ms.clamp(1, self.options.request_timeout_ms),
+            timeout_ms: left_ms.clamp(1, timeout_ms),
         }));
     }
 
@@ -157,7 +159,7 @@ impl Runner {
             node,
             call: self.probes.call(),
             session: None,
-            timeout_ms: self.options.request_timeout_ms.min(1_000),
+            timeout_ms: self.extend_timeout(self.options.request_timeout_ms.min(1_000)),
         }));
     }
 }

@@ -74,6 +74,23 @@ impl Runner {
         self.phase_began_ns.saturating_add(lasts_ms.saturating_mul(MS))
     }
 
+    /// The time-out of a probe or a final read: the usual one at first, and a fifth of the remaining time once a third of the
+    /// phase's limit has passed. A slow cluster would otherwise be accused of not serving, and be kept slow by the requests
+    /// that were abandoned.
+    pub(crate) fn extend_timeout(&self, usual_ms: u64) -> u64 {
+        let limit_ms = match self.phase {
+            Phase::Start => self.options.start_limit_ms,
+            Phase::Recover | Phase::Final => self.options.recovery_limit_ms,
+            Phase::Main | Phase::Heal | Phase::Done => return usual_ms,
+        };
+        let left_ms = self.phase_ends_ns().saturating_sub(self.now_ns) / MS;
+        if left_ms > limit_ms - limit_ms / 3 {
+            usual_ms
+        } else {
+            usual_ms.max(left_ms / 5)
+        }
+    }
+
     /// How long operations of the main phase may still be under way after it, if the environment keeps its word.
     fn straggler_ms(&self) -> u64 {
         let patience_ms = self

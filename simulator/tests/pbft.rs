@@ -84,3 +84,26 @@ fn a_swarm_run_is_the_same_every_time() {
 fn every_planted_bug_is_found() {
     campaigns::found(MUTANTS.iter().map(|bug| bug.name), 1_000);
 }
+
+#[test]
+fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
+    let options = Options {
+        nodes: 4,
+        concurrency: 4,
+        time_limit_ms: 1_000,
+        request_timeout_ms: 100,
+        ..Options::default()
+    };
+    let mut setup = Setup::new("pbft", "set", options);
+    setup.weather.latency_us = 40_000;
+    let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+    assert_eq!((outcome.violations, outcome.summary.trouble), (vec![], vec![]));
+}
+
+#[test]
+fn abandoned_probes_do_not_keep_a_cluster_from_serving() {
+    let mut one = campaign("pbft", 1);
+    one.swarm.nemesis = "all,traitors".into();
+    one.first_seed = 77_701;
+    assert_eq!(campaigns::hunt(&one).found, []);
+}
