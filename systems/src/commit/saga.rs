@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::coordinator::{Asked, hindrance, refusal};
 use super::requests::unavailable;
+use super::telling::back_off;
 use super::types::{Because, Message, Record, Refusal, Saga, Steps, Trace, Tx};
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
@@ -136,11 +137,15 @@ impl Commit {
         };
         let has_broker = self.has_broker();
         if let Some(run) = self.runs.get_mut(&tx) {
-            let mut patience = self.settings.vote_timeout;
-            if has_broker {
+            let settings = &self.settings;
+            let patience = if has_broker {
                 // All later events of the producer wait behind this one, so a lost delivery is repeated soon.
-                patience = patience.min(self.settings.retry * (1 + run.tries as u32 / 4));
-            }
+                (settings.retry * (1 + run.tries as u32 / 4)).min(settings.vote_timeout)
+            } else {
+                // Sagas pile up behind a participant that is away, and would all keep asking it.
+                let overdue = run.tries.saturating_sub(settings.attempts) as u32;
+                back_off(settings.vote_timeout * overdue, settings).max(settings.vote_timeout)
+            };
             run.due = cx.now + patience;
         }
         if self.state.sagas.get(&tx).is_some_and(|saga| saga.back) {
