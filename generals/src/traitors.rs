@@ -112,7 +112,7 @@ impl Strategy {
             "collude",
             "all traitors say the opposite of the order",
             true,
-            false,
+            true,
         ),
         (
             Random,
@@ -434,6 +434,13 @@ impl SignedLiars<'_> {
                     message.signed_by(Seal::of(signer, liars.war))
                 }))
                 .filter(|message| message.chain.len() == round)
+            }
+            Collude if slot.from != commander => {
+                // They sign together; the commander first, if he is one of them.
+                let others = accomplices.filter(|node| *node != slot.from);
+                let before = commands.then_some(commander).into_iter().chain(others);
+                let signers: Vec<Node> = before.take(round - 1).chain([slot.from]).collect();
+                (signers.len() == round).then(|| self.order_by(instance, second, signers))
             }
             Usurp if slot.from != commander => {
                 let others = accomplices.filter(|node| *node != slot.from);
