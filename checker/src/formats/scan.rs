@@ -81,6 +81,21 @@ impl<'a> Scanner<'a> {
         self.at
     }
 
+    pub(super) fn slice(&self, range: std::ops::Range<usize>) -> &'a [u8] {
+        &self.text[range]
+    }
+
+    /// Skips this text if it stands right here, and a datum ends with it.
+    #[inline(always)]
+    pub(super) fn skip_data(&mut self, known: &[u8]) -> bool {
+        let found = matches!(
+            self.text[self.at..].strip_prefix(known),
+            Some([b',' | b' ' | b']', ..])
+        );
+        self.at += if found { known.len() } else { 0 };
+        found
+    }
+
     /// The next byte that is neither white space nor a comma nor in a comment.
     #[inline(always)]
     fn peek(&mut self) -> Option<u8> {
@@ -194,7 +209,7 @@ impl<'a> Scanner<'a> {
 
     /// Takes a number of up to 18 digits that stands right here, with the comma or space behind it.
     #[inline(always)]
-    pub(super) fn natural(&mut self) -> Option<i64> {
+    fn natural(&mut self) -> Option<i64> {
         let mut number = 0i64;
         for (length, &byte) in self.text[self.at..].iter().enumerate() {
             if !byte.is_ascii_digit() {

@@ -172,6 +172,7 @@ struct Pending {
 #[derive(Default)]
 struct Recorder {
     transactions: Transactions,
+    lists: RecentLists,
     pending: FxHashMap<u64, Pending>,
     /// Buffers of those that ended.
     spare: Vec<Vec<u8>>,
@@ -275,7 +276,12 @@ impl Recorder {
         self.transactions
             .begin(operation, process, node.as_deref(), invoked, Some(at), outcome);
         self.transactions.stands_at(event.version);
-        steps_of(&mut self.transactions, steps.unwrap_or_default(), ok)?;
+        steps_of(
+            &mut self.transactions,
+            &mut self.lists,
+            steps.unwrap_or_default(),
+            ok,
+        )?;
         self.spare.extend(pending.map(|pending| pending.value));
         Ok(true)
     }
@@ -297,15 +303,58 @@ impl Recorder {
                 None,
                 Outcome::Info,
             );
-            if steps_of(&mut self.transactions, &pending.value, false).is_err() {
+            if steps_of(&mut self.transactions, &mut self.lists, &pending.value, false).is_err() {
                 self.transactions.forget();
             }
         }
     }
 }
 
+/// The last list that was read of each of some keys. Most reads repeat it and add a few elements: only those are parsed.
+#[derive(Default)]
+struct RecentLists([RecentList; 32]);
+
+#[derive(Default)]
+struct RecentList {
+    key: u32,
+    /// The text between its brackets.
+    text: Vec<u8>,
+    elements: Vec<u32>,
+}
+
+impl RecentLists {
+    /// Reads a list whose opening bracket was taken, as a step of the last transaction.
+    fn read(
+        &mut self,
+        scanner: &mut Scanner,
+        key: u32,
+        transactions: &mut Transactions,
+    ) -> Result<(), Trouble> {
+        let list = &mut self.0[key as usize % self.0.len()];
+        if list.key != key || !scanner.skip_data(&list.text) {
+            list.key = key;
+            list.text.clear();
+            list.elements.clear();
+        }
+        let (from, mut to) = (scanner.at(), scanner.at());
+        while !scanner.close() {
+            list.elements
+                .push(transactions.element(key, &scanner.scalar()?.value()));
+            to = scanner.at();
+        }
+        list.text.extend_from_slice(scanner.slice(from..to));
+        transactions.read_list(key, &list.elements);
+        Ok(())
+    }
+}
+
 /// Adds the steps of a transaction. What it read counts if it ended well.
-fn steps_of(transactions: &mut Transactions, text: &[u8], ended_well: bool) -> Result<(), Trouble> {
+fn steps_of(
+    transactions: &mut Transactions,
+    lists: &mut RecentLists,
+    text: &[u8],
+    ended_well: bool,
+) -> Result<(), Trouble> {
     let scanner = &mut Scanner::new(text);
     let odd = || {
         Trouble::Odd(
@@ -318,14 +367,17 @@ fn steps_of(transactions: &mut Transactions, text: &[u8], ended_well: bool) -> R
     scanner.open().filter(|open| *open != b'{').ok_or_else(odd)?;
     while !scanner.close() {
         scanner.open().ok_or_else(odd)?;
-        let Scalar::Text(f) = scanner.scalar()? else {
-            return Err(odd());
-        };
-        let object = match f {
-            b"append" => Some(Object::Lists),
-            b"w" | b"write" => Some(Object::Registers),
-            b"r" | b"read" => None,
-            _ => return Err(odd()),
+        let object = if scanner.skip_data(b"\"r\"") {
+            None
+        } else if scanner.skip_data(b"\"append\"") {
+            Some(Object::Lists)
+        } else {
+            match scanner.scalar()? {
+                Scalar::Text(b"append") => Some(Object::Lists),
+                Scalar::Text(b"w" | b"write") => Some(Object::Registers),
+                Scalar::Text(b"r" | b"read") => None,
+                _ => return Err(odd()),
+            }
         };
         let key = scanner.scalar()?.value();
         match object {
@@ -346,16 +398,7 @@ fn steps_of(transactions: &mut Transactions, text: &[u8], ended_well: bool) -> R
                     continue;
                 }
                 if scanner.open().is_some() {
-                    while !scanner.close() {
-                        match scanner.scalar()? {
-                            Scalar::Int(element) => transactions.element(key, element),
-                            other => transactions.odd_element(key, &other.value()),
-                        }
-                        while let Some(element) = scanner.natural() {
-                            transactions.element(key, element);
-                        }
-                    }
-                    transactions.read_list(key);
+                    lists.read(scanner, key, transactions)?;
                 } else {
                     transactions.read_value(key, &scanner.scalar()?.value());
                 }
@@ -366,4 +409,38 @@ fn steps_of(transactions: &mut Transactions, text: &[u8], ended_well: bool) -> R
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_read_alike_whatever_was_read_before() {
+        let lists = [
+            "", "1", "12", "1,2", "1,23", "1 2 ", "1,2,3", "1.5", r#""1""#, r#""1,2""#, "nil",
+        ];
+        let elements_of_last = |texts: &[&str]| {
+            let (mut recent, mut transactions) = (RecentLists::default(), Transactions::default());
+            let key = transactions.key(&Value::Nil);
+            // All are read first, so that elements have the same numbers every time.
+            for (place, text) in lists.iter().chain(texts).enumerate() {
+                if place <= lists.len() {
+                    recent = RecentLists::default();
+                }
+                let text = format!("{text}]");
+                recent
+                    .read(&mut Scanner::new(text.as_bytes()), key, &mut transactions)
+                    .expect("a list");
+            }
+            recent.0[0].elements.clone()
+        };
+        for (before, list) in lists.iter().flat_map(|before| lists.map(|list| (before, list))) {
+            assert_eq!(
+                elements_of_last(&[before, list, list]),
+                elements_of_last(&[list]),
+                "{list} after {before}"
+            );
+        }
+    }
 }

@@ -140,7 +140,6 @@ pub struct Transactions {
     pub(super) keys: Vec<KeyRecord>,
     pub(super) nodes: Vec<Arc<str>>,
     object: Option<Object>,
-    scratch: Vec<u32>,
     /// Writes whose function was of the other kind of object.
     mixed: bool,
 }
@@ -240,23 +239,15 @@ impl Transactions {
         self.steps.push(Step::Read { key, chain: 0, len });
     }
 
-    /// Notes an element of the list that the last transaction is reading.
+    /// The number of an element of a key's list.
     #[inline]
-    pub(crate) fn element(&mut self, key: u32, value: i64) {
-        let number = self.keys[key as usize].values.int(value);
-        self.scratch.push(number);
+    pub(crate) fn element(&mut self, key: u32, value: &Value) -> u32 {
+        self.keys[key as usize].values.value(value)
     }
 
-    /// The same for an element that is no integer.
-    pub(crate) fn odd_element(&mut self, key: u32, value: &Value) {
-        let number = self.keys[key as usize].values.value(value);
-        self.scratch.push(number);
-    }
-
-    /// The last transaction read the list whose elements were noted.
-    pub(crate) fn read_list(&mut self, key: u32) {
+    /// The last transaction read a list of these elements.
+    pub(crate) fn read_list(&mut self, key: u32, read: &[u32]) {
         self.mixed |= *self.object.get_or_insert(Object::Lists) != Object::Lists;
-        let read = &self.scratch;
         let chains = &mut self.keys[key as usize].chains;
         let mut found = None;
         for (at, chain) in chains.iter_mut().enumerate().rev() {
@@ -268,11 +259,10 @@ impl Transactions {
             }
         }
         let chain = found.unwrap_or_else(|| {
-            chains.push(read.clone());
+            chains.push(read.to_vec());
             chains.len() - 1
         }) as u32;
         let len = read.len() as u32;
-        self.scratch.clear();
         self.steps.push(Step::Read { key, chain, len });
     }
 
@@ -320,10 +310,8 @@ impl Transactions {
                 "r" | "read" => {
                     let key = self.key(key);
                     if let Value::List(elements) = value {
-                        for element in elements.iter() {
-                            self.odd_element(key, element);
-                        }
-                        self.read_list(key);
+                        let read: Vec<u32> = elements.iter().map(|one| self.element(key, one)).collect();
+                        self.read_list(key, &read);
                     } else {
                         self.read_value(key, value);
                     }
