@@ -22,7 +22,7 @@ use crate::likelihood::Branch;
 use crate::score::Score;
 use crate::setup::Setup;
 use crate::systems::{self, Simulated, agrees_within_ms_as, promise_of};
-use crate::world::{Line, Played, Post, Recording, Transcript, Unwatched};
+use crate::world::{Invariants, Line, Played, Post, Recording, Transcript, Unwatched};
 
 /// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
 /// breach ends the run) and `branch`.
@@ -333,12 +333,26 @@ fn run_as_until<R: Simulated>(
     wanted: &Wanted,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, ConfigError> {
-    let runner = runner_as::<R>(setup)?;
+    validate_as::<R>(setup)?;
     let watch = if wanted.invariants {
         R::invariants(&setup.as_asked())
     } else {
         Box::new(Unwatched)
     };
+    run_watched(setup, wanted, watch, stop)
+}
+
+/// Runs a test under other invariants than the system's own.
+///
+/// # Errors
+/// If the setup cannot be run.
+pub fn run_watched<R: Simulated>(
+    setup: &Setup,
+    wanted: &Wanted,
+    watch: Box<dyn Invariants<R>>,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, ConfigError> {
+    let runner = runner_as::<R>(setup)?;
     let mut environment = Environment::<R>::new(setup, runner, watch, wanted.notices);
     environment.has_trial &= R::majority_serves(&setup.cluster());
     environment.world.survives_a_lost_disk = R::survives_a_lost_disk(&setup.cluster());

@@ -30,7 +30,6 @@ fn the_textbook_contradicts_itself_when_it_is_cut_in_two() {
     assert!(tally.failed > 0, "plain 3PC is not safe under partitions");
 }
 
-/// With `PERJURY_ACCEPT=1` the stories are written anew, to be reviewed.
 #[test]
 fn stories_name_the_transaction_its_participants_and_the_moment() {
     let bugs = [
@@ -45,15 +44,7 @@ fn stories_name_the_transaction_its_participants_and_the_moment() {
         "outbox/consumer-without-dedup",
         "mq/half-message-visible",
     ];
-    let mut stories = String::new();
-    for bug in bugs {
-        stories += &format!("{bug}\n{}\n\n", campaigns::story_of(bug).join("\n"));
-    }
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/commit-stories.txt");
-    if std::env::var_os("PERJURY_ACCEPT").is_some() {
-        std::fs::write(file, &stories).expect("it is written");
-    }
-    assert_eq!(stories, std::fs::read_to_string(file).expect("reviewed stories"));
+    campaigns::assert_stories(bugs, "commit-stories.txt");
 }
 
 #[test]

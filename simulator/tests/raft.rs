@@ -5,7 +5,7 @@ mod campaigns;
 use campaigns::{campaign, hunt};
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::{Fate, Options};
-use perjury_simulator::{Draws, Effort, Setup, Swarm, Wanted, all_marks, run, shrink};
+use perjury_simulator::{Draws, Effort, SCHEDULES, Schedule, Setup, Swarm, Wanted, all_marks, run, shrink};
 
 #[test]
 fn correct_raft_is_never_accused_under_any_nemesis() {
@@ -66,7 +66,37 @@ fn correct_raft_is_never_accused_over_connections() {
 }
 
 #[test]
-fn planted_bugs_are_found() {
+fn every_planted_bug_is_found_by_a_hunt_or_has_a_schedule() {
+    // These have schedules in `systems/tests/protocols/raft`, or are the controls of `perjury probe`.
+    const ELSEWHERE: &[&str] = &[
+        "raft/log-check-vector-order",
+        "raft/prevote-ignores-live-leader",
+        "raft/checkquorum-disabled",
+        "raft/amnesiac-rejoins-as-voter",
+        "raft/lease-ignores-drift",
+        "raft/lease-from-reply-time",
+        "raft/lease-survives-transfer",
+        "raft/new-voter-without-catchup",
+        "raft/minority-accepts-writes",
+        "raft/error-as-empty",
+        "raft/no-readmission-after-heal",
+    ];
+    let schedules = SCHEDULES
+        .iter()
+        .map(|(_, text)| text.parse::<Schedule>().expect("a schedule"));
+    let played: Vec<String> = schedules.flat_map(|schedule| schedule.convicts).collect();
+    let hunted = |name: &&str| !ELSEWHERE.contains(name) && !played.iter().any(|one| one == name);
+    campaigns::found(
+        perjury_systems::raft::MUTANTS
+            .iter()
+            .map(|bug| bug.name)
+            .filter(hunted),
+        400,
+    );
+}
+
+#[test]
+fn planted_bugs_are_found_without_their_hints() {
     let cases: &[(&str, &[(&str, &str)])] = &[
         ("double-vote", &[("prevote", "off")]),
         ("skip-prev-log-check", &[]),

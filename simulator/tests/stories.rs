@@ -40,3 +40,8 @@ fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
         }
     }
 }
+
+#[test]
+fn stories_are_as_they_were_reviewed() {
+    campaigns::assert_stories(STORIES.map(|(bug, _)| bug), "stories.txt");
+}

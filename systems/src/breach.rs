@@ -63,16 +63,18 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     -> Result<(), Breach>;
 
     /// A node's process ended, losing what was not durable.
-    fn stopped(&mut self, node: NodeId);
+    fn stopped(&mut self, _node: NodeId) {}
 
     /// A node's disk was emptied while it was down.
-    fn wiped(&mut self, node: NodeId);
+    fn wiped(&mut self, _node: NodeId) {}
 
     /// Compares everything with everything: slow, for checkpoints. `nodes` are those that run.
     ///
     /// # Errors
     /// The first invariant found broken.
-    fn full(&mut self, nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach>;
+    fn full(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
+        Ok(())
+    }
 
     /// Within which time [`Self::at_rest`] holds of a cluster that is whole again and of which nothing is asked; none if
     /// nothing is promised of it.

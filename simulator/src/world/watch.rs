@@ -1,7 +1,5 @@
 //! Invariants: what must hold after every step of every node.
 
-use std::collections::BTreeMap;
-
 use perjury_systems::breach::Breach;
 pub use perjury_systems::breach::Invariants;
 use perjury_systems::replica::{Lsn, NodeId, Replica};
@@ -12,14 +10,6 @@ pub struct Unwatched;
 
 impl<R: Replica> Invariants<R> for Unwatched {
     fn observe(&mut self, _: NodeId, _: &R, _: &[R::Trace], _: Lsn) -> Result<(), Breach> {
-        Ok(())
-    }
-
-    fn stopped(&mut self, _: NodeId) {}
-
-    fn wiped(&mut self, _: NodeId) {}
-
-    fn full(&mut self, _: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
         Ok(())
     }
 }

@@ -34,6 +34,14 @@ pub fn campaign(system: &str, runs: u64) -> Campaign {
     }
 }
 
+/// Runs drawn in search of a planted bug.
+pub fn campaign_against(bug: &str, runs: u64) -> Campaign {
+    let (system, _) = bug.split_once('/').expect("a system before it");
+    let mut campaign = campaign(system, runs);
+    campaign.swarm = Swarm::for_mutant(campaign.swarm.base, registry::mutant(bug).expect("it is planted"));
+    campaign
+}
+
 /// Hunts without being interrupted.
 pub fn hunt(campaign: &Campaign) -> Tally {
     perjury_simulator::hunt(campaign, &|| false, &mut |_| {}).expect("it can be run")
@@ -95,14 +103,10 @@ pub fn found<'a>(bugs: impl IntoIterator<Item = &'a str>, runs: u64) {
     let only = std::env::var("PERJURY_TEST_ONLY").unwrap_or_default();
     let mut unfound = Vec::new();
     for name in bugs.into_iter().filter(|name| name.contains(&only)) {
-        let info = registry::mutant(name).expect("it is planted");
-        let (system, _) = name.split_once('/').expect("a system before it");
-        let mut campaign = campaign(system, runs);
-        campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
-        let tally = hunt(&campaign);
+        let tally = hunt(&campaign_against(name, runs));
         let costs: Vec<_> = tally.costs.told().collect();
         println!("{name} {} {:?} {costs:?}", tally.runs, tally.mutant_runs);
-        if tally.is_clean() {
+        if tally.is_clean() || tally.mutant_runs.1 == 0 {
             unfound.push((name, tally.mutant_runs));
         }
     }
@@ -111,11 +115,22 @@ pub fn found<'a>(bugs: impl IntoIterator<Item = &'a str>, runs: u64) {
 
 /// The story of the first run in which a planted bug is found.
 pub fn story_of(bug: &str) -> Vec<String> {
-    let info = registry::mutant(bug).expect("it is planted");
-    let (system, _) = bug.split_once('/').expect("a system before it");
-    let mut campaign = campaign(system, 400);
-    campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
-    let found = hunt(&campaign).found.into_iter().next().expect(bug);
+    let found = hunt(&campaign_against(bug, 400))
+        .found
+        .into_iter()
+        .next()
+        .expect(bug);
     let told = perjury_simulator::story(&found.setup, true, 40).expect("it can be run");
     told.iter().map(ToString::to_string).collect()
+}
+
+/// Holds the stories of these bugs against a reviewed file. With `PERJURY_ACCEPT=1` it is written anew, to be reviewed.
+pub fn assert_stories<'a>(bugs: impl IntoIterator<Item = &'a str>, file: &str) {
+    let tell = |bug| format!("{bug}\n{}\n\n", story_of(bug).join("\n"));
+    let stories: String = bugs.into_iter().map(tell).collect();
+    let file = format!("{}/tests/{file}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("PERJURY_ACCEPT").is_some() {
+        std::fs::write(&file, &stories).expect("it is written");
+    }
+    assert_eq!(stories, std::fs::read_to_string(file).expect("reviewed stories"));
 }

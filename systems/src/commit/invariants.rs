@@ -254,14 +254,6 @@ impl breach::Invariants<Commit> for Facts {
         })
     }
 
-    fn stopped(&mut self, _: NodeId) {}
-
-    fn wiped(&mut self, _: NodeId) {}
-
-    fn full(&mut self, _: &BTreeMap<NodeId, &Commit>) -> Result<(), Breach> {
-        Ok(())
-    }
-
     fn measured(&self) -> Option<String> {
         self.blocked()
     }

@@ -189,12 +189,4 @@ impl Invariants<Pbft> for Watch {
         // The simulator shows steps in causal order, so nothing is still to come.
         self.finish()
     }
-
-    fn stopped(&mut self, _: NodeId) {}
-
-    fn wiped(&mut self, _: NodeId) {}
-
-    fn full(&mut self, _: &BTreeMap<NodeId, &Pbft>) -> Result<(), Breach> {
-        Ok(())
-    }
 }

@@ -80,10 +80,6 @@ impl breach::Invariants<Nwr> for Invariants {
     }
 
     // What is compared with everything is compared when nothing happens any more.
-    fn full(&mut self, _: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
-        Ok(())
-    }
-
     fn rests_within(&self) -> Option<Duration> {
         self.rest.within()
     }

@@ -1,5 +1,0 @@
-//! Gossip in synchronous rounds, as the literature counts them. With `--nocapture` the tests print what they measure.
-
-mod bed;
-mod members;
-mod spread;

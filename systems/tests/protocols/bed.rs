@@ -1,0 +1,353 @@
+//! A cluster of any system that moves only when the test says so.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
+use perjury_systems::breach::{Breach, Invariants};
+use perjury_systems::driver::Clocks;
+use perjury_systems::{Cluster, Driver, Durable, Event, Lsn, NodeId, Output, Replica, RequestId, Written};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+/// A system as the bed sets it up.
+pub trait Tested: Replica {
+    /// Settings that hold unless a test gives others.
+    const SETTINGS: &[(&str, &str)] = &[("identity", "trust")];
+    /// The clocks at the start.
+    const START: Duration = Duration::ZERO;
+
+    /// The invariants that watch every step.
+    fn invariants(_: &Cluster) -> Option<Box<dyn Invariants<Self>>> {
+        None
+    }
+}
+
+/// A cluster of `members`, and `spare` nodes that may join.
+pub fn cluster(members: u16, spare: u16, settings: &[(&str, &str)], mutant: Option<&str>) -> Cluster {
+    let owned = |(name, value): &(&str, &str)| (name.to_string(), value.to_string());
+    Cluster {
+        nodes: (1..=members + spare).map(NodeId).collect(),
+        members: (1..=members).map(NodeId).collect(),
+        settings: settings.iter().map(owned).collect(),
+        mutant: mutant.map(str::to_owned),
+        traitors: BTreeMap::new(),
+    }
+}
+
+pub fn write(key: &str, value: i64) -> Command {
+    let (key, value) = (key.into(), Value::Int(value));
+    Command::Write { key, value }
+}
+
+pub fn read(key: &str) -> Command {
+    Command::Read { key: key.into() }
+}
+
+struct Node<R: Replica> {
+    driver: Option<Driver<R>>,
+    boots: u64,
+    clock: Duration,
+    durable: Durable<R::Record>,
+    unsynced: Vec<(Lsn, Written<R>)>,
+    disk_is_held: bool,
+}
+
+impl<R: Replica> Node<R> {
+    /// Makes the first `count` unsynced writes durable, and loses the rest.
+    fn persist(&mut self, count: usize) {
+        for (lsn, written) in self.unsynced.drain(..).take(count) {
+            self.durable.end = lsn;
+            match written {
+                Written::Record(record) => self.durable.records.push((lsn, record)),
+                Written::Snapshot(bytes) => self.durable.snapshot = Some((lsn, bytes)),
+            }
+        }
+    }
+}
+
+/// Nodes are named by their numbers. Writes are durable at once, unless a disk is held.
+pub struct Bed<R: Replica> {
+    cluster: Cluster,
+    nodes: Vec<Node<R>>,
+    invariants: Option<Box<dyn Invariants<R>>>,
+    isolated: BTreeSet<u16>,
+    requests: u64,
+    /// Messages on the way, oldest first, with sender and receiver.
+    pub packets: Vec<(u16, u16, R::Message)>,
+    pub answers: BTreeMap<RequestId, Response>,
+    pub traces: Vec<(u16, R::Trace)>,
+    /// The first broken invariant.
+    pub breach: Option<Breach>,
+}
+
+impl<R: Tested> Bed<R> {
+    pub fn new(members: u16, spare: u16, settings: &[(&str, &str)], mutant: Option<&str>) -> Self {
+        let cluster = cluster(members, spare, &[R::SETTINGS, settings].concat(), mutant);
+        R::validate(&cluster).expect("a valid configuration");
+        let node = |_| Node {
+            driver: None,
+            boots: 0,
+            clock: R::START,
+            durable: Durable::default(),
+            unsynced: Vec::new(),
+            disk_is_held: false,
+        };
+        let mut bed = Bed {
+            nodes: (0..members + spare).map(node).collect(),
+            invariants: R::invariants(&cluster),
+            cluster,
+            isolated: BTreeSet::new(),
+            requests: 0,
+            packets: Vec::new(),
+            answers: BTreeMap::new(),
+            traces: Vec::new(),
+            breach: None,
+        };
+        bed.ids().for_each(|id| bed.start(id));
+        bed
+    }
+
+    fn ids(&self) -> std::ops::RangeInclusive<u16> {
+        1..=self.nodes.len() as u16
+    }
+
+    fn node(&mut self, id: u16) -> &mut Node<R> {
+        &mut self.nodes[usize::from(id) - 1]
+    }
+
+    /// The replicas that run.
+    pub fn replicas(&self) -> impl Iterator<Item = (u16, &R)> {
+        let numbered = (1..).zip(&self.nodes);
+        numbered.filter_map(|(id, node)| Some((id, node.driver.as_ref()?.replica())))
+    }
+
+    pub fn replica(&self, id: u16) -> &R {
+        self.replicas()
+            .find(|(other, _)| *other == id)
+            .expect("it runs")
+            .1
+    }
+
+    /// The leader of the highest term.
+    pub fn leader(&self) -> Option<u16> {
+        let claims = self.replicas().filter_map(|(id, one)| Some((one.leads()?, id)));
+        claims.max().map(|(_, id)| id)
+    }
+
+    /// The id of the first broken invariant.
+    pub fn broken(&self) -> Option<&str> {
+        self.breach.as_ref().map(|breach| breach.invariant.as_str())
+    }
+
+    pub fn count_traces(&self, id: u16, wanted: impl Fn(&R::Trace) -> bool) -> usize {
+        let traces = self.traces.iter();
+        traces
+            .filter(|(node, trace)| *node == id && wanted(trace))
+            .count()
+    }
+
+    pub fn start(&mut self, id: u16) {
+        let node = &mut self.nodes[usize::from(id) - 1];
+        node.boots += 1;
+        let rng = ChaCha8Rng::seed_from_u64(u64::from(id) * 1000 + node.boots);
+        let (disk, clocks, mut out) = (node.durable.clone(), (node.clock, node.clock), Vec::new());
+        let driver = Driver::recover(&self.cluster, NodeId(id), disk, rng, clocks, &mut out);
+        node.driver = Some(driver);
+        self.carry_out(id, out);
+    }
+
+    /// Stops a node, whose first `keep` unsynced writes survive.
+    pub fn crash_keeping(&mut self, id: u16, keep: usize) {
+        self.node(id).driver = None;
+        self.node(id).persist(keep);
+        self.invariants.iter_mut().for_each(|all| all.stopped(NodeId(id)));
+        self.break_connections(id);
+    }
+
+    pub fn crash(&mut self, id: u16) {
+        self.crash_keeping(id, 0);
+    }
+
+    pub fn restart(&mut self, id: u16) {
+        self.crash(id);
+        self.start(id);
+    }
+
+    /// Restarts a node with an empty disk.
+    pub fn wipe(&mut self, id: u16) {
+        self.crash(id);
+        self.invariants.iter_mut().for_each(|all| all.wiped(NodeId(id)));
+        self.node(id).durable = Durable::default();
+        self.start(id);
+    }
+
+    /// From now on the node's writes wait for [`Self::sync`].
+    pub fn hold_disk(&mut self, id: u16) {
+        self.node(id).disk_is_held = true;
+    }
+
+    pub fn release_disk(&mut self, id: u16) {
+        self.node(id).disk_is_held = false;
+        self.sync(id);
+    }
+
+    /// Makes all of the node's writes durable.
+    pub fn sync(&mut self, id: u16) {
+        if let Some(&(lsn, _)) = self.node(id).unsynced.last() {
+            self.node(id).persist(usize::MAX);
+            self.drive(id, |driver, clocks, out| driver.durable(lsn, clocks, out));
+        }
+    }
+
+    /// Loses all messages from and to a node, until [`Self::heal`].
+    pub fn isolate(&mut self, id: u16) {
+        self.isolated.insert(id);
+        self.break_connections(id);
+    }
+
+    pub fn heal(&mut self) {
+        self.isolated.clear();
+    }
+
+    fn break_connections(&mut self, id: u16) {
+        if !R::FIFO {
+            return;
+        }
+        self.packets.retain(|(from, to, _)| *from != id && *to != id);
+        for other in self.ids().filter(|other| *other != id) {
+            for (node, peer) in [(id, NodeId(other)), (other, NodeId(id))] {
+                self.drive(node, |driver, clocks, out| driver.disconnected(peer, clocks, out));
+            }
+        }
+    }
+
+    fn drive(&mut self, id: u16, act: impl FnOnce(&mut Driver<R>, Clocks, &mut Vec<Output<R>>)) {
+        let (node, mut out) = (self.node(id), Vec::new());
+        if let Some(driver) = &mut node.driver {
+            act(driver, (node.clock, node.clock), &mut out);
+            self.carry_out(id, out);
+        }
+    }
+
+    fn step(&mut self, id: u16, event: Event<R>) {
+        self.drive(id, |driver, clocks, out| driver.step(event, clocks, out));
+    }
+
+    fn carry_out(&mut self, id: u16, out: Vec<Output<R>>) {
+        let node = &mut self.nodes[usize::from(id) - 1];
+        let mut traces = Vec::new();
+        for output in out {
+            match output {
+                Output::Write { lsn, what } => node.unsynced.push((lsn, what)),
+                Output::Release(before) => node.durable.records.retain(|(lsn, _)| *lsn >= before),
+                Output::Send { to, .. } if self.isolated.contains(&id) || self.isolated.contains(&to.0) => {}
+                Output::Send { to, message } => self.packets.push((id, to.0, message)),
+                Output::Reply { id, response } => drop(self.answers.insert(id, response)),
+                Output::Trace(trace) => traces.push(trace),
+            }
+        }
+        if let (Some(invariants), Some(driver)) = (&mut self.invariants, &node.driver) {
+            let seen = invariants.observe(NodeId(id), driver.replica(), &traces, driver.durable_until());
+            self.breach = self.breach.take().or(seen.err());
+        }
+        self.traces.extend(traces.into_iter().map(|trace| (id, trace)));
+        if !node.disk_is_held {
+            self.sync(id);
+        }
+    }
+
+    /// Fires a timer, whether it is due or not.
+    pub fn fire(&mut self, id: u16, timer: R::Timer) {
+        self.step(id, Event::Timer(timer));
+    }
+
+    /// Advances all clocks without firing timers. `rates` has the nodes whose clocks drift, with their speeds in per cent.
+    pub fn advance_clocks(&mut self, ms: u64, rates: &[(u16, u64)]) {
+        for id in self.ids() {
+            let rate = rates.iter().find(|rate| rate.0 == id).map_or(100, |rate| rate.1);
+            self.node(id).clock += Duration::from_millis(ms * rate / 100);
+        }
+    }
+
+    /// Lets the cluster run by itself. A message takes a millisecond.
+    pub fn run(&mut self, ms: u64) {
+        for _ in 0..ms {
+            self.advance_clocks(1, &[]);
+            for (from, to, message) in std::mem::take(&mut self.packets) {
+                self.hand(from, to, message);
+            }
+            self.ids().for_each(|id| self.drive(id, Driver::fire));
+        }
+    }
+
+    /// Delivers one message.
+    pub fn hand(&mut self, from: u16, to: u16, message: R::Message) {
+        let from = NodeId(from);
+        self.step(to, Event::Message { from, message });
+    }
+
+    /// Takes the messages of one link off the network, oldest first.
+    pub fn take(&mut self, from: u16, to: u16) -> Vec<R::Message> {
+        let taken = self.packets.extract_if(.., |one| (one.0, one.1) == (from, to));
+        taken.map(|(.., message)| message).collect()
+    }
+
+    /// Delivers the messages of one link.
+    pub fn deliver(&mut self, from: u16, to: u16) {
+        for message in self.take(from, to) {
+            self.hand(from, to, message);
+        }
+    }
+
+    /// Delivers among these nodes until nothing is on the way; all other messages are lost.
+    pub fn settle(&mut self, nodes: &[u16]) {
+        for _ in 0..10_000 {
+            self.packets
+                .retain(|(from, to, _)| nodes.contains(from) && nodes.contains(to));
+            if self.packets.is_empty() {
+                return;
+            }
+            let (from, to, message) = self.packets.remove(0);
+            self.hand(from, to, message);
+        }
+        panic!("the cluster does not come to rest");
+    }
+
+    pub fn send_request(&mut self, node: u16, request: Request) -> RequestId {
+        self.requests += 1;
+        let id = RequestId(self.requests);
+        self.step(node, Event::Request { id, request });
+        id
+    }
+
+    /// Sends a request without a session.
+    pub fn ask(&mut self, node: u16, command: Command) -> RequestId {
+        self.send_request(node, Request::new(None, command))
+    }
+
+    pub fn write(&mut self, node: u16, key: &str, value: i64) -> RequestId {
+        self.ask(node, write(key, value))
+    }
+
+    pub fn read(&mut self, node: u16, key: &str) -> RequestId {
+        self.ask(node, read(key))
+    }
+
+    pub fn answer(&self, id: RequestId) -> Option<&Result<Reply, Failure>> {
+        self.answers.get(&id).map(|response| &response.result)
+    }
+
+    /// The value of a successful answer.
+    pub fn value(&self, id: RequestId) -> Option<Value> {
+        Some(self.answer(id)?.as_ref().ok()?.value.clone())
+    }
+
+    /// Asks, lets the cluster run, and expects success.
+    pub fn complete(&mut self, node: u16, command: Command) -> Value {
+        let id = self.ask(node, command);
+        self.run(300);
+        self.value(id)
+            .unwrap_or_else(|| panic!("n{node} answered {:?}", self.answer(id)))
+    }
+}

@@ -1,0 +1,35 @@
+//! ZAB.
+
+mod clients;
+mod election;
+mod epochs;
+mod planted;
+mod sync;
+
+use std::collections::BTreeSet;
+
+use perjury_systems::Cluster;
+use perjury_systems::breach::Invariants;
+use perjury_systems::zab::{Zab, invariants};
+
+use crate::bed::{self, Tested};
+
+type Bed = bed::Bed<Zab>;
+
+impl Tested for Zab {
+    const SETTINGS: &[(&str, &str)] = &[];
+
+    fn invariants(_: &Cluster) -> Option<Box<dyn Invariants<Self>>> {
+        Some(Box::new(invariants::Invariants::default()))
+    }
+}
+
+impl Bed {
+    /// No invariant broke, and all nodes that run are in the same state.
+    fn assert_sound(&self) {
+        assert_eq!(self.breach, None);
+        let machines = self.replicas().map(|(_, zab)| zab.machine());
+        let states: BTreeSet<_> = machines.map(|one| (one.applied(), one.hash())).collect();
+        assert_eq!(states.len(), 1, "{states:?}");
+    }
+}
