@@ -187,8 +187,8 @@ fn every_crate_but_the_checker_says_that_it_is_internal() {
     }
 }
 
-/// The names that follow `crate::` in a file's code. Comments, unit tests and re-exports do not count.
-fn imported_modules(text: &str) -> Vec<String> {
+/// The names that follow `prefix` in the paths of a file's code. Comments, unit tests and re-exports do not count.
+fn imported_modules(text: &str, prefix: &str) -> Vec<String> {
     let lines = text
         .lines()
         .take_while(|line| *line != "#[cfg(test)]")
@@ -203,7 +203,7 @@ fn imported_modules(text: &str) -> Vec<String> {
             .collect()
     };
     let mut names = Vec::new();
-    for path in code.split("crate::").skip(1) {
+    for path in code.split(prefix).skip(1) {
         match path.strip_prefix('{').and_then(|group| group.split_once(';')) {
             Some((group, _)) => names.extend(group.split(',').map(head)),
             None => names.push(head(path)),
@@ -215,8 +215,16 @@ fn imported_modules(text: &str) -> Vec<String> {
 #[test]
 fn modules_import_each_other_in_no_circle() {
     // `models` holds the trait that every method takes, and also the catalogue that calls the methods by a model's name.
-    for (folder, exempt) in [("checker", &["models"][..]), ("results", &[])] {
-        let source = root().join(folder).join("src");
+    // `subprocess` is how the program starts itself.
+    for (folder, prefix, exempt) in [
+        ("checker/src", "crate::", "models"),
+        ("results/src", "crate::", ""),
+        ("simulator/src", "crate::", ""),
+        ("harness/src", "crate::", "subprocess"),
+        ("harness/src/bundled", "crate::bundled::", ""),
+        ("harness/src/cli", "crate::cli::", ""),
+    ] {
+        let source = root().join(folder);
         let mut files = Vec::new();
         sources(&source, &mut files);
         let mut imports: BTreeSet<(String, String)> = BTreeSet::new();
@@ -227,14 +235,14 @@ fn modules_import_each_other_in_no_circle() {
                 .with_extension("");
             let module = path.iter().next().expect("a name").to_string_lossy().into_owned();
             let text = std::fs::read_to_string(&file).expect("a source file");
-            imports.extend(
-                imported_modules(&text)
-                    .into_iter()
-                    .map(|other| (module.clone(), other)),
-            );
+            let mut others = imported_modules(&text, prefix);
+            if path.iter().filter(|part| *part != "mod").count() == 1 {
+                others.extend(imported_modules(&text, "super::"));
+            }
+            imports.extend(others.into_iter().map(|other| (module.clone(), other)));
         }
-        imports.retain(|(from, to)| from != to && !exempt.contains(&from.as_str()));
-        assert!(imports.len() > 20, "only {imports:?} were found in {folder}");
+        imports.retain(|(from, to)| from != to && from != exempt);
+        assert!(imports.len() > 3, "only {imports:?} were found in {folder}");
         // Imports are peeled off at both ends until only circles are left.
         for _ in 0..imports.len() {
             let (importers, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();

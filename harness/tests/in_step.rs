@@ -7,7 +7,7 @@ use std::sync::Arc;
 use perjury::bundled::environment::Led;
 use perjury::{ClusterConfig, ProcessEnvironment};
 use perjury_runner::{Finished, Options, Runner};
-use perjury_simulator::{Cue, Score, Setup, Swarm, Wanted};
+use perjury_simulator::{Cue, Lockstep, Setup, Swarm, Wanted};
 use perjury_systems::registry::SYSTEMS;
 use support::config;
 
@@ -26,7 +26,7 @@ fn drawn(system: &str, seed: u64) -> Setup {
     setup
 }
 
-fn lead(setup: &Setup, score: Score, mut runner: Runner, interrupted: bool) -> (Led, Finished) {
+fn lead(setup: &Setup, lockstep: Lockstep, mut runner: Runner, interrupted: bool) -> (Led, Finished) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut config = ClusterConfig {
         settings: setup.settings.clone(),
@@ -34,7 +34,7 @@ fn lead(setup: &Setup, score: Score, mut runner: Runner, interrupted: bool) -> (
         mutant: setup.mutant.clone(),
         traitors: setup.traitors.clone(),
         seed: setup.noise(),
-        score: Some(Arc::new(score)),
+        lockstep: Some(Arc::new(lockstep)),
         ..config(&setup.system, setup.options.nodes, folder.path())
     };
     config.traces = true;
@@ -56,14 +56,14 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
         for seed in [1, 2] {
             let setup = drawn(system.name, seed);
             let simulated = perjury_simulator::run(&setup, &Wanted::default()).expect("it can be run");
-            let (score, runner) = perjury_simulator::score(&setup, true).expect("it can be run");
-            kills += score
+            let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
+            kills += lockstep
                 .cues
                 .iter()
                 .filter(|(_, cue)| matches!(cue, Cue::Kill { .. }))
                 .count();
-            let (turns, obstacle) = (score.turns(), score.obstacle);
-            let (led, finished) = lead(&setup, score, runner, false);
+            let (turns, obstacle) = (lockstep.log.turns(), lockstep.log.obstacle);
+            let (led, finished) = lead(&setup, lockstep, runner, false);
             let named = format!("{}, seed {seed}", system.name);
             let all = Led {
                 turns,
@@ -82,15 +82,15 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
 #[test]
 fn the_first_turn_that_comes_out_otherwise_is_named() {
     let setup = drawn("raft", 1);
-    let (mut score, runner) = perjury_simulator::score(&setup, true).expect("it can be run");
-    let turns = score.cues.iter_mut().filter_map(|(_, cue)| match cue {
+    let (mut lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
+    let turns = lockstep.log.cues.iter_mut().filter_map(|(_, cue)| match cue {
         Cue::Turn(turn) => Some(turn),
         _ => None,
     });
     for turn in turns.skip(40) {
         turn.effect ^= 1;
     }
-    let (led, _) = lead(&setup, score, runner, false);
+    let (led, _) = lead(&setup, lockstep, runner, false);
     let difference = led.difference.expect("there is one");
     assert!(difference.starts_with("turn 41 ("), "{difference}");
     assert_eq!(led.stopped, None);
@@ -99,8 +99,8 @@ fn the_first_turn_that_comes_out_otherwise_is_named() {
 #[test]
 fn who_interrupts_it_is_not_told_that_the_harness_failed() {
     let setup = drawn("raft", 1);
-    let (score, runner) = perjury_simulator::score(&setup, true).expect("it can be run");
-    let (led, finished) = lead(&setup, score, runner, true);
+    let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
+    let (led, finished) = lead(&setup, lockstep, runner, true);
     assert_eq!(led, Led::default());
     assert!(finished.interrupted && finished.trouble.is_empty());
 }

@@ -148,9 +148,22 @@ impl RunFolder {
     /// # Errors
     /// If the test's record or the history cannot be read at all.
     pub fn evidence(&self) -> Result<Evidence, StoreError> {
+        // Its record says best why a folder is no run.
+        self.test()?;
+        let read = read_history(&self.history())?;
+        Ok(Evidence {
+            history_problem: read.problem,
+            ..self.evidence_with(read.history)?
+        })
+    }
+
+    /// The same for a run whose history is still in memory.
+    ///
+    /// # Errors
+    /// If one of the other files cannot be read.
+    pub fn evidence_with(&self, history: perjury_checker::History) -> Result<Evidence, StoreError> {
         let test = self.test()?;
         let verdict = self.verdict()?;
-        let read = read_history(&self.history())?;
         let (notices, told) = self.notices()?;
         let faults = match read_json(&self.path.join(FAULTS)) {
             Ok(faults) => faults,
@@ -160,8 +173,8 @@ impl RunFolder {
         Ok(Evidence {
             test,
             verdict,
-            history: read.history,
-            history_problem: read.problem,
+            history,
+            history_problem: None,
             faults,
             notices,
             logs: self.logs()?,

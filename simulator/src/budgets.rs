@@ -6,8 +6,8 @@
 use perjury_nemesis::menu;
 
 use crate::run::Outcome;
-use crate::swarm::{Draws, Swarm};
-use crate::systems;
+use crate::swarm::Swarm;
+use crate::systems::{self, Budget, Cost, Draws};
 
 /// The median is taken of so many runs.
 const RUNS: usize = 20;
@@ -17,26 +17,6 @@ pub(crate) const OVERSPENT: &str = "costs-too-much";
 
 /// A run with fewer operations than this says nothing of what one costs.
 const OPERATIONS: u64 = 20;
-
-/// What may be spent on an operation.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Budget {
-    /// On what.
-    pub spent_on: Cost,
-    /// How much of it an operation may take, in the median run.
-    pub most: f64,
-}
-
-/// What operations cost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cost {
-    /// Messages between nodes.
-    Messages,
-    /// Fsyncs.
-    Fsyncs,
-    /// Steps that nodes record under this name.
-    Steps(&'static str),
-}
 
 impl Cost {
     fn of(self, outcome: &Outcome) -> u64 {

@@ -7,17 +7,8 @@
 use perjury_systems::replica::ConfigError;
 
 use crate::run::{Outcome, Violation, Wanted, run};
-use crate::setup::Setup;
+use crate::setup::{Branch, Setup};
 use crate::world::Topic;
-
-/// From where on a run is drawn anew.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Branch {
-    /// After this many events.
-    pub event: u64,
-    /// From this.
-    pub noise: u64,
-}
 
 /// How the likelihood is estimated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,16 +12,14 @@ use perjury_systems::api::Command;
 use perjury_systems::breach::Breach;
 use perjury_systems::marks::Mark;
 use perjury_systems::observation::Observation;
-use perjury_systems::registry;
 use perjury_systems::replica::{ConfigError, MutantCounts};
-use perjury_systems::with_system;
+use perjury_systems::{registry, with_system};
 use serde::{Deserialize, Serialize};
 
 use crate::environment::{End, Environment};
-use crate::likelihood::Branch;
-use crate::score::Score;
-use crate::setup::Setup;
+use crate::setup::{Branch, Setup};
 use crate::systems::{self, Simulated, agrees_within_ms_as, promise_of};
+use crate::world::turns::TurnLog;
 use crate::world::{Invariants, Line, Played, Post, Recording, Transcript, Unwatched};
 
 /// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
@@ -43,7 +41,7 @@ pub struct Wanted {
     /// Keep what a script could be made of.
     pub recording: bool,
     /// Keep what processes can be led through; together with `recording`.
-    pub score: bool,
+    pub turn_log: bool,
     /// Draw the noise anew from some event on.
     pub branch: Option<Branch>,
 }
@@ -58,7 +56,7 @@ impl Default for Wanted {
             messages: false,
             judge: true,
             recording: false,
-            score: false,
+            turn_log: false,
             branch: None,
         }
     }
@@ -209,7 +207,7 @@ pub struct Outcome {
     /// What a script could be made of, if it was wanted; with what the operator asked, and when.
     pub recording: Option<(Recording, Vec<Asked>)>,
     /// What processes can be led through, if it was wanted.
-    pub score: Option<Score>,
+    pub turn_log: Option<TurnLog>,
     /// What the runner told, if it was wanted.
     pub notices: Vec<Notice>,
     /// The hash after every event, if it was wanted.
@@ -362,7 +360,7 @@ pub fn run_watched<R: Simulated>(
         lines: Vec::new(),
     });
     environment.world.post = wanted.messages.then(Box::default);
-    environment.world.score = wanted.score.then(Score::default);
+    environment.world.turn_log = wanted.turn_log.then(TurnLog::default);
     if wanted.recording {
         environment.world.recording = Some(Recording::default());
         environment.asked = Some(Vec::new());
@@ -470,7 +468,7 @@ pub fn run_watched<R: Simulated>(
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),
         recording: world.recording.zip(asked),
-        score: world.score,
+        turn_log: world.turn_log,
         notices,
         hashes,
         transcript: world

@@ -181,3 +181,12 @@ impl Setup {
         self.noise.unwrap_or(self.options.seed)
     }
 }
+
+/// From where on a run is drawn anew.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Branch {
+    /// After this many events.
+    pub event: u64,
+    /// From this.
+    pub noise: u64,
+}

@@ -3,7 +3,7 @@
 //! A run that has everything at once finds less than many runs that each lack something (Groce et al., Swarm Testing,
 //! ISSTA 2012): a fault that always comes hides what happens only without it.
 
-pub(crate) mod moments;
+mod moments;
 pub(crate) mod slowness;
 
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::run::validate;
 use crate::setup::{Setup, Work};
-use crate::systems;
-use crate::world::{Weather, below};
+use crate::systems::{self, Draws};
+use crate::world::{Weather, below, percent, pick};
 use moments::draw_triggers;
 
 /// What a campaign leaves to chance.
@@ -57,52 +57,6 @@ const TRANSACTIONS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-for
 /// Settings that hurried elections take the place of.
 const TIMING: [&str; 2] = ["heartbeat-ms", "election-timeout-ms"];
 
-/// What is drawn, besides the plan. What is not is as in the base.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Draws {
-    /// The number of nodes.
-    pub nodes: bool,
-    /// The workload, its shape, concurrency and rate.
-    pub workload: bool,
-    /// The length of the main phase, and how dense faults are.
-    pub pace: bool,
-    /// The system's settings (those that the base gives stay).
-    pub settings: bool,
-    /// The weather.
-    pub weather: bool,
-    /// Faults that strike at events.
-    pub triggers: bool,
-    /// Whether a majority has to serve alone in the end.
-    pub trial: bool,
-    /// How slow the world is as a whole, if workload, pace, settings and weather are drawn too.
-    pub slowness: bool,
-}
-
-impl Draws {
-    /// Draw everything.
-    pub const ALL: Draws = Draws {
-        nodes: true,
-        workload: true,
-        pace: true,
-        settings: true,
-        weather: true,
-        triggers: true,
-        trial: true,
-        slowness: true,
-    };
-    /// Draw nothing but the plan.
-    pub const NONE: Draws = Draws {
-        nodes: false,
-        workload: false,
-        pace: false,
-        settings: false,
-        weather: false,
-        triggers: false,
-        trial: false,
-        slowness: false,
-    };
-}
-
 impl Draws {
     /// Nothing is slowed down if the system's own times are given.
     fn unless_timed(self, base: &Setup) -> Self {
@@ -124,16 +78,6 @@ pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie>
         traitors.insert(node, shared.unwrap_or_else(|| pick(&mut rng, &Lie::ALL)));
     }
     traitors
-}
-
-/// One of some choices.
-pub(crate) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
-    choices[below(rng, choices.len() as u64) as usize]
-}
-
-/// Whether to do what comes up so many times in a hundred.
-pub(crate) fn percent(rng: &mut ChaCha8Rng, chance: u64) -> bool {
-    below(rng, 100) < chance
 }
 
 /// More events than a run that was drawn needs, by far.
@@ -342,7 +286,7 @@ impl Swarm {
             slowness,
             ..
         } = self.draws;
-        let may_slow = systems::adapt(&mut setup, self);
+        let may_slow = systems::adapt(&mut setup, self.draws);
         if may_slow && workload && pace && settings && weather && slowness {
             let times = slowness::draw(&mut stream(seed, "slowness"));
             let mut slow = setup.clone();

@@ -14,7 +14,7 @@ use perjury_checker::{Finding, Function, History, Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::keys::Keys;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 

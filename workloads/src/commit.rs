@@ -15,7 +15,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::keys::Keys;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, Values, percent};
 use crate::rows::{self, ROWS, part, row, transaction};
 use crate::workload::{Call, Minimum, Workload};

@@ -11,7 +11,7 @@ use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::keys::Keys;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 

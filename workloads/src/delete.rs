@@ -16,7 +16,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::keys::Keys;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, FINAL_KEYS, Values};
 use crate::workload::{Call, Minimum, Workload};
 

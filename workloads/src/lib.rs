@@ -7,6 +7,7 @@
 //! key's list, `increment` to an addition to the key's integer; `read` reads any of them.
 
 mod keys;
+mod options;
 mod parts;
 mod rows;
 #[cfg(test)]
@@ -31,5 +32,6 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use menu::{Entry, MENU, Options, UnknownWorkload, build, judges};
+pub use menu::{Entry, MENU, UnknownWorkload, build, judges};
+pub use options::Options;
 pub use workload::{Bites, Call, Counts, Coverage, Minimum, Workload};

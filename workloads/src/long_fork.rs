@@ -14,7 +14,7 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, percent};
 use crate::transactions::{call, step};
 use crate::workload::{Call, Minimum, Workload};

@@ -3,34 +3,13 @@
 use std::fmt;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
 
+use crate::options::Options;
 use crate::workload::Workload;
 use crate::{
     append, bank, cas, commit, counter, delete, long_fork, maelstrom, once, orders, probe, register, set,
     transactions, transfers, view,
 };
-
-/// How a workload is to be shaped.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Options {
-    /// Keys in use at a time; none for the workload's own choice, few enough for high contention.
-    pub keys: Option<usize>,
-    /// For `register`, `cas`, `delete` and `once`: draw values from 1 to this, instead of never writing a value twice.
-    pub values: Option<u32>,
-    /// Operations on a key before a fresh one takes its place; none for the workload's own choice.
-    pub ops_per_key: Option<u64>,
-    /// For transactions: how many steps one has at most; none for the workload's own choice.
-    pub txn_length: Option<u32>,
-    /// For transactions: how many steps, or where they are of one kind how many transactions, of a hundred are reads.
-    pub reads: Option<u32>,
-    /// What the system promises of a register: that is what is judged.
-    pub promise: Promise,
-    /// For `view`, `probe` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
-    pub agrees_within_ms: u64,
-    /// For Maelstrom's transactions: the isolation level that is judged.
-    pub isolation: Level,
-}
 
 /// A workload that has a name.
 #[derive(Clone, Copy)]

@@ -17,7 +17,7 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 

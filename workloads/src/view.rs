@@ -9,7 +9,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, convergence};
 use rand_chacha::ChaCha8Rng;
 
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, percent};
 use crate::probe::Probe;
 use crate::workload::{Call, Minimum, Workload};

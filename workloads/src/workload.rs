@@ -18,6 +18,26 @@ pub struct Call {
     pub value: Value,
 }
 
+impl Call {
+    /// The value of the completion, given the store's result: what was read, or a transaction with its reads filled in.
+    pub fn completion_value(&self, result: Value) -> Value {
+        let is_read = |word: &Value| matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"));
+        match (&self.f, &self.value, result) {
+            (Function::Read, _, value) => value,
+            (Function::Txn, Value::List(parts), Value::List(results)) => {
+                let filled = parts.iter().zip(results.iter()).map(|(part, result)| match part {
+                    Value::List(words) if words.len() >= 2 && is_read(&words[0]) => {
+                        Value::from(vec![words[0].clone(), words[1].clone(), result.clone()])
+                    }
+                    other => other.clone(),
+                });
+                filled.collect::<Vec<Value>>().into()
+            }
+            _ => Value::Nil,
+        }
+    }
+}
+
 /// A generator of operations with its judges. Deterministic: the same seed and the same completions in the same
 /// order give the same calls.
 pub trait Workload: Send {

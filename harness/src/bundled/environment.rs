@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use perjury_nemesis::{Link, Node};
 use perjury_runner::Messages;
-use perjury_simulator::Score;
+use perjury_simulator::Lockstep;
 use perjury_systems::registry;
 use perjury_systems::replica::{Cluster, ConfigError, MutantCounts, NodeId};
 use perjury_systems::traitor::Lie;
@@ -42,7 +42,7 @@ pub struct ClusterConfig {
     /// Whether the data directories stay when it is over.
     pub keep_data: bool,
     /// A run to be led through in step, as it was simulated.
-    pub score: Option<Arc<Score>>,
+    pub lockstep: Option<Arc<Lockstep>>,
     /// The program to start; none for this very program. For tests and benchmarks, which are other programs.
     pub program: Option<PathBuf>,
 }
@@ -63,7 +63,7 @@ impl ClusterConfig {
             messages: false,
             data: None,
             keep_data: false,
-            score: None,
+            lockstep: None,
             program: None,
         }
     }

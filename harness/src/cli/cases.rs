@@ -11,7 +11,7 @@ use perjury_systems::nwr::Nwr;
 use perjury_systems::replica::Replica;
 
 use super::store::StoreArg;
-use super::{Trouble, spec};
+use super::{Trouble, repeat};
 
 /// The file in a simulated run's folder that has everything that the run depends on.
 pub const PLAN: &str = "plan.json";
@@ -186,7 +186,7 @@ pub fn predicted_visibility(setup: &Setup) -> Vec<Visibility> {
 pub fn replays(path: &Path) -> String {
     format!(
         "{} {}",
-        spec::program("replay"),
-        spec::quoted(&path.display().to_string())
+        repeat::program("replay"),
+        repeat::quoted(&path.display().to_string())
     )
 }

@@ -4,10 +4,27 @@ use std::io::Write;
 
 use perjury_runner::{Input, exit};
 
-use super::args::ClusterArgs;
+use super::parse::setting;
 use super::{Outcome, Trouble, foreign};
 use crate::bundled::cluster::RunningCluster;
 use crate::bundled::environment::ClusterConfig;
+
+/// The options of `cluster`.
+#[derive(Debug, clap::Args)]
+pub struct ClusterArgs {
+    /// System under test; `perjury list systems` names them. For your own system, the file that describes it.
+    #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
+    pub system: String,
+    /// Number of nodes in the cluster; 3 if not given, or as many as a system's file says.
+    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
+    pub nodes: Option<u16>,
+    /// Planted bug to test with; `perjury list mutants` names them.
+    #[arg(long, env = "PERJURY_MUTANT")]
+    pub mutant: Option<String>,
+    /// Setting of the system, as NAME=VALUE; may be repeated. `perjury list settings` names them.
+    #[arg(long = "set", env = "PERJURY_SET", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = setting)]
+    pub settings: Vec<(String, String)>,
+}
 
 /// Nodes of a bundled system, if nobody says.
 const NODES: u16 = 3;
@@ -25,13 +42,10 @@ pub fn cluster(args: &ClusterArgs) -> Outcome {
     }
     let nodes = args.nodes.unwrap_or(NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
-    config.settings = args.settings.iter().cloned().collect();
-    let prefix = format!("{}/", args.system);
-    config.mutant = args
-        .mutant
-        .as_deref()
-        .map(|name| name.strip_prefix(&prefix).unwrap_or(name).to_owned());
-    config.seed = super::spec::draw_seed();
+    let (mutant, settings) = super::spec::planted(&args.system, args.mutant.as_deref(), &args.settings)?;
+    config.settings = settings;
+    config.mutant = mutant.and_then(|name| Some(name.split_once('/')?.1.to_owned()));
+    config.seed = super::repeat::draw_seed();
     config
         .validate()
         .map_err(|error| Trouble::Usage(error.to_string()))?;

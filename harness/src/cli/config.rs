@@ -153,7 +153,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
-    use crate::cli::args::Cli;
+    use crate::cli::command::Cli;
 
     fn with(text: &str, check: impl FnOnce(Result<Command, ConfigError>)) {
         let dir = tempfile::tempdir().expect("a temporary folder");

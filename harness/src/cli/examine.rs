@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::Args;
 use perjury_runner::exit;
 
-use super::args::setting;
+use super::parse::setting;
 use super::{Outcome, Trouble, feasible, foreign};
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::examine::{self, Examination};
@@ -85,8 +85,8 @@ pub fn examine(args: &TryArgs) -> Outcome {
     writeln!(
         out,
         "\nno mistake found; now: {} --system {} --nemesis kill,pause",
-        super::spec::program("test"),
-        super::spec::quoted(&args.system)
+        super::repeat::program("test"),
+        super::repeat::quoted(&args.system)
     )?;
     Ok(exit::VALID)
 }

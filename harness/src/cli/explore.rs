@@ -7,8 +7,8 @@ use clap::{Args, ValueEnum};
 use perjury_runner::exit;
 use perjury_simulator::explore::{Bounds, Disk, Doing, Exploration, Limits, Seen, Walked, explore as walk};
 
-use super::args::setting;
 use super::interrupt::{Armed, interrupted};
+use super::parse::setting;
 use super::{Outcome, Trouble, spec};
 
 /// The options of `explore`. Each bound is a total over all nodes.

@@ -7,9 +7,26 @@ use std::path::{Path, PathBuf};
 use perjury_results::{RunFolder, trace};
 use perjury_runner::exit;
 
-use super::args::ExportArgs;
 use super::runs::find;
+use super::store::StoreArg;
 use super::{Outcome, Trouble};
+
+/// The options of `export`.
+#[derive(Debug, clap::Args)]
+pub struct ExportArgs {
+    /// Run: its id or the beginning of it, its folder, or `latest`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// File to write; named after the run, in the current folder, if not given.
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Write a trace that Perfetto opens (ui.perfetto.dev): clients, nodes, faults and messages as tracks.
+    #[arg(long, env = "PERJURY_TRACE")]
+    pub trace: bool,
+}
 
 /// Writes a run into a zip, or as a trace, and prints where it is.
 pub fn export(args: &ExportArgs) -> Outcome {

@@ -10,11 +10,11 @@ use perjury_runner::{Action, Input, Notice, Runner, exit};
 use perjury_systems::registry;
 use perjury_workloads::MENU;
 
-use super::args::{Environment, TargetArg, TestArgs};
+use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
+use super::executed::{Ran, drive};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::Armed;
-use super::ran::{Ran, drive};
-use super::{Outcome, Trouble, spec};
+use super::{Outcome, Trouble};
 use crate::foreign::description::{Description, OPERATIONS, PROMISES, needed};
 use crate::foreign::doubt::doubt;
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
@@ -26,7 +26,7 @@ use crate::remote::LEASE;
 /// # Errors
 /// Everything that is wrong with the description; or if there is no such system, with those that there are.
 pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, Trouble> {
-    if name == spec::ALL_SYSTEMS || crate::bundled::node::names().contains(&name) {
+    if name == ALL_SYSTEMS || crate::bundled::node::names().contains(&name) {
         return Ok(None);
     }
     let settings: BTreeMap<String, String> = settings.iter().cloned().collect();

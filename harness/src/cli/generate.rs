@@ -2,15 +2,52 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use perjury_checker::formats::{FileFormat, mark_as_own};
 use perjury_checker::generate::{Generator, Load, Plant, Recipe};
 use perjury_checker::models::ModelName;
 use perjury_runner::exit;
 
-use super::args::GenerateArgs;
-use super::{Outcome, Trouble, spec};
+use super::parse::permille;
+use super::{Outcome, Trouble, repeat};
+
+/// The options of `generate`.
+#[derive(Debug, clap::Args)]
+pub struct GenerateArgs {
+    /// Model of the object that the clients use; `perjury list models` names them.
+    #[arg(long, short, env = "PERJURY_MODEL", default_value = "register")]
+    pub model: String,
+    /// Number of operations.
+    #[arg(long, env = "PERJURY_OPERATIONS", default_value_t = 1000)]
+    pub operations: u64,
+    /// Number of concurrent clients.
+    #[arg(long, short, visible_alias = "clients", env = "PERJURY_CONCURRENCY", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub concurrency: u32,
+    /// Number of keys.
+    #[arg(long, env = "PERJURY_KEYS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    pub keys: u32,
+    /// Written values are drawn from 0..N instead of being unique.
+    #[arg(long, env = "PERJURY_VALUES", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub values: Option<u32>,
+    /// Share of operations whose outcome stays unknown, as 0.05 or 5%.
+    #[arg(long, env = "PERJURY_UNKNOWN", value_name = "SHARE", default_value = "0", value_parser = permille)]
+    pub unknown: u64,
+    /// Violation to plant: stale-read, lost-write, dirty-read, phantom, lost-update (where there is a compare-and-set),
+    /// double-grant (locks and leases), stale-token (fenced-lock), doubled (queues, stack, unique-ids), out-of-order
+    /// (fifo-queue, stack).
+    #[arg(long, env = "PERJURY_PLANT", value_name = "VIOLATION")]
+    pub plant: Option<String>,
+    /// Seed of all random choices; drawn if not given, and printed to standard error.
+    #[arg(long, short, env = "PERJURY_SEED")]
+    pub seed: Option<u64>,
+    /// Format to write; `perjury list formats` names them.
+    #[arg(long, short, env = "PERJURY_FORMAT", default_value = "jsonl")]
+    pub format: String,
+    /// File to write; standard output if not given.
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
+    pub output: Option<PathBuf>,
+}
 
 /// Makes a history and prints it, or writes it into a file.
 pub fn generate(args: &GenerateArgs) -> Outcome {
@@ -28,7 +65,7 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
         let problem = "--format etcd-log has no keys; leave --keys at 1, or choose another format";
         return Err(Trouble::Usage(problem.to_owned()));
     }
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
+    let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     say!("seed {seed}");
     let recipe = Recipe {
         load,
@@ -118,15 +155,4 @@ fn plant(name: &str, load: Load) -> Result<Plant, Trouble> {
     Err(Trouble::Usage(format!(
         "--plant {name} is no violation for the model {model}; these are: {names}"
     )))
-}
-
-/// A share, as thousandths.
-pub fn permille(text: &str) -> Result<u64, String> {
-    let number = text.strip_suffix('%').map(|percent| (percent, 10.0));
-    let (number, scale) = number.unwrap_or((text, 1000.0));
-    let share = number.trim().parse::<f64>().map(|share| share * scale);
-    match share {
-        Ok(share) if (0.0..=1000.0).contains(&share) => Ok(share.round() as u64),
-        _ => Err("write a share as 0.05 or as 5%; it is at most 1 or 100%".to_owned()),
-    }
 }

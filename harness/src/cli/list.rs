@@ -10,10 +10,45 @@ use perjury_results::{RunState, Store};
 use perjury_runner::exit;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use super::args::{ListArgs, Listed};
+use super::store::StoreArg;
 use super::{Outcome, foreign, generals};
 use perjury_systems::registry::SYSTEMS;
 use perjury_systems::settings::Setting;
+
+/// The options of `list`.
+#[derive(Debug, clap::Args)]
+pub struct ListArgs {
+    /// What to list.
+    #[arg(value_enum)]
+    pub what: Listed,
+    /// The store, for `list runs`.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Print JSON.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
+
+/// What can be listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Listed {
+    /// Bundled systems.
+    Systems,
+    /// Settings of the bundled systems.
+    Settings,
+    /// Workloads: what clients can do.
+    Workloads,
+    /// Faults that can be injected.
+    Nemeses,
+    /// Planted bugs of the bundled systems.
+    Mutants,
+    /// Models that a history can be checked against.
+    Models,
+    /// Formats of histories that `check` reads.
+    Formats,
+    /// Runs in the store.
+    Runs,
+}
 
 /// One thing of a list: a name, and columns of text about it.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use perjury_workloads::maelstrom::MENU;
 
 use super::Trouble;
 use super::args::{Environment, TargetArg, TestArgs};
+use super::executed::{Ran, drive};
 use super::foreign::folder_name as of_file;
-use super::ran::{Ran, drive};
 use crate::maelstrom::dialect::Dialect;
 use crate::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
 use crate::maelstrom::settings::Settings;

@@ -1,14 +1,15 @@
 //! The command line: parses, dispatches, and turns what came of it into an exit code.
 
-mod again;
 mod args;
 mod cases;
 mod check;
 mod ci;
 mod cluster;
+mod command;
 mod config;
 mod doctor;
 mod examine;
+mod executed;
 mod expect;
 mod explore;
 mod export;
@@ -22,11 +23,14 @@ mod interrupt;
 mod list;
 mod maelstrom;
 mod matrix;
+mod merge;
+mod parse;
 mod play;
 mod probe;
 mod proof_of_work;
 mod quorums;
 mod ran;
+mod repeat;
 mod replay;
 mod runs;
 mod serve;
@@ -34,9 +38,9 @@ mod shards;
 mod shrink;
 mod spec;
 mod store;
+mod table;
 mod test;
 mod traitors;
-mod transactions;
 mod verdict;
 
 use std::io::Write;
@@ -48,7 +52,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{ArgAction, CommandFactory, FromArgMatches};
 use perjury_runner::exit;
 
-use args::{Cli, Command};
+use command::{Cli, Command};
 
 /// What commands that simulate a lot begin with in a program that was built without optimisation.
 const SLOW_BUILD: &str = "this is a development build, which simulates about ten times slower than a release build: \
@@ -146,7 +150,7 @@ fn dispatch() -> Outcome {
         Command::Likelihood(args) => shrink::likelihood(&args),
         Command::Matrix(args) => matrix::matrix(&args),
         Command::Hunt(args) => hunt::hunt(&args),
-        Command::Merge(args) => shards::merge(&args),
+        Command::Merge(args) => merge::merge(&args),
         Command::Explore(args) => explore::explore(&args),
         Command::ProofOfWork(args) => proof_of_work::proof_of_work(&args),
         Command::Prune(args) => runs::prune(&args),

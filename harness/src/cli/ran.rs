@@ -7,83 +7,24 @@ use std::time::{Duration, Instant, SystemTime};
 
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
-use perjury_results::{GossipRecord, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
-use perjury_runner::{Finished, Messages, Notice, Options, Runner};
-use perjury_simulator::{Case, Comparison, Expected, Score, Setup, Violation, Wanted, Weather, Work};
+use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
+use perjury_runner::{Finished, Notice, Options, Runner};
+use perjury_simulator::{Case, Comparison, Expected, Lockstep, Setup, Violation, Wanted, Weather, Work};
 use perjury_systems::replica::{ConfigError, NodeId};
 use perjury_workloads::Workload;
 
+use super::executed::{INTERRUPTED, Ran, drive};
 use super::interrupt::Armed;
 use super::{Trouble, cases, foreign, maelstrom, quorums};
-use crate::bundled::environment::{ClusterConfig, Led, Summary};
+use crate::bundled::environment::{ClusterConfig, Led};
 use crate::bundled::process::ProcessEnvironment;
 use crate::bundled::traces;
-use crate::event_loop::Step;
 use crate::foreign::environment::ForeignConfig;
 use crate::maelstrom::environment::MaelstromConfig;
 use crate::progress::Progress;
 
-/// What Ctrl-C is answered with.
-pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";
-
 /// How often the history reaches the disk.
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
-
-/// What a test left behind.
-pub struct Ran {
-    /// What clients saw, and what became of everything.
-    pub finished: Finished,
-    /// What is known besides: the protocol's invariants.
-    pub more: Vec<Finding>,
-    /// The planted bug at work.
-    pub mutant: Option<MutantSeen>,
-    /// The messages between nodes.
-    pub messages: Option<Messages>,
-    /// How updates spread and who believed whom dead, if nodes gossip.
-    pub gossip: Option<GossipRecord>,
-    /// In simulation: everything that the run depends on with what it came to, and how this compares with what was
-    /// expected of it.
-    pub case: Option<(Case, Comparison)>,
-}
-
-impl Ran {
-    /// What a run left of which nothing else is known.
-    pub fn of(finished: Finished) -> Self {
-        Ran {
-            finished,
-            more: Vec::new(),
-            mutant: None,
-            messages: None,
-            gossip: None,
-            case: None,
-        }
-    }
-
-    /// A run whose cluster did not start.
-    pub fn not_started(runner: Runner, error: &dyn std::fmt::Display) -> Self {
-        let mut finished = runner.finish();
-        let error = error.to_string();
-        let lines: Vec<&str> = error.lines().map(str::trim).collect();
-        finished
-            .trouble
-            .push(format!("the cluster did not start: {}", lines.join(" | ")));
-        Ran::of(finished)
-    }
-}
-
-/// Lets the runner drive a cluster to the end of its test; Ctrl-C calls `interrupt` meanwhile.
-pub fn drive(
-    mut runner: Runner,
-    interrupt: impl Fn() + Send + 'static,
-    run: impl FnOnce(Step<'_>) -> Summary,
-) -> Result<(Finished, Summary), Trouble> {
-    let _armed = Armed::new(move || {
-        say!("{INTERRUPTED}");
-        interrupt();
-    })?;
-    let summary = run(&mut |now, input, out| runner.step(now, input, out));
-    Ok((runner.finish(), summary))
-}
 
 /// A test that is ready to run: everything that can be wrong with its options was found out.
 pub enum Ready {
@@ -135,7 +76,7 @@ impl Ready {
             setup.traitors = config.traitors;
             setup.plan = record.plan.clone();
             setup.weather = Weather::FAIR;
-            setup.max_events *= u64::from(record.nodes.div_ceil(super::test::MAX_NODES));
+            setup.max_events *= u64::from(record.nodes.div_ceil(super::args::MAX_NODES));
             perjury_simulator::validate(&setup).map_err(|error| usage(error.to_string()))?;
             return Ok(Ready::Simulation(Box::new(cases::new(setup, true))));
         }
@@ -160,9 +101,9 @@ impl Ready {
             let (runner, config) = &mut **parts;
             config.members = case.setup.members;
             say!("simulating the run first, to know each node's steps; a long run takes a while");
-            let (score, as_simulated) =
-                perjury_simulator::score(&case.setup, case.invariants).map_err(usage)?;
-            if let Some(obstacle) = score.obstacle {
+            let (lockstep, as_simulated) =
+                perjury_simulator::record_lockstep(&case.setup, case.invariants).map_err(usage)?;
+            if let Some(obstacle) = lockstep.log.obstacle {
                 say!(
                     "in this run {obstacle}, which real processes cannot repeat step by step: they get only its \
                      settings and its timed faults (--env sim repeats all of it)"
@@ -170,7 +111,7 @@ impl Ready {
             } else {
                 *runner = as_simulated;
                 config.seed = case.setup.noise();
-                config.score = Some(Arc::new(score));
+                config.lockstep = Some(Arc::new(lockstep));
             }
             config.validate().map_err(usage)?;
         }
@@ -298,7 +239,7 @@ fn on_processes(
     listener: &mut dyn FnMut(&Notice),
 ) -> Result<Ran, Trouble> {
     folder.clone_into(&mut config.folder);
-    let score = config.score.clone();
+    let lockstep = config.lockstep.clone();
     let (system, cluster, mutant) = (config.system.clone(), config.cluster(), config.mutant.is_some());
     let environment = match ProcessEnvironment::start(config) {
         Ok(environment) => environment,
@@ -325,8 +266,8 @@ fn on_processes(
             Vec::new()
         }
     };
-    if let (Some(score), Some(led)) = (score, &summary.led) {
-        in_step(&score, led, &mut finished, &mut more);
+    if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
+        in_step(&lockstep, led, &mut finished, &mut more);
     } else {
         more.extend(perjury_simulator::detection::judge_processes(
             &system, &cluster, &finished,
@@ -347,7 +288,7 @@ fn on_processes(
 }
 
 /// What is to be said of a run that processes were led through, besides what they left behind.
-fn in_step(score: &Score, led: &Led, finished: &mut Finished, more: &mut Vec<Finding>) {
+fn in_step(lockstep: &Lockstep, led: &Led, finished: &mut Finished, more: &mut Vec<Finding>) {
     if let Some(why) = &led.stopped {
         finished.trouble.push(format!(
             "the processes could not follow the run to its end: {why}"
@@ -357,7 +298,7 @@ fn in_step(score: &Score, led: &Led, finished: &mut Finished, more: &mut Vec<Fin
         Some(difference) => say!("the processes deviated from the simulated nodes: {difference}"),
         None => say!("{} steps, all as in the simulation", led.turns),
     }
-    if let Some((turns, unseen)) = &score.unseen
+    if let Some((turns, unseen)) = &lockstep.unseen
         && led.difference.is_none()
         && led.turns >= *turns
         && !more.iter().any(|finding| {

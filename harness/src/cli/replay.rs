@@ -3,11 +3,44 @@
 use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Case, Comparison, Expected};
 
-use super::again::ReplayArgs;
+use super::args::DrawArgs;
 use super::cases::{self, Wanted};
+use super::parse::duration;
 use super::ran::Ready;
+use super::store::StoreArg;
 use super::test::{How, run_once};
 use super::{Outcome, Trouble, hunt};
+use std::time::Duration;
+
+/// The options of `replay`.
+#[derive(Debug, clap::Args)]
+pub struct ReplayArgs {
+    /// Run: its id or the beginning of it, its folder, a file that `shrink` wrote, `latest`; or a seed of `hunt`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// For a seed: what the run is drawn from, as it was given to `hunt`.
+    #[command(flatten)]
+    pub drawn: DrawArgs,
+    /// For a seed: trace hash of the original run, as `hunt` printed it.
+    #[arg(long, value_name = "HASH", value_parser = hash)]
+    pub hash: Option<String>,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Time limit for checking the history; what is undecided by then is unknown.
+    #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
+    pub check_limit: Duration,
+    /// Print one JSON object, instead of text.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
+
+fn hash(text: &str) -> Result<String, String> {
+    match u64::from_str_radix(text, 16) {
+        Ok(_) if text.len() == 16 => Ok(text.to_lowercase()),
+        _ => Err(format!("{text:?} is not a trace hash: 16 hexadecimal digits")),
+    }
+}
 
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {

@@ -3,13 +3,62 @@
 use std::ffi::OsStr;
 use std::io::{IsTerminal, Write};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use perjury_results::{Prune, RunFolder, Store, StoreError, Timestamp, console};
+use perjury_results::{Evidence, Prune, RunFolder, Store, StoreError, Timestamp, console};
 use perjury_runner::exit;
 
-use super::args::{PruneArgs, ReportArgs, RunArg};
+use super::parse::duration;
 use super::store::StoreArg;
 use super::{Outcome, Trouble};
+
+/// A run in the store.
+#[derive(Debug, clap::Args)]
+pub struct RunArg {
+    /// Run: its id or the beginning of it, its folder, or `latest`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Print JSON.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
+
+/// The options of `report`.
+#[derive(Debug, clap::Args)]
+pub struct ReportArgs {
+    /// Run: its id or the beginning of it, its folder, or `latest`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Open the page in the browser.
+    #[arg(long, env = "PERJURY_OPEN")]
+    pub open: bool,
+}
+
+/// The options of `prune`.
+#[derive(Debug, clap::Args)]
+pub struct PruneArgs {
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Number of newest runs to keep.
+    #[arg(long, env = "PERJURY_KEEP", default_value_t = 20)]
+    pub keep: usize,
+    /// Minimum age of the runs to delete, as 12h or 7d.
+    #[arg(long, env = "PERJURY_OLDER_THAN", value_parser = duration)]
+    pub older_than: Option<Duration>,
+    /// Keep every run that found a violation.
+    #[arg(long, env = "PERJURY_KEEP_FAILED")]
+    pub keep_failed: bool,
+    /// Only print which runs would be deleted.
+    #[arg(long, env = "PERJURY_DRY_RUN")]
+    pub dry_run: bool,
+}
 
 impl From<StoreError> for Trouble {
     fn from(error: StoreError) -> Self {
@@ -37,6 +86,18 @@ pub fn summary_json(folder: &RunFolder) -> Result<String, Trouble> {
         "verdict": folder.verdict()?,
     });
     Ok(summary.to_string())
+}
+
+/// Prints the verdict of a run that has just ended, and passes it on to the CI job.
+pub fn announce(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), Trouble> {
+    super::ci::tell(evidence);
+    let mut out = std::io::stdout().lock();
+    if json {
+        writeln!(out, "{}", summary_json(folder)?)?;
+    } else {
+        out.write_all(console::summary(evidence, Some(folder), colourful(&out)).as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Prints a run's verdict.

@@ -14,9 +14,26 @@ use axum::routing::get;
 use perjury_results::{RunFolder, Store, StoreError, report};
 use perjury_runner::exit;
 
-use super::args::ServeArgs;
 use super::runs::open;
+use super::store::StoreArg;
 use super::{Outcome, Trouble};
+
+/// The options of `serve`.
+#[derive(Debug, clap::Args)]
+pub struct ServeArgs {
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Port on loopback; 0 for any that is free.
+    #[arg(long, short, env = "PERJURY_PORT", default_value_t = 8737)]
+    pub port: u16,
+    /// File with a detection matrix to show as well: the output of `perjury matrix --json`.
+    #[arg(long, env = "PERJURY_MATRIX", value_name = "FILE")]
+    pub matrix: Option<PathBuf>,
+    /// Open the page in the browser.
+    #[arg(long, env = "PERJURY_OPEN")]
+    pub open: bool,
+}
 
 struct Shown {
     store: Store,

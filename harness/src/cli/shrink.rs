@@ -8,9 +8,52 @@ use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder,
 use perjury_runner::exit;
 use perjury_simulator::{Case, Effort, Estimate, Expected, Likelihood, Size};
 
-use super::again::{LikelihoodArgs, ShrinkArgs};
 use super::interrupt::{Armed, interrupted};
+use super::store::StoreArg;
 use super::{Outcome, Trouble, cases};
+
+/// The options of `shrink`.
+#[derive(Debug, clap::Args)]
+pub struct ShrinkArgs {
+    /// Run: its id or the beginning of it, its folder, a file, or `latest`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// File to write the small run to; shrunk.json beside the run, if not given.
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Number of other random seeds to try before a removal is given up.
+    #[arg(long, env = "PERJURY_NOISES", default_value_t = 3)]
+    pub noises: u64,
+    /// Tell the whole story, however long it is.
+    #[arg(long, env = "PERJURY_ALL")]
+    pub all: bool,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Print one JSON object, instead of text.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
+
+/// The options of `likelihood`.
+#[derive(Debug, clap::Args)]
+pub struct LikelihoodArgs {
+    /// Run: its id or the beginning of it, its folder, a file, or `latest`.
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// Number of moments to branch at, evenly over the run; as many again where the failure becomes likely.
+    #[arg(long, env = "PERJURY_MOMENTS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    pub moments: u64,
+    /// Number of branches from each moment.
+    #[arg(long, env = "PERJURY_BRANCHES", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub branches: u64,
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArg,
+    /// Print one JSON object, instead of text.
+    #[arg(long, env = "PERJURY_JSON")]
+    pub json: bool,
+}
 
 /// How often progress is told.
 const TELL_EVERY: Duration = Duration::from_millis(500);

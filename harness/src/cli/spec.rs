@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 
-use clap::Parser as _;
 use perjury_checker::quorum::Promise;
 use perjury_nemesis::{Class, Nemesis, Plan, stream};
 use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
@@ -13,13 +11,11 @@ use perjury_simulator::Case;
 use perjury_systems::registry::{self, SYSTEMS, System};
 use perjury_systems::replica::Cluster;
 
-use super::args::{Cli, Command, Environment, TargetArg, TestArgs};
+use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
 use super::feasible::NetworkArg;
+use super::repeat::{program, quoted};
 use super::{Trouble, cases, expect, feasible, foreign, maelstrom, quorums};
 use crate::foreign::description::Description;
-
-/// What stands for every bundled system.
-pub const ALL_SYSTEMS: &str = "all";
 
 /// The bundled systems that a name on the command line means.
 ///
@@ -45,17 +41,6 @@ pub(super) const NODES: u16 = 5;
 
 /// The workload of a system that says nothing of workloads.
 const ANY_WORKLOAD: &str = "cas";
-
-/// Seeds that are drawn stay short enough to be read aloud.
-const DRAWN_SEEDS: u64 = 1_000_000_000;
-
-/// A seed from the machine's own randomness.
-pub fn draw_seed() -> u64 {
-    std::collections::hash_map::RandomState::new()
-        .build_hasher()
-        .finish()
-        % DRAWN_SEEDS
-}
 
 /// The record of the run that these options ask for with this seed.
 pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
@@ -202,10 +187,7 @@ pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
 
 /// The options that were given though the run that `--plan` names says the same for itself.
 pub fn overruled(args: &TestArgs) -> Vec<&'static str> {
-    let Ok(Cli {
-        command: Command::Test(usual),
-    }) = Cli::try_parse_from(["perjury", "test"])
-    else {
+    let Ok(usual) = super::parse::options::<TestArgs>("") else {
         return Vec::new();
     };
     [
@@ -479,36 +461,4 @@ fn command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
         line.push_str(" --unsafe");
     }
     line
-}
-
-/// How this program was called, with a command.
-pub fn program(command: &str) -> String {
-    let program = if std::env::var_os("CARGO").is_some() {
-        "cargo run --"
-    } else {
-        "perjury"
-    };
-    format!("{program} {command}")
-}
-
-/// A word for a POSIX shell.
-pub fn quoted(word: &str) -> String {
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=,:+%@".contains(letter);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quoted;
-
-    #[test]
-    fn a_word_survives_the_shell() {
-        assert_eq!(quoted("partition,kill"), "partition,kill");
-        assert_eq!(quoted("my plan.json"), "'my plan.json'");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
-        assert_eq!(quoted(""), "''");
-    }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::spec::quoted;
+use super::repeat::quoted;
 
 /// The folder of runs.
 #[derive(Clone, Debug, Args)]

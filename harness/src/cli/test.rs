@@ -1,18 +1,17 @@
 //! `perjury test`: runs a test, judges it, and leaves the run behind.
 
-use std::io::Write;
 use std::time::{Duration, Instant};
 
 use perjury_checker::Options as CheckOptions;
-use perjury_results::{RunFolder, Store, TestRecord, console};
+use perjury_results::{Evidence, RunFolder, Store, TestRecord};
 use perjury_runner::{Summary, exit};
 use perjury_simulator::Comparison;
 
-use super::args::TestArgs;
+use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
 use super::ran::Ready;
-use super::runs::{colourful, summary_json};
+use super::runs::announce;
 use super::store::StoreArg;
-use super::{Outcome, Trouble, cases, check, ci, full, generals, ran, spec, verdict};
+use super::{Outcome, Trouble, cases, check, full, generals, ran, repeat, spec, verdict};
 
 /// What a run is to be done with, besides the test itself.
 pub struct How<'a> {
@@ -24,8 +23,7 @@ pub struct How<'a> {
     pub json: bool,
 }
 
-/// Maximum size of a cluster. Maelstrom's challenges need larger ones.
-pub(super) const MAX_NODES: u16 = 15;
+/// Maximum size of a cluster of Maelstrom's nodes.
 const MAX_MAELSTROM_NODES: u16 = 50;
 
 /// Runs a test as often as it was asked for, of one system or of each.
@@ -44,7 +42,7 @@ pub fn test(args: &TestArgs) -> Outcome {
     args.settings = args.quorums.settings().chain(args.settings).collect();
     if let Some(protocol) = generals::protocol(&args.system) {
         generals::test(&args, protocol)
-    } else if args.system == spec::ALL_SYSTEMS {
+    } else if args.system == ALL_SYSTEMS {
         test_all(&args)
     } else {
         test_one(&args)
@@ -65,7 +63,7 @@ fn test_all(args: &TestArgs) -> Outcome {
             )));
         }
     }
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
+    let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     let mut codes = Vec::new();
     for system in spec::bundled(&args.system)? {
         let one = TestArgs {
@@ -92,7 +90,7 @@ fn test_all(args: &TestArgs) -> Outcome {
 
 /// Tests one system; stops at the first run that is not a clean pass.
 fn test_one(args: &TestArgs) -> Outcome {
-    let first = args.seed.unwrap_or_else(spec::draw_seed);
+    let first = args.seed.unwrap_or_else(repeat::draw_seed);
     let how = How {
         store: &args.store,
         check_limit: args.check_limit,
@@ -141,19 +139,28 @@ pub fn run_once(
     ready: Ready,
     how: &How<'_>,
 ) -> Result<(u8, RunFolder, Comparison), Trouble> {
-    let (folder, summary, compared) = record_run(record, ready, how.store, how.check_limit, how.json)?;
-    conclude(&folder, how.json)?;
-    Ok((summary.exit_code, folder, compared))
+    let run = record_run(record, ready, how.store, how.check_limit, how.json)?;
+    announce(&run.folder, &run.evidence, how.json)?;
+    Ok((run.summary.exit_code, run.folder, run.compared))
 }
 
-/// The same, without telling the verdict.
+/// A run that was judged and stored.
+pub struct StoredRun {
+    pub folder: RunFolder,
+    pub evidence: Evidence,
+    pub summary: Summary,
+    /// In simulation, its comparison with the run that it repeats.
+    pub compared: Comparison,
+}
+
+/// Runs a test, judges it and stores it, without printing the verdict.
 pub fn record_run(
     record: &TestRecord,
     ready: Ready,
     store: &StoreArg,
     check_limit: Duration,
     quiet: bool,
-) -> Result<(RunFolder, Summary, Comparison), Trouble> {
+) -> Result<StoredRun, Trouble> {
     let mut writer = Store::at(&store.dir).create(record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let began = Instant::now();
@@ -190,7 +197,7 @@ pub fn record_run(
     if let Some((case, _)) = &ran.case {
         verdict.predicted_visibility = cases::predicted_visibility(&case.setup);
     }
-    let keep = || -> Result<RunFolder, Trouble> {
+    let keep = || -> Result<(RunFolder, Evidence), Trouble> {
         if let Some(messages) = &ran.messages {
             writer.messages(messages, &verdict)?;
         }
@@ -201,13 +208,18 @@ pub fn record_run(
             cases::write(&writer.folder().path().join(cases::PLAN), case)?;
         }
         let folder = writer.finish(&verdict)?;
-        let evidence = folder.evidence()?;
+        let evidence = folder.evidence_with(ran.finished.history)?;
         folder.write_reports(&evidence)?;
-        Ok(folder)
+        Ok((folder, evidence))
     };
-    let folder = keep().map_err(|trouble| unkept(&summary, trouble))?;
+    let (folder, evidence) = keep().map_err(|trouble| unkept(&summary, trouble))?;
     let compared = ran.case.map_or(Comparison::Nothing, |(_, comparison)| comparison);
-    Ok((folder, summary, compared))
+    Ok(StoredRun {
+        folder,
+        evidence,
+        summary,
+        compared,
+    })
 }
 
 /// What a run proved stays true if it cannot be written down.
@@ -227,17 +239,4 @@ fn unkept(summary: &Summary, trouble: Trouble) -> Trouble {
         code: exit::worst([summary.exit_code, exit::HARNESS]),
         problem: format!("the run cannot be kept: {why}{proved}"),
     }
-}
-
-/// Tells the verdict.
-pub(super) fn conclude(folder: &RunFolder, json: bool) -> Result<(), Trouble> {
-    let evidence = folder.evidence()?;
-    ci::tell(&evidence);
-    let mut out = std::io::stdout().lock();
-    if json {
-        writeln!(out, "{}", summary_json(folder)?)?;
-    } else {
-        out.write_all(console::summary(&evidence, Some(folder), colourful(&out)).as_bytes())?;
-    }
-    Ok(())
 }

@@ -1,50 +1,14 @@
 //! The traitors of a test: those that `--traitor` names, or as many as the system tolerates, drawn from the seed.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 
 use perjury_nemesis::{Nemesis, Node};
 use perjury_simulator::draw_traitors;
 use perjury_systems::registry;
-use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
 use super::Trouble;
-use super::args::TestArgs;
-
-/// A value of `--traitor`: `n2`, or `n2=equivocate`.
-#[derive(Clone, Copy, Debug)]
-pub struct TraitorArg {
-    node: NodeId,
-    lie: Option<Lie>,
-}
-
-impl FromStr for TraitorArg {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (node, lie) = match text.split_once('=') {
-            Some((node, lie)) => (node, Some(lie.trim().parse()?)),
-            None => (text, None),
-        };
-        let number = node
-            .trim()
-            .strip_prefix('n')
-            .and_then(|number| number.parse().ok());
-        let node = NodeId(number.ok_or("give a node, with or without a strategy: n2, n2=equivocate")?);
-        Ok(TraitorArg { node, lie })
-    }
-}
-
-impl fmt::Display for TraitorArg {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.lie {
-            Some(lie) => write!(f, "{}={lie}", self.node),
-            None => write!(f, "{}", self.node),
-        }
-    }
-}
+use super::args::{TestArgs, TraitorArg};
 
 /// Chooses the traitors and their strategies. More than the system tolerates need `--unsafe`.
 pub fn choose(

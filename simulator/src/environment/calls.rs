@@ -138,7 +138,7 @@ pub(crate) fn conclude(call: &Call, response: Response) -> Answer {
     let version = |version: u64| Some(version).filter(|version| *version > 0);
     match response.result {
         Ok(reply) => Answer::Ok {
-            value: result(call, from_api(&reply.value)),
+            value: call.completion_value(from_api(&reply.value)),
             version: version(reply.version),
             term: response.term,
             quorum: response
@@ -172,27 +172,6 @@ pub(crate) fn conclude(call: &Call, response: Response) -> Answer {
             error: "gave-up".into(),
         },
     }
-}
-
-/// What a call's completion holds: what was read; for a transaction, its parts with what was read filled in.
-fn result(call: &Call, value: Value) -> Value {
-    match (&call.f, &call.value, value) {
-        (Function::Read, _, value) => value,
-        (Function::Txn, Value::List(parts), Value::List(results)) => {
-            let filled = parts.iter().zip(results.iter()).map(|(part, result)| match part {
-                Value::List(words) if words.first().is_some_and(is_read) && words.len() >= 2 => {
-                    Value::from(vec![words[0].clone(), words[1].clone(), result.clone()])
-                }
-                other => other.clone(),
-            });
-            filled.collect::<Vec<Value>>().into()
-        }
-        _ => Value::Nil,
-    }
-}
-
-fn is_read(word: &Value) -> bool {
-    matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
 }
 
 #[cfg(test)]

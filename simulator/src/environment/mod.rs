@@ -22,9 +22,8 @@ use perjury_workloads::Call;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
-use crate::likelihood::Branch;
 use crate::script::Script;
-use crate::setup::Setup;
+use crate::setup::{Branch, Setup};
 use crate::world::{Happened, Invariants, MILLISECOND, Note, Weather, World, exponential, variant};
 use admin::Admins;
 use faults::Active;
@@ -309,8 +308,8 @@ impl<R: Replica> Environment<R> {
                 continue;
             };
             let now = self.world.now();
-            if let Some(score) = &mut self.world.score {
-                score.told(now, &input);
+            if let Some(turn_log) = &mut self.world.turn_log {
+                turn_log.told(now, &input);
             }
             let mut actions = std::mem::take(&mut self.actions);
             self.runner.step(now, input, &mut actions);
@@ -371,8 +370,8 @@ impl<R: Replica> Environment<R> {
             let seen = &mut self.seen[open.way.client as usize];
             *seen = (*seen).max(response.position);
         }
-        if let Some(score) = &mut self.world.score {
-            score.replied(ticket);
+        if let Some(turn_log) = &mut self.world.turn_log {
+            turn_log.replied(ticket);
         }
         let answer = calls::conclude(&open.call, response);
         self.answer_later(ticket, answer);
@@ -452,8 +451,8 @@ impl<R: Replica> Environment<R> {
             match self.patience.came(now, |attempt| open.contains_key(&attempt)) {
                 Ok(attempt) => {
                     self.open.remove(&attempt);
-                    if let Some(score) = &mut self.world.score {
-                        score.given_up(attempt);
+                    if let Some(turn_log) = &mut self.world.turn_log {
+                        turn_log.given_up(attempt);
                     }
                     let error = "timeout".into();
                     let answer = Answer::Unknown { error };

@@ -6,39 +6,10 @@ use perjury_nemesis::Node;
 use perjury_systems::registry;
 use rand_chacha::ChaCha8Rng;
 
-use super::{percent, pick};
 use crate::setup::Setup;
 use crate::systems::Drawing;
-use crate::world::{On, Strike, Trigger, below, between};
-
-/// What a trigger waits for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Event {
-    /// A node records a step of this name.
-    Step(&'static str),
-    /// A node sends a message of this name.
-    Message(&'static str),
-}
-
-/// Moments of one kind: at which promises are made, or relied upon.
-#[derive(Debug)]
-pub(crate) struct Moment {
-    /// What planted bugs call it.
-    pub(crate) name: &'static str,
-    /// When to strike, and how.
-    pub(crate) strikes: &'static [(Event, Strike)],
-    /// How long it lasts: one of these.
-    pub(crate) heal_ms: &'static [u64],
-    /// The mean time from one strike to the next: one of these.
-    pub(crate) every_ms: &'static [u64],
-    /// Clusters of these sizes are best for it; empty for any.
-    pub(crate) nodes: &'static [u16],
-    /// It comes up only where elections follow each other quickly.
-    pub(crate) hectic: bool,
-}
-
-/// One strike on the heels of the other.
-pub(crate) const OFTEN: &[u64] = &[60, 150, 400];
+use crate::systems::drawing::{Event, Moment};
+use crate::world::{On, Strike, Trigger, below, between, percent, pick};
 
 fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
     let heal_ms = pick(rng, moment.heal_ms);

@@ -9,9 +9,8 @@ use perjury_nemesis::{Bend, Defect, Fault, Plan, StepKind};
 use perjury_systems::registry;
 use rand_chacha::ChaCha8Rng;
 
-use super::pick;
 use crate::setup::Setup;
-use crate::world::Weather;
+use crate::world::{Weather, pick};
 
 /// From one rack to satellites.
 const SLOWNESS: [u32; 7] = [1, 1, 2, 5, 10, 20, 40];
@@ -121,7 +120,8 @@ mod tests {
     use perjury_runner::Options;
 
     use super::*;
-    use crate::swarm::{Draws, Swarm};
+    use crate::swarm::Swarm;
+    use crate::systems::Draws;
 
     #[test]
     fn whatever_was_slowed_down_is_as_fast_again_and_nothing_else_is_changed() {

@@ -7,12 +7,11 @@ use perjury_systems::registry;
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
+use super::drawing::Event::{Message, Step};
+use super::drawing::{Moment, OFTEN};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::swarm::moments::Event::{Message, Step};
-use crate::swarm::moments::{Moment, OFTEN};
-use crate::swarm::{percent, pick};
-use crate::world::{Invariants, Strike};
+use crate::world::{Invariants, Strike, percent, pick};
 
 impl Simulated for Commit {
     // Whoever owns a row has to be there.

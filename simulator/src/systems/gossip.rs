@@ -7,12 +7,11 @@ use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
+use super::drawing::Event::{Message, Step};
+use super::drawing::{Draws, Moment, OFTEN};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::swarm::moments::Event::{Message, Step};
-use crate::swarm::moments::{Moment, OFTEN};
-use crate::swarm::{Draws, Swarm, percent, pick};
-use crate::world::{Invariants, Strike, Weather};
+use crate::world::{Invariants, Strike, Weather, percent, pick};
 
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
@@ -54,14 +53,14 @@ impl Drawn for Gossip {
         settings: draw_settings,
     };
 
-    fn adapt(setup: &mut Setup, swarm: &Swarm) -> bool {
+    fn adapt(setup: &mut Setup, draws: Draws) -> bool {
         let Draws {
             workload,
             pace,
             weather,
             triggers,
             ..
-        } = swarm.draws;
+        } = draws;
         let quiet = pace
             && weather
             && triggers

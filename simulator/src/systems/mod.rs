@@ -2,6 +2,7 @@
 
 mod basic_paxos;
 mod commit;
+pub(crate) mod drawing;
 mod gossip;
 mod nwr;
 mod paxos;
@@ -17,11 +18,10 @@ use perjury_systems::replica::{Cluster, ConfigError, Promise, Replica};
 use perjury_systems::with_system;
 use rand_chacha::ChaCha8Rng;
 
-use crate::budgets::Budget;
 use crate::setup::Setup;
-use crate::swarm::Swarm;
-use crate::swarm::moments::Moment;
 use crate::world::Invariants;
+use drawing::Moment;
+pub use drawing::{Budget, Cost, Draws};
 
 /// A system whose invariants are known.
 pub trait Simulated: Replica {
@@ -58,7 +58,7 @@ pub trait Drawn: Simulated {
     }
 
     /// Adapts a drawn run to the system, within what the campaign leaves to chance. Says whether it may be slowed down.
-    fn adapt(_: &mut Setup, _: &Swarm) -> bool {
+    fn adapt(_: &mut Setup, _: Draws) -> bool {
         true
     }
 }
@@ -123,8 +123,8 @@ pub fn drawing(system: &str) -> Result<Drawing, ConfigError> {
 }
 
 /// Adapts a drawn run to its system; see [`Drawn::adapt`].
-pub(crate) fn adapt(setup: &mut Setup, swarm: &Swarm) -> bool {
-    with_system!(&*swarm.base.system, R => R::adapt(setup, swarm)).unwrap_or(true)
+pub(crate) fn adapt(setup: &mut Setup, draws: Draws) -> bool {
+    with_system!(&*setup.system, R => R::adapt(setup, draws)).unwrap_or(true)
 }
 
 /// See [`Drawn::can_pass`].

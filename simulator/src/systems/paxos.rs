@@ -7,13 +7,11 @@ use perjury_systems::paxos::multi::{self, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
+use super::drawing::Event::{Message, Step};
+use super::drawing::{Budget, Cost, Moment};
 use super::{Drawing, Drawn, Simulated};
-use crate::budgets::{Budget, Cost};
 use crate::setup::Setup;
-use crate::swarm::moments::Event::{Message, Step};
-use crate::swarm::moments::Moment;
-use crate::swarm::{percent, pick};
-use crate::world::{Invariants, Strike};
+use crate::world::{Invariants, Strike, percent, pick};
 
 impl Simulated for Paxos {
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {

@@ -6,12 +6,11 @@ use perjury_systems::pbft::{self, Pbft, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
+use super::drawing::Event::{Message, Step};
+use super::drawing::Moment;
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::swarm::moments::Event::{Message, Step};
-use crate::swarm::moments::Moment;
-use crate::swarm::{percent, pick};
-use crate::world::{Invariants, Strike};
+use crate::world::{Invariants, Strike, percent, pick};
 
 impl Simulated for Pbft {
     // A quorum is more than a majority, and traitors among it may say nothing.

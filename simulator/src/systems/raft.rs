@@ -6,13 +6,11 @@ use perjury_systems::raft::{self, Raft};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
+use super::drawing::Event::{Message, Step};
+use super::drawing::{Budget, Cost, Moment, OFTEN};
 use super::{Drawing, Drawn, Simulated};
-use crate::budgets::{Budget, Cost};
 use crate::setup::Setup;
-use crate::swarm::moments::Event::{Message, Step};
-use crate::swarm::moments::{Moment, OFTEN};
-use crate::swarm::{percent, pick};
-use crate::world::{Invariants, Strike};
+use crate::world::{Invariants, Strike, percent, pick};
 
 impl Simulated for Raft {
     const SIMPLER: &'static [(&'static str, &'static str)] =

@@ -88,6 +88,16 @@ fn halvings(uniform: u64) -> (u32, u32) {
     (whole, (0xffff - rest) as u32)
 }
 
+/// One of some choices.
+pub(crate) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+    choices[below(rng, choices.len() as u64) as usize]
+}
+
+/// Whether to do what comes up so many times in a hundred.
+pub(crate) fn percent(rng: &mut ChaCha8Rng, chance: u64) -> bool {
+    below(rng, 100) < chance
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

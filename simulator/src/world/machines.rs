@@ -8,8 +8,8 @@ use perjury_systems::driver::Driver;
 use perjury_systems::replica::{NodeId, Replica};
 
 use super::chance::below;
+use super::turns::Cue;
 use super::{Happened, Keep, MILLISECOND, Note, Planned, Strike, Topic, World};
-use crate::score::Cue;
 use crate::script::Blow;
 
 impl<R: Replica, A> World<R, A> {
@@ -37,8 +37,8 @@ impl<R: Replica, A> World<R, A> {
                 machine.wiped = true;
                 machine.disk.wipe();
                 self.watch.wiped(node);
-                if let Some(score) = &mut self.score {
-                    score.cues.push((self.now, Cue::Wipe { node: Node(node.0) }));
+                if let Some(turn_log) = &mut self.turn_log {
+                    turn_log.cues.push((self.now, Cue::Wipe { node: Node(node.0) }));
                 }
                 self.describe(place, Topic::Fault, |_| "loses its disk".to_owned());
             }
@@ -194,9 +194,9 @@ impl<R: Replica, A> World<R, A> {
 
     /// The process ends; of what was not durable, so many writes survive.
     fn end_process(&mut self, place: usize, kept: u64) {
-        if let Some(score) = &mut self.score {
+        if let Some(turn_log) = &mut self.turn_log {
             let node = Node(place as u16 + 1);
-            score.cues.push((self.now, Cue::Kill { node, keeps: kept }));
+            turn_log.cues.push((self.now, Cue::Kill { node, keeps: kept }));
         }
         let machine = &mut self.machines[place];
         let lost = machine.disk.crash(kept);
@@ -279,8 +279,8 @@ impl<R: Replica, A> World<R, A> {
     }
 
     fn rot(&mut self, place: usize) -> bool {
-        if let Some(score) = &mut self.score {
-            score.obstacle = Some("a record of a log rots");
+        if let Some(turn_log) = &mut self.turn_log {
+            turn_log.obstacle = Some("a record of a log rots");
         }
         let machine = &mut self.machines[place];
         machine.disk.rot(&mut machine.rng)

@@ -20,6 +20,7 @@ mod slots;
 mod steps;
 mod transcript;
 mod triggers;
+pub(crate) mod turns;
 mod variant;
 pub(crate) mod watch;
 mod weather;
@@ -33,10 +34,11 @@ use perjury_systems::marks::Marks;
 use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
 use rand_chacha::ChaCha8Rng;
 
-use crate::score::{Score, What};
 use crate::script::Script;
 use agenda::Agenda;
-pub(crate) use chance::{MILLION, below, between, exponential, exponential_of, happens, heavy_tailed, mixed};
+pub(crate) use chance::{
+    MILLION, below, between, exponential, exponential_of, happens, heavy_tailed, mixed, percent, pick,
+};
 use clock::Clock;
 pub(crate) use digest::Rolling;
 use events::Planned;
@@ -53,6 +55,7 @@ pub(crate) use transcript::Transcript;
 pub use transcript::{Line, Topic};
 use triggers::Armed;
 pub use triggers::{On, Strike, Trigger};
+use turns::{TurnLog, What};
 pub(crate) use variant::variant;
 pub use watch::{Invariants, Unwatched};
 pub use weather::Weather;
@@ -123,7 +126,7 @@ pub(crate) struct World<R: Replica, A> {
     /// What a script could be made of, if somebody wants it.
     pub(crate) recording: Option<Recording>,
     /// What processes can be led through, if somebody wants to.
-    pub(crate) score: Option<Score>,
+    pub(crate) turn_log: Option<TurnLog>,
     /// How many messages reached a process.
     pub(crate) delivered: u64,
     /// How many fsyncs were begun.
@@ -176,7 +179,7 @@ impl<R: Replica, A> World<R, A> {
             post: None,
             play: None,
             recording: None,
-            score: None,
+            turn_log: None,
             delivered: 0,
             fsyncs: 0,
             cluster,
@@ -415,7 +418,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Message, |_| {
             format!("receives from {from}: {message:?}")
         });
-        if self.score.is_some() {
+        if self.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant(&message));
             self.cue(place, What::Message { from, name, nth });
         }

@@ -14,8 +14,8 @@ use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 use super::chance::{MILLION, below, heavy_tailed_of, mixed};
 use super::network::Broken;
 use super::node::Machine;
+use super::turns::{Cue, Turn, TurnLog, What, effect};
 use super::{Happened, Keep, MICROSECOND, MILLISECOND, Note, Planned, Strike, Topic, World, variant};
-use crate::score::{Cue, Score, Turn, What, effect};
 use crate::script::Blow;
 
 impl<R: Replica, A> World<R, A> {
@@ -117,7 +117,7 @@ impl<R: Replica, A> World<R, A> {
         machine.next_request += 1;
         machine.waiting.insert(id.0, ticket);
         self.describe(place, Topic::Work, |_| format!("is asked: {:?}", request.command));
-        if self.score.is_some() {
+        if self.turn_log.is_some() {
             let request = request.clone();
             self.cue(place, What::Request { ticket, request });
         }
@@ -197,7 +197,7 @@ impl<R: Replica, A> World<R, A> {
 
     pub(super) fn died<B>(&mut self, place: usize, reason: String) -> Happened<B> {
         self.out.clear();
-        if let Some(turn) = self.score.as_mut().and_then(Score::last_turn) {
+        if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn) {
             turn.dies = true;
         }
         self.kill_at(place, Keep::Prefix);
@@ -279,7 +279,7 @@ impl<R: Replica, A> World<R, A> {
             alive = false;
         }
         if !alive {
-            if let Some(turn) = self.score.as_mut().and_then(Score::last_turn) {
+            if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn) {
                 turn.done = Some(carried_out);
             }
             self.kill_at(place, keep);
@@ -308,7 +308,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// Takes down that a node is about to do something, if somebody wants to know.
     pub(super) fn cue(&mut self, place: usize, what: What) {
-        if let Some(score) = &mut self.score {
+        if let Some(turn_log) = &mut self.turn_log {
             let turn = Turn {
                 node: Node(place as u16 + 1),
                 clocks: self.machines[place].clock.read(self.now),
@@ -317,13 +317,13 @@ impl<R: Replica, A> World<R, A> {
                 effect: 0,
                 dies: false,
             };
-            score.cues.push((self.now, Cue::Turn(turn)));
+            turn_log.cues.push((self.now, Cue::Turn(turn)));
         }
     }
 
     /// Takes down what it wants done.
     fn cued(&mut self, place: usize) {
-        if let Some(turn) = self.score.as_mut().and_then(Score::last_turn)
+        if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn)
             && let Some(driver) = &self.machines[place].driver
         {
             turn.effect = effect(&self.out, driver.replica());

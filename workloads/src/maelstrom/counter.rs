@@ -5,7 +5,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{last_change, settled};
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 

@@ -4,7 +4,7 @@ use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
 use super::settled;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 

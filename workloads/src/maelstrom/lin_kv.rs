@@ -5,7 +5,7 @@ use perjury_checker::{Finding, Function, History, Operation, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::cas::Cas;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
 
 /// The workload `lin-kv`.

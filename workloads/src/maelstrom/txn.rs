@@ -5,7 +5,7 @@ use perjury_checker::transactions::{Level, Online, TransactionModel};
 use perjury_checker::{Finding, History};
 use rand_chacha::ChaCha8Rng;
 
-use crate::menu::Options;
+use crate::options::Options;
 use crate::transactions::Transactions;
 use crate::workload::{Call, Minimum, Workload};
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use perjury_checker::{Function, Quorum, Value};
+use perjury_checker::{Quorum, Value};
 use perjury_nemesis::Node;
 use perjury_runner::Answer;
 use perjury_workloads::Call;
@@ -49,7 +49,7 @@ pub fn conclude(call: &Call, end: &End) -> (Answer, Option<u64>) {
         End::Response { status: 200, body } => match serde_json::from_slice::<Done>(body) {
             Ok(done) => (
                 Answer::Ok {
-                    value: result(call, done.value),
+                    value: call.completion_value(done.value),
                     // A transaction over several keys has no one version.
                     version: (done.version > 0).then_some(done.version),
                     term: done.term,
@@ -104,31 +104,10 @@ fn failed(end: &End) -> Answer {
     }
 }
 
-/// What a call's completion holds: what was read; for a transaction, its parts with what was read filled in.
-fn result(call: &Call, value: Value) -> Value {
-    match (&call.f, &call.value, value) {
-        (Function::Read, _, value) => value,
-        (Function::Txn, Value::List(parts), Value::List(results)) => parts
-            .iter()
-            .zip(results.iter())
-            .map(|(part, result)| match part {
-                Value::List(words) if words.first().is_some_and(is_read) && words.len() >= 2 => {
-                    Value::from(vec![words[0].clone(), words[1].clone(), result.clone()])
-                }
-                other => other.clone(),
-            })
-            .collect::<Vec<Value>>()
-            .into(),
-        _ => Value::Nil,
-    }
-}
-
-fn is_read(word: &Value) -> bool {
-    matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
-}
-
 #[cfg(test)]
 mod tests {
+    use perjury_checker::Function;
+
     use super::*;
 
     fn after(status: u16, body: &str) -> Answer {

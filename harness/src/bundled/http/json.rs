@@ -21,7 +21,7 @@ impl Serialize for Plain {
 }
 
 /// The same, borrowed.
-pub(super) struct PlainRef<'a>(pub &'a Value);
+pub(crate) struct PlainRef<'a>(pub &'a Value);
 
 impl Serialize for PlainRef<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -28,7 +28,7 @@ pub mod answer;
 pub mod client;
 pub mod json;
 pub mod request;
-pub mod server;
+pub mod status;
 
 /// The header that names a session's client.
 pub const CLIENT_HEADER: &str = "perjury-client";

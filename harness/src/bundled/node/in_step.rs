@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use perjury_simulator::score::effect;
+use perjury_simulator::lockstep::effect;
 use perjury_systems::api::{Request, Response};
 use perjury_systems::context::Output;
 use perjury_systems::driver::{self, Driver};
@@ -15,9 +15,9 @@ use super::config::{Clocks, Command, Do, Report, Turn};
 use super::disk::{Disk, DiskEvent};
 use super::peers::Peers;
 use super::protocol::{Mail, status_page};
+use super::server::Ask;
 use super::trace::TraceFile;
 use super::{EXIT_DISK, log};
-use crate::bundled::http::server::Ask;
 
 /// Why a node ends: its exit code and the reason.
 type Ends = (u8, String);

@@ -8,10 +8,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use perjury_systems::api::{Failure, Request, Response};
 use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::replica::{Event, MutantCounts, NodeId, Replica, RequestId, Status};
+use perjury_systems::replica::{Event, NodeId, Replica, RequestId, Status};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
-use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,9 +20,10 @@ use super::config::{Command, NodeConfig, Report};
 use super::disk::{Disk, DiskEvent};
 use super::in_step::InStep;
 use super::peers::{self, Frame, Peers};
+use super::server::{self, Ask};
 use super::trace::TraceFile;
 use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, fail, log, storage};
-use crate::bundled::http::server::{self, Ask};
+use crate::bundled::http::status::StatusPage;
 
 /// What one turn takes from the mailbox at most, so that timers are not kept waiting.
 const MAILS_PER_TURN: usize = 256;
@@ -33,26 +33,6 @@ const LONGEST_WAIT: Duration = Duration::from_secs(30);
 
 /// How often requests that waited too long, or whose client is gone, are looked for.
 const SWEEP: Duration = Duration::from_secs(1);
-
-/// What `GET /status` answers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StatusPage {
-    /// The system's name.
-    pub system: String,
-    /// What the replica says of itself.
-    #[serde(flatten)]
-    pub status: Status,
-    /// How many times the node was started before.
-    pub incarnation: u64,
-    /// The last durable position of its log.
-    pub durable: u64,
-    /// Sends and replies that wait for the disk.
-    pub gated: usize,
-    /// How far the node's wall clock is ahead of the machine's, in milliseconds: it is bent.
-    pub wall_ahead_ms: i64,
-    /// What became of the planted mistake, if there is one.
-    pub mutant: MutantCounts,
-}
 
 /// What the protocol is told.
 pub(super) enum Mail<R: Replica> {

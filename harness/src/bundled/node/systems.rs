@@ -49,8 +49,7 @@ pub(super) fn run(config: NodeConfig) -> ExitCode {
 
 /// The names of a system's messages, by the numbers that their bytes begin with.
 pub fn message_kinds(system: &str) -> &'static [&'static str] {
-    with_runnable!(system, R => crate::bundled::process::link::kinds::<<R as Replica>::Message>())
-        .unwrap_or_default()
+    with_runnable!(system, R => super::kinds::kinds::<<R as Replica>::Message>()).unwrap_or_default()
 }
 
 fn unknown(system: &str) -> ConfigError {

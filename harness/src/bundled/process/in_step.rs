@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use mio::Events;
 use perjury_nemesis::{Link, Node};
 use perjury_runner::{Action, Answer, Attempt, Input, Notice};
-use perjury_simulator::score::{Cue, Score, Turn as Simulated, What};
+use perjury_simulator::lockstep::{Cue, Lockstep, Turn as Simulated, What};
 use perjury_systems::replica::NodeId;
 
 use super::link::{Arrivals, Holding};
@@ -30,7 +30,7 @@ const LOOK_EVERY: Duration = Duration::from_micros(50);
 /// A run to be done again, and since when.
 #[derive(Debug)]
 pub(super) struct InStep {
-    score: Arc<Score>,
+    lockstep: Arc<Lockstep>,
     pub holding: Arc<Holding>,
     /// The names of the system's messages by their numbers.
     kinds: &'static [&'static str],
@@ -40,10 +40,10 @@ pub(super) struct InStep {
 }
 
 impl InStep {
-    pub fn new(score: Arc<Score>, kinds: &'static [&'static str]) -> Self {
+    pub fn new(lockstep: Arc<Lockstep>, kinds: &'static [&'static str]) -> Self {
         let begin = Instant::now();
         let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
-        for (at, cue) in &score.cues {
+        for (at, cue) in &lockstep.log.cues {
             if let Cue::Turn(Simulated {
                 node,
                 what: What::Message { from, name, nth },
@@ -60,7 +60,7 @@ impl InStep {
             }
         }
         InStep {
-            score,
+            lockstep,
             holding: Holding::new(arrivals, begin),
             kinds,
             begin,
@@ -131,7 +131,7 @@ impl ProcessEnvironment {
         listener: &mut dyn FnMut(&Notice),
     ) -> Summary {
         let begin = in_step.begin;
-        let score = Arc::clone(&in_step.score);
+        let lockstep = Arc::clone(&in_step.lockstep);
         let mut conductor = Conductor {
             environment: self,
             in_step,
@@ -150,7 +150,7 @@ impl ProcessEnvironment {
             finished: false,
             led: Led::default(),
         };
-        for (number, (at, cue)) in score.cues.iter().enumerate() {
+        for (number, (at, cue)) in lockstep.log.cues.iter().enumerate() {
             if conductor.finished {
                 break;
             }

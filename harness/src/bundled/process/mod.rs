@@ -126,9 +126,9 @@ impl ProcessEnvironment {
             .then(|| crate::bundled::node::message_kinds(&config.system));
         let leaderless = registry::system(&config.system).is_some_and(|system| system.leaderless);
         let in_step = config
-            .score
+            .lockstep
             .take()
-            .map(|score| InStep::new(score, crate::bundled::node::message_kinds(&config.system)));
+            .map(|lockstep| InStep::new(lockstep, crate::bundled::node::message_kinds(&config.system)));
         let holding = in_step.as_ref().map(|in_step| &in_step.holding);
         let links = Links::start(&all, config.seed, kinds, holding)
             .map_err(|error| cannot("cannot start the links", error))?;

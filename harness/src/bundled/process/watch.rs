@@ -11,7 +11,7 @@ use super::Tag;
 use super::nodes::Nodes;
 use crate::bundled::http::client::{Connections, End, Outgoing};
 use crate::bundled::http::request;
-use crate::bundled::node::StatusPage;
+use crate::bundled::http::status::StatusPage;
 
 /// How often.
 const EVERY: Duration = Duration::from_millis(100);

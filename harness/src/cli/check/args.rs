@@ -8,8 +8,8 @@ use perjury_checker::formats::Keys;
 use perjury_checker::models::NilRead;
 
 use super::memory;
-use crate::cli::args::duration;
-use crate::cli::transactions::Judged;
+use super::transactions::Judged;
+use crate::cli::parse::duration;
 
 /// The options of `check`.
 #[derive(Debug, Args)]

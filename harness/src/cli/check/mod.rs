@@ -5,6 +5,7 @@ pub mod memory;
 mod record;
 pub mod source;
 mod telling;
+mod transactions;
 
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -18,7 +19,7 @@ use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord};
 use perjury_runner::exit;
 
-use super::{Outcome, Trouble, ci, ran, transactions};
+use super::{Outcome, Trouble, ci, ran};
 use args::CheckArgs;
 use memory::Memory;
 use source::{Source, Unread};

@@ -11,7 +11,7 @@ use perjury_results::{
 
 use super::Judged;
 use super::args::CheckArgs;
-use crate::cli::{Trouble, ci, spec, verdict};
+use crate::cli::{Trouble, ci, repeat, verdict};
 
 /// Keeps a judged history, as far as that was asked for.
 pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(), Trouble> {
@@ -129,12 +129,12 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
 fn again(args: &CheckArgs, file: &Path) -> String {
     let mut line = format!(
         "{} {}",
-        spec::program("check"),
-        spec::quoted(&file.display().to_string())
+        repeat::program("check"),
+        repeat::quoted(&file.display().to_string())
     );
     let mut add = |name: &str, value: Option<String>| {
         if let Some(value) = value {
-            line += &format!(" --{name} {}", spec::quoted(&value));
+            line += &format!(" --{name} {}", repeat::quoted(&value));
         }
     };
     add("model", args.model.clone());
@@ -156,7 +156,7 @@ fn again(args: &CheckArgs, file: &Path) -> String {
         );
     }
     if let Some(level) = &args.transactions.isolation {
-        line += &format!(" --isolation {}", spec::quoted(level));
+        line += &format!(" --isolation {}", repeat::quoted(level));
     }
     if args.transactions.overdrafts {
         line += " --overdrafts";

@@ -3,17 +3,16 @@
 use std::io::Write;
 use std::time::Instant;
 
-use clap::Parser as _;
 use perjury_generals::planted::{PLANTED, Planted};
 use perjury_generals::{Campaign, Messages, Tally};
 use perjury_nemesis::menu::TRAITORS;
 use perjury_runner::exit;
 
 use super::{AGREEMENTS, Protocol, run_once};
-use crate::cli::args::{Cli, Command, HuntArgs, MatrixArgs, TestArgs};
+use crate::cli::args::{HuntArgs, MatrixArgs};
 use crate::cli::interrupt::{Armed, interrupted};
-use crate::cli::matrix::{markdown, markdown_head, write_page};
-use crate::cli::{Outcome, Trouble, spec};
+use crate::cli::table::{markdown, markdown_head, write_page};
+use crate::cli::{Outcome, Trouble, repeat};
 
 /// Agreements of a hunt, where no limit is given.
 const HUNTED: u64 = 100_000;
@@ -28,7 +27,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     };
     let otherwise = args.limit.map_or(HUNTED, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
-    let mut test = usual()?;
+    let mut test: crate::cli::args::TestArgs = crate::cli::parse::options("")?;
     test.system = protocol.name.to_owned();
     test.nemesis = vec![nemesis];
     test.nodes = drawn.nodes;
@@ -40,21 +39,11 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     }
     test.store = args.store.clone();
     test.json = args.json;
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
+    let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     let (campaign, planted) = super::campaign(&test, protocol, seed)?;
     let began = Instant::now();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
     run_once(&test, protocol, &campaign, planted, &over)
-}
-
-/// A test as it is if no option is given.
-fn usual() -> Result<TestArgs, Trouble> {
-    match Cli::try_parse_from(["perjury", "test"]) {
-        Ok(Cli {
-            command: Command::Test(usual),
-        }) => Ok(*usual),
-        _ => Err(Trouble::Harness("the usual options are refused".to_owned())),
-    }
 }
 
 const HEADS: [&str; 7] = [
@@ -82,7 +71,7 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
             protocol.name
         )));
     }
-    let first = args.seed.unwrap_or_else(spec::draw_seed);
+    let first = args.seed.unwrap_or_else(repeat::draw_seed);
     say!(
         "{} planted bugs, {} campaigns each, seeds from {first}",
         planted.len(),

@@ -22,8 +22,8 @@ use perjury_systems::settings::Setting;
 
 use super::args::TestArgs;
 use super::interrupt::Armed;
-use super::test::conclude;
-use super::{Outcome, Trouble, spec, verdict};
+use super::runs::announce;
+use super::{Outcome, Trouble, repeat, spec, verdict};
 
 /// A protocol for generals.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ pub fn test(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
     if !ignored.is_empty() {
         say!("ignored, since generals have no clients: {}", ignored.join(", "));
     }
-    let first = args.seed.unwrap_or_else(spec::draw_seed);
+    let first = args.seed.unwrap_or_else(repeat::draw_seed);
     for run in 0..args.runs {
         let seed = first.wrapping_add(u64::from(run));
         let (campaign, planted) = campaign(args, protocol, seed)?;
@@ -269,8 +269,9 @@ fn run_once(
         writer.folder().write_agreement(&shown)?;
     }
     let folder = writer.finish(&verdict)?;
-    folder.write_reports(&folder.evidence()?)?;
-    conclude(&folder, args.json)?;
+    let evidence = folder.evidence()?;
+    folder.write_reports(&evidence)?;
+    announce(&folder, &evidence, args.json)?;
     Ok(exit_code)
 }
 
@@ -306,7 +307,7 @@ fn record(
     }
     let mut line = format!(
         "{} --system {} --nemesis {nemesis} --nodes {}",
-        spec::program("test"),
+        repeat::program("test"),
         protocol.name,
         campaign.generals
     );
@@ -314,7 +315,7 @@ fn record(
         line += &format!(" --mutant {mutant}");
     }
     for (name, value) in &record.settings {
-        line += &format!(" --set {}", spec::quoted(&format!("{name}={value}")));
+        line += &format!(" --set {}", repeat::quoted(&format!("{name}={value}")));
     }
     line += &format!(
         " --seed {}{}",

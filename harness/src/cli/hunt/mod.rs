@@ -18,7 +18,7 @@ use super::ran::Ready;
 use super::shards::{self, Kind, ShardWriter};
 use super::store::StoreArg;
 use super::test::record_run;
-use super::{Outcome, Trouble, cases, ci, generals, spec};
+use super::{Outcome, Trouble, cases, ci, generals, repeat, spec};
 pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
@@ -182,7 +182,7 @@ fn report(
             writeln!(out, "  again: {}", kept.again)?;
             if let Some((id, folder)) = &kept.run {
                 let store = store.as_given();
-                writeln!(out, "  smaller: {} {id}{store}", spec::program("shrink"))?;
+                writeln!(out, "  smaller: {} {id}{store}", repeat::program("shrink"))?;
                 writeln!(out, "  kept in {}", folder.display())?;
             }
         }
@@ -297,14 +297,9 @@ fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
     let record = cases::record(&case, "hunt", again.clone());
     let ready = Ready::Simulation(Box::new(case));
     let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
-        Ok((folder, ..)) => {
-            if ci::listens() {
-                match folder.evidence() {
-                    Ok(evidence) => ci::tell(&evidence),
-                    Err(error) => say!("the run of seed {} cannot be shown: {error}", found.seed),
-                }
-            }
-            Some((record.id, folder.path().to_owned()))
+        Ok(run) => {
+            ci::tell(&run.evidence);
+            Some((record.id, run.folder.path().to_owned()))
         }
         // What was found is told all the same.
         Err(Trouble::Usage(why) | Trouble::Harness(why) | Trouble::Unkept { problem: why, .. }) => {
@@ -319,7 +314,7 @@ fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
 /// The command that runs one seed of the campaign again.
 pub fn again(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     let mut words = vec![
-        format!("{} {seed}", spec::program("replay")),
+        format!("{} {seed}", repeat::program("replay")),
         format!("--system {}", args.system),
     ];
     if !args.nemesis.is_empty() {

@@ -15,10 +15,11 @@ use perjury_runner::exit;
 use perjury_systems::replica::MutantInfo;
 use serde::{Deserialize, Serialize};
 
-use super::{create_writer, markdown, markdown_head, write_page};
+use super::create_writer;
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{Armed, interrupted};
 use crate::cli::shards::{self, Kind, MergeArgs, ShardSet};
+use crate::cli::table::{markdown, markdown_head, write_page};
 use crate::cli::{Outcome, Trouble};
 use crate::host::spawn;
 

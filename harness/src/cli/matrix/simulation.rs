@@ -10,10 +10,11 @@ use perjury_simulator::{Kind, Matrix, Row, Setup, Sighting};
 use perjury_systems::registry::System;
 use perjury_systems::replica::MutantInfo;
 
-use super::{create_writer, markdown, markdown_head, write_page};
+use super::create_writer;
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{Armed, interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardSet};
+use crate::cli::table::{markdown, markdown_head, write_page};
 use crate::cli::{Outcome, Trouble, spec};
 
 /// Hunts in simulation, with invariants and without, and prints a table.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use clap::{Args, Parser as _};
+use clap::Args;
 use perjury_checker::Options as CheckOptions;
 use perjury_checker::cap::{self, Kind, Partition, Probed};
 use perjury_nemesis::{Fault, Link, Node, Plan, Resolved, Shape, Step, StepKind, Target};
@@ -14,14 +14,15 @@ use perjury_results::{Evidence, TestRecord};
 use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
-use super::args::{Cli, Command, Environment, TestArgs, duration, setting};
+use super::args::{ALL_SYSTEMS, Environment, TestArgs};
 use super::expect::ExpectArg;
 use super::feasible::NetworkArg;
 use super::interrupt::interrupted;
+use super::parse::{duration, setting};
 use super::ran::{Ready, promise_of};
 use super::store::StoreArg;
-use super::test::record_run;
-use super::{Outcome, Trouble, check, foreign, spec};
+use super::test::{StoredRun, record_run};
+use super::{Outcome, Trouble, check, foreign, repeat, spec};
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
@@ -114,8 +115,8 @@ pub fn probe(args: &ProbeArgs) -> Outcome {
         let why = "--phase is between 2s and 1h: in less time even a correct system may not recover";
         return Err(Trouble::Usage(why.to_owned()));
     }
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
-    let all = args.system == spec::ALL_SYSTEMS;
+    let seed = args.seed.unwrap_or_else(repeat::draw_seed);
+    let all = args.system == ALL_SYSTEMS;
     if all && (args.mutant.is_some() || args.expect.is_some() || !args.settings.is_empty()) {
         let why = "--mutant, --expect and --set need one system: name it with --system";
         return Err(Trouble::Usage(why.to_owned()));
@@ -171,7 +172,7 @@ fn workload(system: &System) -> Option<&'static str> {
 
 /// The probes to run: the one that was asked for, or every bundled system with its variants.
 fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
-    if args.system != spec::ALL_SYSTEMS {
+    if args.system != ALL_SYSTEMS {
         return Ok(vec![args.clone()]);
     }
     let mut candidates = Vec::new();
@@ -189,12 +190,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
             .iter()
             .filter(|line| line.split(' ').nth(1) == Some(system.name))
         {
-            let Ok(Cli {
-                command: Command::Probe(own),
-            }) = Cli::try_parse_from(format!("perjury probe {variant}").split(' '))
-            else {
-                return Err(Trouble::Harness(format!("cannot read the options {variant}")));
-            };
+            let own: ProbeArgs = super::parse::options(variant)?;
             candidates.push(ProbeArgs {
                 nodes: own.nodes.or(args.nodes),
                 isolate: own.isolate || args.isolate,
@@ -211,11 +207,15 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
     let record = record(args, seed)?;
     let ready = Ready::new(&record)?;
     let promise = promise_of(&record);
-    let (folder, summary, _) = record_run(&record, ready, &args.store, args.check_limit, true)?;
+    let StoredRun {
+        folder,
+        summary,
+        mut evidence,
+        ..
+    } = record_run(&record, ready, &args.store, args.check_limit, true)?;
     if let Some(trouble) = summary.trouble.first() {
         return Err(Trouble::Harness(trouble.clone()));
     }
-    let mut evidence = folder.evidence()?;
     if record.workload == "probe-add" {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
     }
@@ -268,14 +268,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
             args.system
         )));
     }
-    let Ok(Cli {
-        command: Command::Test(usual),
-    }) = Cli::try_parse_from(["perjury", "test"])
-    else {
-        return Err(Trouble::Harness(
-            "the options of a test cannot be read".to_owned(),
-        ));
-    };
+    let usual: TestArgs = super::parse::options("")?;
     let test = TestArgs {
         system: args.system.clone(),
         workload: Some(workload.to_owned()),
@@ -293,7 +286,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
         network: args.network,
         plan: None,
         name: Some(format!("probe-{}", foreign::folder_name(&args.system))),
-        ..*usual
+        ..usual
     };
     let mut record = spec::record(&test, seed)?;
     record.plan = plan(args, nodes);
@@ -326,8 +319,8 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
 fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     let mut words = vec![format!(
         "{} --system {}",
-        spec::program("probe"),
-        spec::quoted(&args.system)
+        repeat::program("probe"),
+        repeat::quoted(&args.system)
     )];
     if let Some(env) = args.env {
         words.push(format!("--env {}", spec::environment_name(env)));
@@ -347,7 +340,9 @@ fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     words.extend(args.network.name().map(|network| format!("--network {network}")));
     words.extend(args.mutant.iter().map(|mutant| format!("--mutant {mutant}")));
     let settings = args.settings.iter();
-    words.extend(settings.map(|(name, value)| format!("--set {}", spec::quoted(&format!("{name}={value}")))));
+    words.extend(
+        settings.map(|(name, value)| format!("--set {}", repeat::quoted(&format!("{name}={value}")))),
+    );
     words.push(format!("--seed {seed}"));
     words.join(" ")
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_checker::cap::{Guarantee, Phase, Probed, Served, Stretch};
 
-use super::super::matrix::{markdown, markdown_head};
+use super::super::table::{markdown, markdown_head};
 use super::Row;
 
 /// Session guarantees with their abbreviations.

@@ -11,7 +11,7 @@ use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use perjury_nemesis::stream;
 use perjury_runner::exit;
 
-use super::{Outcome, Trouble, spec};
+use super::{Outcome, Trouble, repeat};
 
 /// A measurement that is further than this from what it should be is no accident.
 const DEVIATIONS: f64 = 5.0;
@@ -92,7 +92,7 @@ impl Measured {
 
 /// Measures and prints the table.
 pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
-    let seed = args.seed.unwrap_or_else(spec::draw_seed);
+    let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     say!("seed {seed}, {} payments for each share", args.runs);
     let network = Network {
         delay: args.delay,

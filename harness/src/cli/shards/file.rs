@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 
 use crate::cli::interrupt::interrupted;
 use crate::cli::store::StoreArg;
-use crate::cli::{Trouble, spec};
+use crate::cli::{Trouble, repeat};
 
 /// The ending of the files' names.
 pub const SUFFIX: &str = ".shard.jsonl";
@@ -124,8 +124,8 @@ impl ShardWriter {
         say!("this shard's result: {}", self.path.display());
         say!(
             "once all are there: {} {}",
-            spec::program("merge"),
-            spec::quoted(&folder)
+            repeat::program("merge"),
+            repeat::quoted(&folder)
         );
         true
     }

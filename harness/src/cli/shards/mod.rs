@@ -1,4 +1,4 @@
-//! Campaigns on many machines: the option `--shard` of `hunt` and `matrix`, and `perjury merge`.
+//! Campaigns on many machines: the option `--shard` of `hunt` and `matrix`, and the files that shards write.
 
 mod file;
 mod set;
@@ -10,7 +10,7 @@ use perjury_runner::exit;
 use perjury_simulator::Shard;
 
 use super::store::StoreArg;
-use super::{Outcome, Trouble, hunt, matrix, spec};
+use super::{Outcome, Trouble, repeat};
 pub use file::{Kind, ShardWriter};
 pub use set::ShardSet;
 
@@ -37,7 +37,7 @@ impl ShardArg {
                 "--shard needs --seed, the same for every shard".to_owned(),
             ));
         }
-        Ok(given.unwrap_or_else(spec::draw_seed))
+        Ok(given.unwrap_or_else(repeat::draw_seed))
     }
 
     /// Refuses the option for a system that the simulator does not run.
@@ -101,25 +101,4 @@ pub struct MergeArgs {
     /// Print JSON, as `hunt --json` or `matrix --json` does.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
-}
-
-/// Prints the result that one machine would have come to. An incomplete campaign is never valid.
-pub fn merge(args: &MergeArgs) -> Outcome {
-    let store = std::slice::from_ref(&args.store.dir);
-    let shards = ShardSet::open(if args.paths.is_empty() { store } else { &args.paths })?;
-    let gaps = shards.describe_gaps();
-    let code = match shards.kind() {
-        Kind::Hunt if args.page.is_some() => {
-            return Err(Trouble::Usage(
-                "--page is for a matrix, and these are shards of a hunt".to_owned(),
-            ));
-        }
-        Kind::Hunt => hunt::merge(args, shards)?,
-        Kind::Matrix => matrix::simulation::merge(args, shards)?,
-        Kind::ProcessMatrix => matrix::processes::merge(args, shards)?,
-    };
-    let Some(gaps) = gaps else { return Ok(code) };
-    say!("the campaign is incomplete: {gaps}");
-    super::ci::add(&format!("**The campaign is incomplete:** {gaps}\n"));
-    Ok(if code == exit::VALID { exit::UNKNOWN } else { code })
 }

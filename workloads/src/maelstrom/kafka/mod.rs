@@ -18,7 +18,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::keys::Keys;
-use crate::menu::Options;
+use crate::options::Options;
 use crate::parts::{self, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 

@@ -31,7 +31,6 @@ use state::{Control, LinkState};
 pub use crate::net::Mistreatment;
 pub use crate::net::faults::Hits;
 pub use held::{Arrivals, Holding, Nth};
-pub use messages::kinds;
 
 /// All links of a cluster, and the thread that serves them. Dropping it stops the thread.
 #[derive(Debug)]

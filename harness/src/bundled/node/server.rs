@@ -16,9 +16,11 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-use super::json::{self, Plain, PlainRef};
-use super::{CLIENT_HEADER, GAVE_UP, INVALID, NO_LEADER, NOT_LEADER, PRECONDITION_FAILED, SEQUENCE_HEADER};
-use crate::bundled::node::StatusPage;
+use crate::bundled::http::json::{self, Plain, PlainRef};
+use crate::bundled::http::status::StatusPage;
+use crate::bundled::http::{
+    CLIENT_HEADER, GAVE_UP, INVALID, NO_LEADER, NOT_LEADER, PRECONDITION_FAILED, SEQUENCE_HEADER,
+};
 
 /// What the server asks the protocol.
 pub(crate) enum Ask {
@@ -54,7 +56,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ask
         let _ = stream.set_nodelay(true);
     });
     if let Err(error) = axum::serve(listener, router).await {
-        crate::bundled::node::log(&format!("cannot serve clients any more: {error}"));
+        super::log(&format!("cannot serve clients any more: {error}"));
     }
 }
 

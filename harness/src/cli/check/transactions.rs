@@ -12,22 +12,10 @@ use perjury_checker::transactions::{
 };
 use perjury_checker::{Finding, History};
 
-use super::Trouble;
-use super::check::args::CheckArgs;
-use super::check::memory::Memory;
-use super::check::source::{Unread, opened, read};
-use super::generate::permille;
-
-/// What transactions of a workload are like.
-#[derive(Clone, Debug, Args)]
-pub struct Shape {
-    /// Maximum number of steps of a transaction; the workload's own choice if not given.
-    #[arg(long, env = "PERJURY_TXN_LENGTH", value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..=1000))]
-    pub txn_length: Option<u32>,
-    /// Share of reads among the steps of transactions, as 0.5 or 50%; the workload's own choice if not given.
-    #[arg(long, env = "PERJURY_READS", value_name = "SHARE", value_parser = permille)]
-    pub reads: Option<u64>,
-}
+use super::args::CheckArgs;
+use super::memory::Memory;
+use super::source::{Unread, opened, read};
+use crate::cli::Trouble;
 
 /// What is asked of transactions in a file.
 #[derive(Debug, Args)]

@@ -4,25 +4,21 @@
 use std::collections::BTreeSet;
 
 use perjury_nemesis::Node;
-use perjury_runner::{Input, Runner};
+use perjury_runner::Input;
 use perjury_systems::api::Request;
 use perjury_systems::context::{Output, Written};
 use perjury_systems::driver::Clocks;
-use perjury_systems::replica::{ConfigError, Lsn, NodeId, Replica};
+use perjury_systems::replica::{Lsn, NodeId, Replica};
 
-use crate::run::{Violation, Wanted, run, runner_of};
-use crate::setup::Setup;
-use crate::world::Rolling;
+use super::Rolling;
 
 /// A run, to be done again by others. Times are in nanoseconds since the start.
 #[derive(Debug, Default)]
-pub struct Score {
+pub struct TurnLog {
     /// What happens, in order, and when.
     pub cues: Vec<(u64, Cue)>,
     /// What real processes cannot do of it.
     pub obstacle: Option<&'static str>,
-    /// What is wrong with the run that neither its history nor its runner says, and after how many turns it was seen.
-    pub unseen: Option<(usize, Violation)>,
     /// Attempts that a node has answered, and whose client was not told yet.
     replied: BTreeSet<u64>,
 }
@@ -105,7 +101,7 @@ pub enum What {
     },
 }
 
-impl Score {
+impl TurnLog {
     /// How many turns there are.
     pub fn turns(&self) -> usize {
         let turns = self.cues.iter().filter(|(_, cue)| matches!(cue, Cue::Turn(_)));
@@ -172,35 +168,4 @@ fn without_addresses(state: &str) -> String {
         text.push_str(part.trim_start_matches(|c: char| c.is_ascii_hexdigit()));
     }
     text
-}
-
-/// The score of a run, and a runner that knows what its clients do.
-///
-/// # Errors
-/// If the setup cannot be run.
-pub fn score(setup: &Setup, invariants: bool) -> Result<(Score, Runner), ConfigError> {
-    let wanted = Wanted {
-        invariants,
-        judge: false,
-        recording: true,
-        score: true,
-        ..Wanted::default()
-    };
-    let mut outcome = run(setup, &wanted)?;
-    let unseen = outcome
-        .violations
-        .drain(..)
-        .find(|violation| !matches!(violation, Violation::History(_) | Violation::System(_)));
-    let mut score = outcome.score.unwrap_or_default();
-    let turns = score.turns();
-    if let Some(Violation::Invariant(_)) = unseen {
-        // It ended the run before clients could see what comes of it.
-        let all = Wanted {
-            invariants: false,
-            ..wanted
-        };
-        score = run(setup, &all)?.score.unwrap_or_default();
-    }
-    score.unseen = unseen.map(|violation| (turns, violation));
-    Ok((score, runner_of(setup)?))
 }

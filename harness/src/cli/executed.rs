@@ -1,0 +1,70 @@
+//! The end of a test, which is the same in every environment.
+
+use perjury_checker::Finding;
+use perjury_results::{GossipRecord, MutantSeen};
+use perjury_runner::{Finished, Messages, Runner};
+use perjury_simulator::{Case, Comparison};
+
+use super::Trouble;
+use super::interrupt::Armed;
+use crate::bundled::environment::Summary;
+use crate::event_loop::Step;
+
+/// What Ctrl-C is answered with.
+pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";
+
+/// What a test left behind.
+pub struct Ran {
+    /// What clients saw, and what became of everything.
+    pub finished: Finished,
+    /// What is known besides: the protocol's invariants.
+    pub more: Vec<Finding>,
+    /// The planted bug at work.
+    pub mutant: Option<MutantSeen>,
+    /// The messages between nodes.
+    pub messages: Option<Messages>,
+    /// How updates spread and who believed whom dead, if nodes gossip.
+    pub gossip: Option<GossipRecord>,
+    /// In simulation: everything that the run depends on with what it came to, and how this compares with what was
+    /// expected of it.
+    pub case: Option<(Case, Comparison)>,
+}
+
+impl Ran {
+    /// What a run left of which nothing else is known.
+    pub fn of(finished: Finished) -> Self {
+        Ran {
+            finished,
+            more: Vec::new(),
+            mutant: None,
+            messages: None,
+            gossip: None,
+            case: None,
+        }
+    }
+
+    /// A run whose cluster did not start.
+    pub fn not_started(runner: Runner, error: &dyn std::fmt::Display) -> Self {
+        let mut finished = runner.finish();
+        let error = error.to_string();
+        let lines: Vec<&str> = error.lines().map(str::trim).collect();
+        finished
+            .trouble
+            .push(format!("the cluster did not start: {}", lines.join(" | ")));
+        Ran::of(finished)
+    }
+}
+
+/// Lets the runner drive a cluster to the end of its test; Ctrl-C calls `interrupt` meanwhile.
+pub fn drive(
+    mut runner: Runner,
+    interrupt: impl Fn() + Send + 'static,
+    run: impl FnOnce(Step<'_>) -> Summary,
+) -> Result<(Finished, Summary), Trouble> {
+    let _armed = Armed::new(move || {
+        say!("{INTERRUPTED}");
+        interrupt();
+    })?;
+    let summary = run(&mut |now, input, out| runner.step(now, input, out));
+    Ok((runner.finish(), summary))
+}

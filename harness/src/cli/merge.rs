@@ -1,0 +1,27 @@
+//! `perjury merge`: joins the shards of a campaign.
+
+use perjury_runner::exit;
+
+use super::shards::{Kind, MergeArgs, ShardSet};
+use super::{Outcome, Trouble, hunt, matrix};
+
+/// Prints the result that one machine would have come to. An incomplete campaign is never valid.
+pub fn merge(args: &MergeArgs) -> Outcome {
+    let store = std::slice::from_ref(&args.store.dir);
+    let shards = ShardSet::open(if args.paths.is_empty() { store } else { &args.paths })?;
+    let gaps = shards.describe_gaps();
+    let code = match shards.kind() {
+        Kind::Hunt if args.page.is_some() => {
+            return Err(Trouble::Usage(
+                "--page is for a matrix, and these are shards of a hunt".to_owned(),
+            ));
+        }
+        Kind::Hunt => hunt::merge(args, shards)?,
+        Kind::Matrix => matrix::simulation::merge(args, shards)?,
+        Kind::ProcessMatrix => matrix::processes::merge(args, shards)?,
+    };
+    let Some(gaps) = gaps else { return Ok(code) };
+    say!("the campaign is incomplete: {gaps}");
+    super::ci::add(&format!("**The campaign is incomplete:** {gaps}\n"));
+    Ok(if code == exit::VALID { exit::UNKNOWN } else { code })
+}

@@ -1,0 +1,35 @@
+//! Parsers of the values of options.
+
+use std::time::Duration;
+
+use super::Trouble;
+
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
+}
+
+pub(super) fn setting(text: &str) -> Result<(String, String), String> {
+    text.split_once('=')
+        .filter(|(name, _)| !name.is_empty())
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .ok_or_else(|| format!("{text:?} is not NAME=VALUE"))
+}
+
+/// A share, as thousandths.
+pub fn permille(text: &str) -> Result<u64, String> {
+    let number = text.strip_suffix('%').map(|percent| (percent, 10.0));
+    let (number, scale) = number.unwrap_or((text, 1000.0));
+    let share = number.trim().parse::<f64>().map(|share| share * scale);
+    match share {
+        Ok(share) if (0.0..=1000.0).contains(&share) => Ok(share.round() as u64),
+        _ => Err("write a share as 0.05 or as 5%; it is at most 1 or 100%".to_owned()),
+    }
+}
+
+/// The options of a command, as if only these words had been given.
+pub fn options<T: clap::Args>(words: &str) -> Result<T, Trouble> {
+    T::augment_args(clap::Command::new("perjury").no_binary_name(true))
+        .try_get_matches_from(words.split_whitespace())
+        .and_then(|matches| T::from_arg_matches(&matches))
+        .map_err(|error| Trouble::Harness(format!("cannot read the default options: {error}")))
+}

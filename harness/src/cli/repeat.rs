@@ -1,0 +1,46 @@
+//! The seed of a run, and the words of the command that repeats it.
+
+use std::hash::{BuildHasher, Hasher};
+
+/// Seeds that are drawn stay short enough to be read aloud.
+const DRAWN_SEEDS: u64 = 1_000_000_000;
+
+/// A seed from the machine's own randomness.
+pub fn draw_seed() -> u64 {
+    std::collections::hash_map::RandomState::new()
+        .build_hasher()
+        .finish()
+        % DRAWN_SEEDS
+}
+
+/// How this program was called, with a command.
+pub fn program(command: &str) -> String {
+    let program = if std::env::var_os("CARGO").is_some() {
+        "cargo run --"
+    } else {
+        "perjury"
+    };
+    format!("{program} {command}")
+}
+
+/// A word for a POSIX shell.
+pub fn quoted(word: &str) -> String {
+    let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=,:+%@".contains(letter);
+    if !word.is_empty() && word.chars().all(plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quoted;
+
+    #[test]
+    fn a_word_survives_the_shell() {
+        assert_eq!(quoted("partition,kill"), "partition,kill");
+        assert_eq!(quoted("my plan.json"), "'my plan.json'");
+        assert_eq!(quoted("it's"), r"'it'\''s'");
+        assert_eq!(quoted(""), "''");
+    }
+}

@@ -1,0 +1,48 @@
+//! A simulated run, recorded so that real processes can repeat it in lockstep.
+
+use perjury_runner::Runner;
+use perjury_systems::replica::ConfigError;
+
+use crate::run::{Violation, Wanted, run, runner_of};
+use crate::setup::Setup;
+pub use crate::world::turns::{Cue, Turn, TurnLog, What, effect};
+
+/// A run for processes to repeat.
+#[derive(Debug)]
+pub struct Lockstep {
+    /// Every turn of every node.
+    pub log: TurnLog,
+    /// A violation that neither the history nor the runner shows, and the number of turns after which it was seen.
+    pub unseen: Option<(usize, Violation)>,
+}
+
+/// Simulates a run and records it. The runner that comes with it has the same clients' operations.
+///
+/// # Errors
+/// If the setup cannot be run.
+pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Runner), ConfigError> {
+    let wanted = Wanted {
+        invariants,
+        judge: false,
+        recording: true,
+        turn_log: true,
+        ..Wanted::default()
+    };
+    let mut outcome = run(setup, &wanted)?;
+    let unseen = outcome
+        .violations
+        .drain(..)
+        .find(|violation| !matches!(violation, Violation::History(_) | Violation::System(_)));
+    let mut log = outcome.turn_log.unwrap_or_default();
+    let turns = log.turns();
+    if let Some(Violation::Invariant(_)) = unseen {
+        // It ended the run before clients could see what comes of it.
+        let all = Wanted {
+            invariants: false,
+            ..wanted
+        };
+        log = run(setup, &all)?.turn_log.unwrap_or_default();
+    }
+    let unseen = unseen.map(|violation| (turns, violation));
+    Ok((Lockstep { log, unseen }, runner_of(setup)?))
+}

@@ -1,0 +1,98 @@
+//! The terms in which a system says what campaigns draw of it, and what its operations may cost.
+
+use crate::world::Strike;
+
+/// What is drawn, besides the plan. What is not is as in the base.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Draws {
+    /// The number of nodes.
+    pub nodes: bool,
+    /// The workload, its shape, concurrency and rate.
+    pub workload: bool,
+    /// The length of the main phase, and how dense faults are.
+    pub pace: bool,
+    /// The system's settings (those that the base gives stay).
+    pub settings: bool,
+    /// The weather.
+    pub weather: bool,
+    /// Faults that strike at events.
+    pub triggers: bool,
+    /// Whether a majority has to serve alone in the end.
+    pub trial: bool,
+    /// How slow the world is as a whole, if workload, pace, settings and weather are drawn too.
+    pub slowness: bool,
+}
+
+impl Draws {
+    /// Draw everything.
+    pub const ALL: Draws = Draws {
+        nodes: true,
+        workload: true,
+        pace: true,
+        settings: true,
+        weather: true,
+        triggers: true,
+        trial: true,
+        slowness: true,
+    };
+    /// Draw nothing but the plan.
+    pub const NONE: Draws = Draws {
+        nodes: false,
+        workload: false,
+        pace: false,
+        settings: false,
+        weather: false,
+        triggers: false,
+        trial: false,
+        slowness: false,
+    };
+}
+
+/// What a trigger waits for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Event {
+    /// A node records a step of this name.
+    Step(&'static str),
+    /// A node sends a message of this name.
+    Message(&'static str),
+}
+
+/// Moments of one kind: at which promises are made, or relied upon.
+#[derive(Debug)]
+pub(crate) struct Moment {
+    /// What planted bugs call it.
+    pub(crate) name: &'static str,
+    /// When to strike, and how.
+    pub(crate) strikes: &'static [(Event, Strike)],
+    /// How long it lasts: one of these.
+    pub(crate) heal_ms: &'static [u64],
+    /// The mean time from one strike to the next: one of these.
+    pub(crate) every_ms: &'static [u64],
+    /// Clusters of these sizes are best for it; empty for any.
+    pub(crate) nodes: &'static [u16],
+    /// It comes up only where elections follow each other quickly.
+    pub(crate) hectic: bool,
+}
+
+/// One strike on the heels of the other.
+pub(crate) const OFTEN: &[u64] = &[60, 150, 400];
+
+/// What may be spent on an operation.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Budget {
+    /// On what.
+    pub spent_on: Cost,
+    /// How much of it an operation may take, in the median run.
+    pub most: f64,
+}
+
+/// What operations cost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cost {
+    /// Messages between nodes.
+    Messages,
+    /// Fsyncs.
+    Fsyncs,
+    /// Steps that nodes record under this name.
+    Steps(&'static str),
+}
