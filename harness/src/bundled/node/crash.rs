@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use perjury_systems::replica::Lsn;
+use perjury_systems::wal::HEADER_BYTES;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -44,11 +45,8 @@ pub(super) fn crash(store: &mut Store, tail: Tail, inbox: &mpsc::Receiver<Job>, 
         }
     }
     let mut torn_bytes = 0;
-    if tail == Tail::Torn
-        && let Some(prefix) = torn_prefix(&held, &mut rng)
-        && store.write(&prefix, Lsn(0)).is_ok()
-    {
-        torn_bytes = prefix.len() as u64;
+    if tail == Tail::Torn {
+        torn_bytes = tear(store, &held, &mut rng).unwrap_or(0) as u64;
     }
     let report = Report::Crashing {
         lost_records,
@@ -59,61 +57,89 @@ pub(super) fn crash(store: &mut Store, tail: Tail, inbox: &mpsc::Receiver<Job>, 
     process::abort()
 }
 
-/// The bytes up to a point inside one of the records that wait.
-fn torn_prefix(held: &[Piece], rng: &mut ChaCha8Rng) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let mut starts = Vec::new();
+/// Writes what waits up to a point inside one of its records or its first snapshot. Returns the number of bytes written.
+fn tear(store: &mut Store, held: &[Piece], rng: &mut ChaCha8Rng) -> std::io::Result<usize> {
+    let mut log = Vec::new();
+    let mut records = Vec::new();
     for piece in held {
         match piece {
-            Piece::Frames {
-                bytes: more,
-                starts: begins,
-                ..
-            } => {
-                starts.extend(begins.iter().map(|start| bytes.len() + start));
-                bytes.extend_from_slice(more);
+            Piece::Frames { bytes, starts, .. } => {
+                records.extend(starts.iter().map(|start| log.len() + start));
+                log.extend_from_slice(bytes);
+            }
+            Piece::Snapshot { lsn, bytes } if records.is_empty() || rng.random() => {
+                store.write(&log, Lsn(lsn.0 - 1))?;
+                store.interrupt_snapshot(*lsn, bytes, rng.random())?;
+                return Ok(log.len() + bytes.len());
             }
             // Nothing that follows a snapshot is written before it is durable.
             Piece::Snapshot { .. } => break,
             Piece::Release(_) => {}
         }
     }
-    if starts.is_empty() {
-        return None;
+    if records.is_empty() {
+        return Ok(0);
     }
-    let torn = rng.random_range(0..starts.len());
-    let begin = starts[torn];
-    let end = starts.get(torn + 1).copied().unwrap_or(bytes.len());
-    bytes.truncate(rng.random_range(begin + 1..end));
-    Some(bytes)
+    let torn = rng.random_range(0..records.len());
+    log.truncate(records.get(torn + 1).copied().unwrap_or(log.len()));
+    let (begin, end) = (records[torn], log.len());
+    let middle = (begin + HEADER_BYTES + end).div_ceil(2);
+    match rng.random_range(0..3) {
+        0 => log.truncate(rng.random_range(begin + 1..end)),
+        // The length reached the disk and the second half did not: zeros are there, or older bytes.
+        1 => log[middle..].fill(0),
+        _ => log.copy_within(..end - middle, middle),
+    }
+    store.write(&log, Lsn(0))?;
+    Ok(log.len())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::collections::BTreeSet;
+
     use rand::SeedableRng as _;
 
-    #[test]
-    fn a_torn_prefix_always_ends_inside_a_record() {
-        let held = || {
-            let frames = |bytes: &[u8], starts: &[usize], last| Piece::Frames {
-                bytes: bytes.to_vec(),
-                starts: starts.to_vec(),
-                last: Lsn(last),
-            };
-            vec![
-                frames(b"aaaabbb", &[0, 4], 2),
-                Piece::Release(Lsn(1)),
-                frames(b"cccccc", &[0], 3),
-            ]
-        };
-        for seed in 0..200 {
-            let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let prefix = torn_prefix(&held(), &mut rng).expect("there is something to tear");
-            assert!(
-                ![0, 4, 7, 13].contains(&prefix.len()),
-                "{prefix:?} ends with a whole record"
-            );
+    use super::*;
+    use crate::bundled::node::storage::{encode_record, open};
+
+    const RECORD: [u8; 8] = [7; 8];
+
+    fn frame(lsn: u64) -> Piece {
+        let (last, mut bytes) = (Lsn(lsn), Vec::new());
+        encode_record(last, &RECORD, &mut Vec::new(), &mut bytes);
+        Piece::Frames {
+            bytes,
+            starts: vec![0],
+            last,
         }
+    }
+
+    #[test]
+    fn every_kind_of_tear_comes_up_and_a_node_starts_from_each() {
+        let mut kinds = BTreeSet::new();
+        for seed in 0..40 {
+            let folder = tempfile::tempdir().expect("a temporary folder");
+            let open = || open::<[u8; 8]>(folder.path(), false).expect("no damage");
+            let snapshot = Piece::Snapshot {
+                lsn: Lsn(3),
+                bytes: b"state".to_vec(),
+            };
+            let held = [frame(1), frame(2), snapshot, frame(4)];
+            tear(&mut open().store, &held, &mut ChaCha8Rng::seed_from_u64(seed)).expect("written");
+
+            let mut opened = open();
+            assert!(opened.durable.records.iter().all(|(_, record)| *record == RECORD));
+            opened.accept_torn_record().expect("written");
+            assert_eq!(opened.durable, open().durable);
+            kinds.insert(match opened.durable.records.last() {
+                Some((_, [.., 0, 0, 0, 0])) => "zeros",
+                _ if opened.ignored_damage => "older bytes",
+                _ if opened.torn_bytes > 0 => "cut short",
+                _ if opened.durable.snapshot.is_some() => "snapshot twice",
+                _ => "rename lost",
+            });
+        }
+        assert_eq!(kinds.len(), 5, "{kinds:?}");
     }
 }

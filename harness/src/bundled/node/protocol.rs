@@ -48,11 +48,16 @@ pub(super) fn run<R: Replica>(config: NodeConfig) -> ExitCode {
         return fail(EXIT_START, &error.0);
     }
     let careless = R::starts_from_damaged_log(&config.cluster);
-    let opened = match storage::open::<R::Record>(&config.data, careless) {
+    let mut opened = match storage::open::<R::Record>(&config.data, careless) {
         Ok(opened) => opened,
         Err(error @ storage::OpenError::Corrupt { .. }) => return fail(EXIT_CORRUPT, &error.to_string()),
         Err(error) => return fail(EXIT_START, &error.to_string()),
     };
+    if !R::checks_records(&config.cluster)
+        && let Err(error) = opened.accept_torn_record()
+    {
+        return fail(EXIT_START, &error.to_string());
+    }
     log(&format!(
         "{} starts, incarnation {}: {} records up to position {}, snapshot at {}, {} torn bytes cut off",
         config.me,
@@ -163,7 +168,7 @@ async fn serve<R: Replica>(
         next_request: 0,
         swept: started,
         incarnation: config.incarnation,
-        ended_at_damage: opened.ended_at_damage,
+        ignored_damage: opened.ignored_damage,
     };
     node.carry_out()?;
     node.run(inbox).await
@@ -217,7 +222,7 @@ struct Protocol<R: Replica> {
     swept: Instant,
     incarnation: u64,
     /// It started from a damaged log, by a planted mistake.
-    ended_at_damage: bool,
+    ignored_damage: bool,
 }
 
 impl<R: Replica> Protocol<R> {
@@ -317,8 +322,8 @@ impl<R: Replica> Protocol<R> {
         let ahead_ms = shown.as_millis() as i64 - machine.as_millis() as i64;
         let mut page = status_page(&self.driver, self.incarnation, ahead_ms);
         // The replica cannot count this: there was none yet.
-        page.mutant.reached += u64::from(self.ended_at_damage);
-        page.mutant.differed += u64::from(self.ended_at_damage);
+        page.mutant.reached += u64::from(self.ignored_damage);
+        page.mutant.differed += u64::from(self.ignored_damage);
         page
     }
 

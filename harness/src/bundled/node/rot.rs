@@ -132,7 +132,7 @@ mod tests {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             flip(folder.path(), &mut rng).expect("flipped");
             let opened = open::<u64>(folder.path(), true).expect("it starts");
-            assert!(opened.ended_at_damage);
+            assert!(opened.ignored_damage);
             let end = opened.durable.end;
             assert!(end < Lsn(7), "{end:?}");
             let expected: Vec<(Lsn, u64)> = (1..=end.0).map(|lsn| (Lsn(lsn), lsn * 10)).collect();

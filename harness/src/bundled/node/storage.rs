@@ -72,8 +72,28 @@ pub struct Opened<Record> {
     pub store: Store,
     /// Bytes of a torn last write that were cut off.
     pub torn_bytes: u64,
-    /// Whether the log was ended where a record was damaged.
-    pub ended_at_damage: bool,
+    /// Whether a planted mistake let damage pass.
+    pub ignored_damage: bool,
+    /// The torn last record, if only its checksum tells.
+    torn: Option<Record>,
+}
+
+impl<Record: Serialize> Opened<Record> {
+    /// Takes a torn last record for a whole one, as a reader without checksums does. Only a planted mistake calls this.
+    ///
+    /// # Errors
+    /// If the log cannot be written.
+    pub fn accept_torn_record(&mut self) -> io::Result<()> {
+        let Some(record) = self.torn.take() else {
+            return Ok(());
+        };
+        let (lsn, mut frame) = (Lsn(self.store.end.0 + 1), Vec::new());
+        encode_record(lsn, &record, &mut Vec::new(), &mut frame);
+        self.store.write(&frame, lsn)?;
+        self.durable.records.push((lsn, record));
+        (self.durable.end, self.ignored_damage) = (lsn, true);
+        self.store.sync()
+    }
 }
 
 /// Writes to a node's directory. Nothing is durable before [`Store::sync`] returns.
@@ -147,8 +167,8 @@ pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Resul
 
     let mut records = Vec::new();
     let mut end = Lsn(0);
-    let mut torn_bytes = 0;
-    let mut ended_at_damage = false;
+    let (mut torn_bytes, mut torn) = (0, None);
+    let mut ignored_damage = false;
     let mut index = 0;
     while let Some(&first) = listing.segments.get(index) {
         let path = segment_path(directory, first);
@@ -168,7 +188,7 @@ pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Resul
         let bytes = fs::read(&path).map_err(io(&path))?;
         let (frames, how) = match wal::scan(&bytes, last) {
             Err(damage) if careless => {
-                ended_at_damage = true;
+                ignored_damage = true;
                 for later in listing.segments.drain(index + 1..) {
                     let path = segment_path(directory, later);
                     fs::remove_file(&path).map_err(io(&path))?;
@@ -206,6 +226,9 @@ pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Resul
         }
         if let End::Torn(offset) = how {
             torn_bytes = (bytes.len() - offset) as u64;
+            if let Some([RECORD, record @ ..]) = bytes.get(offset + wal::HEADER_BYTES..) {
+                torn = postcard::from_bytes(record).ok();
+            }
             let file = OpenOptions::new().write(true).open(&path).map_err(io(&path))?;
             file.set_len(offset as u64)
                 .and_then(|()| file.sync_all())
@@ -243,7 +266,8 @@ pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Resul
         },
         store,
         torn_bytes,
-        ended_at_damage,
+        ignored_damage,
+        torn,
     })
 }
 
@@ -340,6 +364,36 @@ impl Store {
     /// # Errors
     /// What the file system says, or a snapshot that is too long; the node must stop.
     pub fn snapshot(&mut self, lsn: Lsn, bytes: &[u8]) -> io::Result<()> {
+        let (temporary, path) = self.write_temporary_snapshot(lsn, bytes)?;
+        fs::rename(&temporary, &path)?;
+        sync_directory(&self.directory)?;
+        self.mark_snapshot(lsn)?;
+        self.sync()?;
+        for older in Listing::read(&self.directory)?
+            .snapshots
+            .into_iter()
+            .filter(|older| *older < lsn)
+        {
+            fs::remove_file(snapshot_path(&self.directory, older))?;
+        }
+        Ok(())
+    }
+
+    /// Leaves a snapshot as a loss of power does before its directory is synced: under its temporary name, or `twice`, under both
+    /// names.
+    ///
+    /// # Errors
+    /// As for [`Self::snapshot`].
+    pub fn interrupt_snapshot(&mut self, lsn: Lsn, bytes: &[u8], twice: bool) -> io::Result<()> {
+        let (temporary, path) = self.write_temporary_snapshot(lsn, bytes)?;
+        if twice {
+            fs::copy(temporary, path)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the log and a snapshot's file durable. Returns the file's name, and the one that it is to get.
+    fn write_temporary_snapshot(&mut self, lsn: Lsn, bytes: &[u8]) -> io::Result<(PathBuf, PathBuf)> {
         if bytes.len() > wal::MAX_PAYLOAD_BYTES {
             return Err(io::Error::other(format!(
                 "a snapshot of {} bytes is too long",
@@ -354,18 +408,7 @@ impl Store {
         let mut file = File::create(&temporary)?;
         file.write_all(&frame)?;
         file.sync_all()?;
-        fs::rename(&temporary, &path)?;
-        sync_directory(&self.directory)?;
-        self.mark_snapshot(lsn)?;
-        self.sync()?;
-        for older in Listing::read(&self.directory)?
-            .snapshots
-            .into_iter()
-            .filter(|older| *older < lsn)
-        {
-            fs::remove_file(snapshot_path(&self.directory, older))?;
-        }
-        Ok(())
+        Ok((temporary, path))
     }
 
     fn mark_snapshot(&mut self, lsn: Lsn) -> io::Result<()> {
