@@ -153,9 +153,11 @@ fn told(setup: &Setup, wanted: Wanted, from: u64, to: u64) -> Result<Vec<String>
         ..wanted
     };
     let lines = run(setup, &described)?.transcript;
-    let told = lines.iter().filter(|line| line.topic != Topic::Work);
+    let told = lines
+        .iter()
+        .filter(|line| !matches!(line.topic, Topic::Work | Topic::Synced));
     let mut happened: Vec<String> = told
-        .map(|line| format!("{:.6} s  {} {}", line.at_ns as f64 / 1e9, line.node, line.text))
+        .map(|line| format!("{:.6} s  {}", line.at_ns as f64 / 1e9, line.describe()))
         .collect();
     happened.drain(..happened.len().saturating_sub(MOST_LINES));
     Ok(happened)

@@ -8,7 +8,6 @@ use perjury_systems::replica::ConfigError;
 
 use crate::run::{Outcome, Violation, Wanted, run};
 use crate::setup::Setup;
-use crate::spoken::spoken;
 use crate::world::{Line, Topic};
 
 /// So many violations are told where there is no room for all.
@@ -47,19 +46,17 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     let lines = std::mem::take(&mut outcome.transcript);
     // In a run that is written out, little happens and all of it matters.
     let written = setup.script.is_some();
-    let steps = || {
-        lines
-            .iter()
-            .filter(|line| matches!(line.topic, Topic::Step | Topic::Fault) || (written && tells(line)))
+    let belongs = |line: &&Line| match line.topic {
+        Topic::Step | Topic::Fault => true,
+        Topic::Received(_) | Topic::Lost(_) | Topic::Work => written,
+        Topic::Sent(_) | Topic::Synced => false,
     };
-    let mut sentences: Vec<Sentence> = steps()
+    let mut sentences: Vec<Sentence> = lines
+        .iter()
+        .filter(belongs)
         .map(|line| Sentence {
             at_ns: line.at_ns,
-            text: match line.topic {
-                Topic::Step => step(line),
-                Topic::Message => message(line),
-                _ => format!("{} {}", line.node, line.text),
-            },
+            text: line.describe(),
         })
         .collect();
     sentences.extend(told(&outcome));
@@ -117,7 +114,7 @@ pub fn of_transaction(lines: &[Line], subject: &str, most: usize) -> Vec<Sentenc
         if belongs {
             sentences.push(Sentence {
                 at_ns: line.at_ns,
-                text: step(line),
+                text: line.describe(),
             });
         }
     }
@@ -126,14 +123,6 @@ pub fn of_transaction(lines: &[Line], subject: &str, most: usize) -> Vec<Sentenc
         sentences.drain(most / 2..most / 2 + surplus);
     }
     sentences
-}
-
-/// A step of a protocol as a sentence.
-fn step(line: &Line) -> String {
-    match &line.narration {
-        Some(narration) => format!("{} {}", line.node, narration.predicate),
-        None => format!("{}: {}", line.node, spoken(&line.text)),
-    }
 }
 
 /// The sentences that name what the violation names, a rare name saying more than one that many have; and of those that say
@@ -228,29 +217,6 @@ fn kind(text: &str) -> String {
         .filter(|(first, _)| is_node(first))
         .map_or(text, |(_, rest)| rest);
     what.split([' ', '(']).next().unwrap_or(what).to_owned()
-}
-
-/// Whether a line of a run that is written out belongs to its story: a message that is lost or arrives, a request, an
-/// answer. That a message leaves which arrives is not told twice.
-fn tells(line: &Line) -> bool {
-    match line.topic {
-        Topic::Message => line.text.starts_with("receives") || line.text.contains("(lost)"),
-        Topic::Work => !line.text.starts_with("its log"),
-        Topic::Step | Topic::Fault => true,
-    }
-}
-
-/// `sends to n2 (lost): Vote { term: 2 }` as a sentence.
-fn message(line: &Line) -> String {
-    let (way, what) = line.text.split_once(": ").unwrap_or((&line.text, ""));
-    let what = spoken(what);
-    match way
-        .strip_prefix("sends to ")
-        .and_then(|to| to.strip_suffix(" (lost)"))
-    {
-        Some(to) => format!("{}'s {what} to {to} is lost", line.node),
-        None => format!("{} {way}: {what}", line.node),
-    }
 }
 
 /// What the runner told of faults and phases.

@@ -415,9 +415,7 @@ impl<R: Replica, A> World<R, A> {
             play.arrived(self.now, usize::from(from), place, variant(&message));
         }
         let from = NodeId(from + 1);
-        self.describe(place, Topic::Message, |_| {
-            format!("receives from {from}: {message:?}")
-        });
+        self.describe(place, Topic::Received(Node(from.0)), |_| format!("{message:?}"));
         if self.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant(&message));
             self.cue(place, What::Message { from, name, nth });

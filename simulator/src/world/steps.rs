@@ -100,7 +100,7 @@ impl<R: Replica, A> World<R, A> {
             return Happened::Nothing;
         }
         machine.disk.end_sync(lsn);
-        self.describe(place, Topic::Work, |_| {
+        self.describe(place, Topic::Synced, |_| {
             format!("its log is durable up to {}", lsn.0)
         });
         self.cue(place, What::Durable { lsn });
@@ -419,10 +419,12 @@ impl<R: Replica, A> World<R, A> {
             Some(recording) => recording.sent(place, target, variant(&message), arrivals),
             None => 0,
         };
-        self.describe(place, Topic::Message, |_| {
-            let lost = if arrivals == [None, None] { " (lost)" } else { "" };
-            format!("sends to {to}{lost}: {message:?}")
-        });
+        let topic = if arrivals == [None, None] {
+            Topic::Lost
+        } else {
+            Topic::Sent
+        };
+        self.describe(place, topic(Node(to.0)), |_| format!("{message:?}"));
         let (from, to) = (place as u16, target as u16);
         if let Some(post) = &mut self.post {
             post.sent(self.now, from, to, &message, arrivals, self.network.held_back);

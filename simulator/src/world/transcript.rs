@@ -5,6 +5,8 @@ use std::fmt;
 use perjury_nemesis::Node;
 use perjury_systems::breach::Narration;
 
+use crate::spoken::spoken;
+
 /// Descriptions of some events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transcript {
@@ -25,7 +27,7 @@ pub struct Line {
     pub node: Node,
     /// What it is about.
     pub topic: Topic,
-    /// What.
+    /// The message or step as `Debug` writes it; for other topics, words.
     pub text: String,
     /// A step in its protocol's own words, if the protocol has any.
     pub narration: Option<Narration>,
@@ -34,9 +36,15 @@ pub struct Line {
 /// What a line is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// A message was sent or received.
-    Message,
-    /// Timers, disks, requests and answers.
+    /// A message left for this node.
+    Sent(Node),
+    /// A message for this node was lost.
+    Lost(Node),
+    /// A message arrived from this node.
+    Received(Node),
+    /// An fsync ended.
+    Synced,
+    /// Timers, connections, requests and answers.
     Work,
     /// The protocol recorded a step.
     Step,
@@ -44,11 +52,29 @@ pub enum Topic {
     Fault,
 }
 
+impl Line {
+    /// The line as a sentence that begins with its node.
+    pub fn describe(&self) -> String {
+        let Line { node, text, .. } = self;
+        match (self.topic, &self.narration) {
+            (_, Some(narration)) => format!("{node} {}", narration.predicate),
+            (Topic::Step, _) => format!("{node}: {}", spoken(text)),
+            (Topic::Sent(to), _) => format!("{node} sends to {to}: {}", spoken(text)),
+            (Topic::Lost(to), _) => format!("{node}'s {} to {to} is lost", spoken(text)),
+            (Topic::Received(from), _) => format!("{node} receives from {from}: {}", spoken(text)),
+            (Topic::Synced | Topic::Work | Topic::Fault, _) => format!("{node} {text}"),
+        }
+    }
+}
+
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Line {
-            event, node, text, ..
-        } = self;
-        write!(f, "{event} {:.6} {node} {text}", self.at_ns as f64 / 1e9)
+        write!(
+            f,
+            "{} {:.6} {}",
+            self.event,
+            self.at_ns as f64 / 1e9,
+            self.describe()
+        )
     }
 }

@@ -1,6 +1,7 @@
 //! What the schemes cost: the same runs of each under each kind of fault, five nodes, of which the first coordinates, and eight
 //! clients. The numbers depend on nothing but the seeds.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use perjury_checker::{Function, Outcome, Verdict, commitment};
@@ -56,6 +57,8 @@ pub struct Line {
     fsyncs: u64,
     /// How long rows were held of which a participant did not know the outcome, in milliseconds.
     held_ms: Vec<u64>,
+    /// The longest time from the first to the last step of a transaction, in nanoseconds.
+    longest_ns: u64,
     /// Transactions that somebody saw half done.
     half_done: u64,
     /// Runs that broke a promise.
@@ -88,6 +91,13 @@ pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
             line.held_ms
                 .extend(held.and_then(|(_, ms)| ms.parse::<u64>().ok()));
         }
+        let mut began = BTreeMap::new();
+        for step in &outcome.transcript {
+            if let Some(transaction) = step.narration.as_ref().and_then(|told| told.subject.as_ref()) {
+                let open_ns = step.at_ns - *began.entry(transaction).or_insert(step.at_ns);
+                line.longest_ns = line.longest_ns.max(open_ns);
+            }
+        }
         line.half_done += commitment::half_done(history) as u64;
         let convicts = |one: &perjury_checker::Finding| one.verdict == Verdict::Invalid;
         line.broken += u64::from(outcome.summary.findings.iter().any(convicts));
@@ -97,19 +107,20 @@ pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
 
 /// The heads of the table.
 pub const HEADS: &str = "| scheme | fault | transactions a second | messages each | fsyncs each | longest in doubt | in doubt in all | \
-                         seen half done | runs that broke a promise |\n|---|---|---|---|---|---|---|---|---|";
+                         longest open | seen half done | runs that broke a promise |\n|---|---|---|---|---|---|---|---|---|---|";
 
 impl Line {
     /// As a line of the table.
     pub fn told(&self, name: &str, fault: &str, runs: u64) -> String {
         let each = |count: u64| count as f64 / self.done.max(1) as f64;
         format!(
-            "| {name} | {fault} | {:.0} | {:.1} | {:.1} | {:.1} s | {:.1} s | {} | {} of {runs} |",
+            "| {name} | {fault} | {:.0} | {:.1} | {:.1} | {:.1} s | {:.1} s | {:.1} s | {} | {} of {runs} |",
             self.done as f64 / (runs * SECONDS) as f64,
             each(self.messages),
             each(self.fsyncs),
             self.held_ms.iter().max().copied().unwrap_or(0) as f64 / 1e3,
             self.held_ms.iter().sum::<u64>() as f64 / 1e3,
+            self.longest_ns as f64 / 1e9,
             self.half_done,
             self.broken,
         )
