@@ -26,10 +26,9 @@ use perjury::{ClusterConfig, ProcessEnvironment};
 use perjury_checker::{EventKind, Function, Outcome};
 use perjury_nemesis::Plan;
 use perjury_runner::{Notice, Options, Phase, Runner};
-use perjury_simulator::{Setup, Wanted, run};
-use perjury_systems::NodeId;
-use perjury_systems::nwr;
+use perjury_simulator::{RunOptions, Setup, run};
 use perjury_systems::ring::{Correct, Ring};
+use perjury_systems::{NodeId, nwr};
 
 /// A system, and what it takes in theory.
 struct System {
@@ -185,11 +184,11 @@ fn simulated(system: &System, nodes: u16, rate: f64) -> Vec<(Function, f64, Cost
     let mut setup = Setup::new(system.name, system.workload, options);
     // A register that is decided costs nothing any more.
     setup.workload.ops_per_key = (system.workload == "once").then_some(1);
-    let wanted = Wanted {
+    let wanted = RunOptions {
         messages: true,
         notices: true,
         judge: false,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let outcome = run(&setup, &wanted).expect("it can be run");
     let phase = |wanted: Phase| {

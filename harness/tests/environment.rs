@@ -3,15 +3,14 @@
 mod support;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use perjury::ProcessEnvironment;
 use perjury_checker::Operation;
-use perjury_nemesis::{Bend, Crash, Defect, Link, Node, Packets, Plan, Resolved};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Packets, Plan, Resolved};
 use perjury_runner::{Options, Runner};
 use support::{Closed, Todo, config, run};
 
@@ -104,15 +103,15 @@ fn clocks_bend_and_processes_freeze() {
         Resolved::Pause { nodes: nodes(&[2]) },
         Resolved::Clock {
             nodes: nodes(&[1, 3]),
-            bend: Bend::Jump { offset_ms: -5000 },
+            bend: ClockFault::Jump { offset_ms: -5000 },
         },
         Resolved::Clock {
             nodes: nodes(&[1]),
-            bend: Bend::Drift { rate_ppm: 300_000 },
+            bend: ClockFault::Drift { rate_ppm: 300_000 },
         },
         Resolved::Clock {
             nodes: nodes(&[2]),
-            bend: Bend::Strobe {
+            bend: ClockFault::Strobe {
                 offset_ms: 2000,
                 every_ms: 150,
             },
@@ -145,11 +144,11 @@ fn disks_are_slow_full_and_rotten_and_repaired() {
         defect,
     };
     assert_bite_and_heal(&[
-        disk(&[1, 2], Defect::Slow { fsync_ms: 100 }),
-        disk(&[2], Defect::Full),
-        disk(&[1, 2, 3], Defect::Full),
-        disk(&[3], Defect::FlippedBit),
-        disk(&[1, 2, 3], Defect::FlippedBit),
+        disk(&[1, 2], DiskFault::Slow { fsync_ms: 100 }),
+        disk(&[2], DiskFault::Full),
+        disk(&[1, 2, 3], DiskFault::Full),
+        disk(&[3], DiskFault::FlippedBit),
+        disk(&[1, 2, 3], DiskFault::FlippedBit),
     ]);
 }
 
@@ -158,7 +157,7 @@ fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
     let folder = tempfile::tempdir().expect("a directory");
     let slow = Resolved::Disk {
         nodes: nodes(&[1, 2, 3]),
-        defect: Defect::Slow { fsync_ms: 20 },
+        defect: DiskFault::Slow { fsync_ms: 20 },
     };
     let kill = Resolved::Kill {
         nodes: nodes(&[2]),

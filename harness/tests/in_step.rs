@@ -4,10 +4,10 @@ mod support;
 
 use std::sync::Arc;
 
-use perjury::bundled::environment::Led;
+use perjury::bundled::environment::LockstepResult;
 use perjury::{ClusterConfig, ProcessEnvironment};
 use perjury_runner::{Finished, Options, Runner};
-use perjury_simulator::{Cue, Lockstep, Setup, Swarm, Wanted};
+use perjury_simulator::{Lockstep, LockstepEvent, RunOptions, Setup, Swarm};
 use perjury_systems::registry::SYSTEMS;
 use support::config;
 
@@ -26,7 +26,12 @@ fn drawn(system: &str, seed: u64) -> Setup {
     setup
 }
 
-fn lead(setup: &Setup, lockstep: Lockstep, mut runner: Runner, interrupted: bool) -> (Led, Finished) {
+fn lead(
+    setup: &Setup,
+    lockstep: Lockstep,
+    mut runner: Runner,
+    interrupted: bool,
+) -> (LockstepResult, Finished) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut config = ClusterConfig {
         settings: setup.settings.clone(),
@@ -55,19 +60,20 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
     for system in SYSTEMS {
         for seed in [1, 2] {
             let setup = drawn(system.name, seed);
-            let simulated = perjury_simulator::run(&setup, &Wanted::default()).expect("it can be run");
+            let simulated = perjury_simulator::run(&setup, &RunOptions::default()).expect("it can be run");
             let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
             kills += lockstep
+                .log
                 .cues
                 .iter()
-                .filter(|(_, cue)| matches!(cue, Cue::Kill { .. }))
+                .filter(|(_, cue)| matches!(cue, LockstepEvent::Kill { .. }))
                 .count();
             let (turns, obstacle) = (lockstep.log.turns(), lockstep.log.obstacle);
             let (led, finished) = lead(&setup, lockstep, runner, false);
             let named = format!("{}, seed {seed}", system.name);
-            let all = Led {
+            let all = LockstepResult {
                 turns,
-                ..Led::default()
+                ..LockstepResult::default()
             };
             assert_eq!((led, obstacle), (all, None), "{named}");
             assert_eq!(
@@ -84,7 +90,7 @@ fn the_first_turn_that_comes_out_otherwise_is_named() {
     let setup = drawn("raft", 1);
     let (mut lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
     let turns = lockstep.log.cues.iter_mut().filter_map(|(_, cue)| match cue {
-        Cue::Turn(turn) => Some(turn),
+        LockstepEvent::Turn(turn) => Some(turn),
         _ => None,
     });
     for turn in turns.skip(40) {
@@ -101,6 +107,6 @@ fn who_interrupts_it_is_not_told_that_the_harness_failed() {
     let setup = drawn("raft", 1);
     let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
     let (led, finished) = lead(&setup, lockstep, runner, true);
-    assert_eq!(led, Led::default());
+    assert_eq!(led, LockstepResult::default());
     assert!(finished.interrupted && finished.trouble.is_empty());
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::fault::{Bend, Crash, Defect, Link, Node, Packets, Resolved};
+use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, Resolved};
 
 /// What a fault does, in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
 /// cluster has.
@@ -60,21 +60,21 @@ fn group(set: &BTreeSet<Node>) -> String {
     )
 }
 
-fn bent(bend: &Bend) -> String {
+fn bent(bend: &ClockFault) -> String {
     match bend {
-        Bend::Jump { offset_ms } => format!("wall clock jumps by {offset_ms:+} ms"),
-        Bend::Drift { rate_ppm } => format!("runs {:+.1} % off", *rate_ppm as f64 / 10_000.0),
-        Bend::Strobe { offset_ms, every_ms } => {
+        ClockFault::Jump { offset_ms } => format!("wall clock jumps by {offset_ms:+} ms"),
+        ClockFault::Drift { rate_ppm } => format!("runs {:+.1} % off", *rate_ppm as f64 / 10_000.0),
+        ClockFault::Strobe { offset_ms, every_ms } => {
             format!("wall clock flips between right and {offset_ms:+} ms every {every_ms} ms")
         }
     }
 }
 
-fn defective(defect: Defect) -> String {
+fn defective(defect: DiskFault) -> String {
     match defect {
-        Defect::Slow { fsync_ms } => format!("fsyncs take {fsync_ms} ms longer"),
-        Defect::Full => "no room left".to_owned(),
-        Defect::FlippedBit => "killed, and a bit of the log flips".to_owned(),
+        DiskFault::Slow { fsync_ms } => format!("fsyncs take {fsync_ms} ms longer"),
+        DiskFault::Full => "no room left".to_owned(),
+        DiskFault::FlippedBit => "killed, and a bit of the log flips".to_owned(),
     }
 }
 
@@ -314,21 +314,21 @@ mod tests {
             (
                 Resolved::Clock {
                     nodes: set(&[1]),
-                    bend: Bend::Drift { rate_ppm: -250_000 },
+                    bend: ClockFault::Drift { rate_ppm: -250_000 },
                 },
                 "clock of n1: runs -25.0 % off",
             ),
             (
                 Resolved::Disk {
                     nodes: set(&[2]),
-                    defect: Defect::Slow { fsync_ms: 200 },
+                    defect: DiskFault::Slow { fsync_ms: 200 },
                 },
                 "disk of n2: fsyncs take 200 ms longer",
             ),
             (
                 Resolved::Disk {
                     nodes: set(&[3]),
-                    defect: Defect::FlippedBit,
+                    defect: DiskFault::FlippedBit,
                 },
                 "disk of n3 (leader): killed, and a bit of the log flips",
             ),

@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::fault::{Bend, Crash, Defect, Fault, Node, Packets, Shape, Target};
+use crate::fault::{ClockFault, Crash, DiskFault, Fault, Node, Packets, Shape, Target};
 use crate::menu::{NemesisError, Part};
 use crate::shapes;
 
@@ -128,15 +128,15 @@ impl Draw<'_> {
             },
             Part::DiskSlow => Fault::Disk {
                 target: self.target(BENT),
-                defect: Defect::Slow {
+                defect: DiskFault::Slow {
                     fsync_ms: [10, 50, 200, 500][self.rng.random_range(0..4)],
                 },
             },
             Part::DiskFull | Part::DiskFlippedBit => Fault::Disk {
                 target: self.target(STOPPED),
                 defect: match part {
-                    Part::DiskFull => Defect::Full,
-                    _ => Defect::FlippedBit,
+                    Part::DiskFull => DiskFault::Full,
+                    _ => DiskFault::FlippedBit,
                 },
             },
             Part::Pause => Fault::Pause {
@@ -189,21 +189,21 @@ impl Draw<'_> {
     }
 
     /// Jumps and strobes reach from what a lease forgives to what no one does.
-    fn bend(&mut self, part: Part) -> Bend {
+    fn bend(&mut self, part: Part) -> ClockFault {
         let sign = if self.rng.random_bool(0.5) { 1 } else { -1 };
         match part {
             Part::ClockDrift => {
                 // Mostly as fast or slow as the system claims to bear: that is where a missing margin shows.
                 let share = [1, 1, 2, 10][self.rng.random_range(0..4)];
-                Bend::Drift {
+                ClockFault::Drift {
                     rate_ppm: sign * i64::from((self.drift_limit_ppm / share).max(1)),
                 }
             }
-            Part::ClockStrobe => Bend::Strobe {
+            Part::ClockStrobe => ClockFault::Strobe {
                 offset_ms: sign * self.magnitude(100, 5),
                 every_ms: [10, 25, 50, 100, 250][self.rng.random_range(0..5)],
             },
-            _ => Bend::Jump {
+            _ => ClockFault::Jump {
                 offset_ms: sign * self.magnitude(100, 10),
             },
         }

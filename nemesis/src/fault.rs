@@ -131,7 +131,7 @@ pub enum Fault {
         /// Whose.
         target: Target,
         /// How.
-        bend: Bend,
+        bend: ClockFault,
     },
     /// Packets on all links from and to the target are mistreated.
     Packets {
@@ -145,7 +145,7 @@ pub enum Fault {
         /// Whose.
         target: Target,
         /// How.
-        defect: Defect,
+        defect: DiskFault,
     },
     /// Nodes leave the cluster by its own means; healing lets them join again.
     Leave {
@@ -190,7 +190,7 @@ pub enum Crash {
 /// What is wrong with a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
-pub enum Defect {
+pub enum DiskFault {
     /// Each fsync takes longer.
     Slow {
         /// By how much, on average; drawn per fsync, between half and one and a half times as much.
@@ -203,17 +203,17 @@ pub enum Defect {
     FlippedBit,
 }
 
-impl Defect {
+impl DiskFault {
     /// Whether the node is down while its disk is like this.
     pub fn stops(self) -> bool {
-        !matches!(self, Defect::Slow { .. })
+        !matches!(self, DiskFault::Slow { .. })
     }
 }
 
 /// How a clock is bent. A node reads only its own clock; the machine's is never touched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Bend {
+pub enum ClockFault {
     /// The wall clock jumps once, forwards or backwards.
     Jump {
         /// By how much.
@@ -354,7 +354,7 @@ pub enum Resolved {
         /// Whose.
         nodes: BTreeSet<Node>,
         /// How.
-        bend: Bend,
+        bend: ClockFault,
     },
     /// Mistreat packets on these links.
     Packets {
@@ -368,7 +368,7 @@ pub enum Resolved {
         /// Whose.
         nodes: BTreeSet<Node>,
         /// How.
-        defect: Defect,
+        defect: DiskFault,
     },
     /// Make these nodes leave the cluster.
     Leave {

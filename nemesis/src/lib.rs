@@ -27,7 +27,9 @@ pub mod streams;
 
 pub use describe::describe;
 pub use draw::Class;
-pub use fault::{Bend, Crash, Defect, Fault, Grudge, Link, Node, Packets, Resolved, Shape, Target, kinds};
+pub use fault::{
+    ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, Resolved, Shape, Target, kinds,
+};
 pub use menu::{Entry, MENU, Nemesis, NemesisError, Part};
 pub use plan::{Plan, PlanError, Step, StepKind};
 pub use schedule::{Options, plan};

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Bend, Defect, Fault, Node, Shape, Target};
+use crate::fault::{ClockFault, DiskFault, Fault, Node, Shape, Target};
 
 /// The longest that a plan may have an fsync take, in milliseconds.
 const LONGEST_FSYNC_MS: u64 = 60_000;
@@ -213,18 +213,20 @@ fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
         Fault::Clock { target, bend } => {
             check_target(target, nodes)?;
             match bend {
-                Bend::Drift { rate_ppm } if *rate_ppm <= -1_000_000 => Err(format!(
+                ClockFault::Drift { rate_ppm } if *rate_ppm <= -1_000_000 => Err(format!(
                     "a clock with a rate of {rate_ppm} ppm stands still or runs backwards: stay above -1000000"
                 )),
-                Bend::Strobe { every_ms: 0, .. } => Err("\"every_ms\" is 0: give at least 1".to_owned()),
+                ClockFault::Strobe { every_ms: 0, .. } => {
+                    Err("\"every_ms\" is 0: give at least 1".to_owned())
+                }
                 _ => Ok(()),
             }
         }
         Fault::Disk { target, defect } => {
             check_target(target, nodes)?;
             match defect {
-                Defect::Slow { fsync_ms: 0 } => Err("\"fsync_ms\" is 0: give at least 1".to_owned()),
-                Defect::Slow { fsync_ms } if *fsync_ms > LONGEST_FSYNC_MS => Err(format!(
+                DiskFault::Slow { fsync_ms: 0 } => Err("\"fsync_ms\" is 0: give at least 1".to_owned()),
+                DiskFault::Slow { fsync_ms } if *fsync_ms > LONGEST_FSYNC_MS => Err(format!(
                     "an fsync that takes {fsync_ms} ms is as good as none: give at most {LONGEST_FSYNC_MS}"
                 )),
                 _ => Ok(()),

@@ -373,7 +373,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::fault::Defect;
+    use crate::fault::DiskFault;
     use crate::menu::MENU;
     use crate::streams::stream;
 
@@ -500,7 +500,7 @@ mod tests {
                 matches!(
                     fault,
                     Fault::Disk {
-                        defect: Defect::FlippedBit,
+                        defect: DiskFault::FlippedBit,
                         ..
                     }
                 )
@@ -539,13 +539,13 @@ mod tests {
 
     #[test]
     fn drift_stays_within_what_the_system_bears() {
-        use crate::fault::Bend;
+        use crate::fault::ClockFault;
         let mut options = Options::new(5, 60_000);
         options.drift_limit_ppm = 50_000;
         for seed in 0..50 {
             for (_, fault) in made("clock-drift", &options, seed).faults() {
                 let Fault::Clock {
-                    bend: Bend::Drift { rate_ppm },
+                    bend: ClockFault::Drift { rate_ppm },
                     ..
                 } = fault
                 else {

@@ -206,7 +206,7 @@ impl Situation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::{Bend, Crash, Defect, Packets};
+    use crate::fault::{ClockFault, Crash, DiskFault, Packets};
 
     fn set(nodes: &[u16]) -> BTreeSet<Node> {
         nodes.iter().copied().map(Node).collect()
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn a_bent_clock_is_not_bent_again() {
         let mut situation = led_by(None);
-        let bend = Bend::Jump { offset_ms: 5 };
+        let bend = ClockFault::Jump { offset_ms: 5 };
         situation.inject(
             1,
             Resolved::Clock {
@@ -297,12 +297,12 @@ mod tests {
             target: Target::Nodes(set(nodes)),
             defect,
         };
-        let slow = Defect::Slow { fsync_ms: 50 };
+        let slow = DiskFault::Slow { fsync_ms: 50 };
         let mut situation = led_by(None);
         situation.inject(1, situation.resolve(&disk(&[1], slow)));
-        situation.inject(2, situation.resolve(&disk(&[2], Defect::Full)));
+        situation.inject(2, situation.resolve(&disk(&[2], DiskFault::Full)));
         situation.inject(3, Resolved::Pause { nodes: set(&[3]) });
-        for defect in [slow, Defect::Full, Defect::FlippedBit] {
+        for defect in [slow, DiskFault::Full, DiskFault::FlippedBit] {
             assert_eq!(hit(&situation, &disk(&[1, 2, 3, 4], defect)), set(&[4]));
         }
         assert_eq!(

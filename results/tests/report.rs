@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use perjury_checker::verdict::{Order, Placed, Stuck};
 use perjury_checker::{Function, Operation, Value, Verdict};
-use perjury_nemesis::{Bend, Node, Resolved};
+use perjury_nemesis::{ClockFault, Node, Resolved};
 use perjury_results::{
     DecisiveRecord, Evidence, INVARIANTS, LikelihoodRecord, MomentRecord, RunOutcome, SCHEMA, Traffic, report,
 };
@@ -101,7 +101,7 @@ fn a_log_shows_how_far_the_clock_was_off() {
     let started = evidence.test.started_at;
     let line = |seconds: u64| format!("{} a line", started + std::time::Duration::from_secs(seconds));
     evidence.logs[1].lines = vec![line(1), line(3), line(5), line(8)];
-    let bend = |bend: Bend, from: u64, to: u64| FaultRecord {
+    let bend = |bend: ClockFault, from: u64, to: u64| FaultRecord {
         fault: Resolved::Clock {
             nodes: [Node(2)].into(),
             bend,
@@ -112,8 +112,8 @@ fn a_log_shows_how_far_the_clock_was_off() {
         ..evidence.faults[0].clone()
     };
     let bends = [
-        bend(Bend::Jump { offset_ms: -1_500 }, 2, 4),
-        bend(Bend::Drift { rate_ppm: 50_000 }, 4, 6),
+        bend(ClockFault::Jump { offset_ms: -1_500 }, 2, 4),
+        bend(ClockFault::Drift { rate_ppm: 50_000 }, 4, 6),
     ];
     assert!(!written("right-clocks", &evidence).contains("its clock"));
     evidence.faults.extend(bends);

@@ -45,7 +45,7 @@ pub(crate) struct Client {
     /// Draws its operations.
     pub(crate) workload_rng: ChaCha8Rng,
     /// The operation that it is at.
-    pub(crate) open: Option<Open>,
+    pub(crate) open: Option<OpenOperation>,
     sequence: u64,
     home: Node,
     leader: Option<Node>,
@@ -63,7 +63,7 @@ pub(crate) struct Client {
 
 /// An operation that has not come to its end.
 #[derive(Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenOperation {
     /// Its place in the history.
     pub(crate) operation: usize,
     /// What it is.
@@ -162,7 +162,7 @@ impl Client {
             self.sequence += 1;
             (self.process, self.sequence)
         });
-        self.open = Some(Open {
+        self.open = Some(OpenOperation {
             operation,
             call,
             session,
@@ -290,7 +290,7 @@ impl Client {
     }
 }
 
-impl Open {
+impl OpenOperation {
     /// The end of an operation that got no answer of its own.
     pub(crate) fn given_up(&self, error: Arc<str>) -> End {
         End {

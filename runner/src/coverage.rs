@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use perjury_checker::{Operation, Outcome};
 use perjury_nemesis::{Link, Resolved, kinds};
-use perjury_workloads::{Bites, Counts, Coverage, Minimum};
+use perjury_workloads::{Counts, Coverage, FaultCounts, Minimum};
 
 use crate::step::{FaultRecord, View};
 
@@ -135,7 +135,7 @@ impl Counter {
             coverage.functions.insert(row.name.clone(), row.counts);
         }
         for record in records {
-            let bites: &mut Bites = coverage.faults.entry(record.kind.clone()).or_default();
+            let bites: &mut FaultCounts = coverage.faults.entry(record.kind.clone()).or_default();
             if record.injected_at.is_some() {
                 bites.injected += 1;
                 bites.bit += u64::from(record.bite.bit);

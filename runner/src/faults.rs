@@ -7,7 +7,7 @@ use perjury_nemesis::{Fault, Link, Node, Plan, Resolved, Situation, StepKind, de
 
 use crate::coverage::Counter;
 use crate::record::Recorder;
-use crate::step::{Action, Bite, FaultRecord, Notice};
+use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
 /// How often a heal that failed is tried again. (Joining again is tried for as long as there is time: it needs
 /// a cluster that works.)
@@ -175,7 +175,7 @@ impl Faults {
             fault: resolved.clone(),
             injected_at: None,
             healed_at: None,
-            bite: Bite::default(),
+            bite: FaultEffect::default(),
             error: skipped.then(|| "every target was already down, out of the cluster, or bent".to_owned()),
         };
         let state = if skipped { State::Skipped } else { State::Broken };
@@ -207,7 +207,7 @@ impl Faults {
     }
 
     /// A fault was carried out, or could not be.
-    pub(crate) fn injected(&mut self, id: u32, result: Result<Bite, String>, out: &mut Out<'_>) {
+    pub(crate) fn injected(&mut self, id: u32, result: Result<FaultEffect, String>, out: &mut Out<'_>) {
         let Some(course) = self.courses.get_mut(&id) else {
             return;
         };
@@ -277,7 +277,12 @@ impl Faults {
     }
 
     /// A fault was healed, or could not be.
-    pub(crate) fn healed(&mut self, id: u32, result: Result<Bite, String>, out: &mut Out<'_>) -> Healed {
+    pub(crate) fn healed(
+        &mut self,
+        id: u32,
+        result: Result<FaultEffect, String>,
+        out: &mut Out<'_>,
+    ) -> Healed {
         let Some(course) = self.courses.get_mut(&id) else {
             return Healed::Fine;
         };

@@ -18,24 +18,24 @@
 
 mod clients;
 mod coverage;
-mod drive;
 pub mod exit;
 mod faults;
 mod messages;
+mod operations;
 pub mod options;
 mod phase;
 mod probes;
 mod record;
+mod runner;
 mod script;
 pub mod step;
 pub mod summary;
-mod test;
 mod timers;
 
 pub use messages::{Fate, Message, Messages};
 pub use options::{Options, OptionsError};
 pub use probes::PROBE_KEY;
+pub use runner::Runner;
 pub use script::Scripted;
-pub use step::{Action, Answer, Attempt, Bite, FaultRecord, Input, Notice, Phase, View};
+pub use step::{Action, Answer, Attempt, FaultEffect, FaultRecord, Input, Notice, Phase, View};
 pub use summary::{Failure, Finished, Recovery, Summary};
-pub use test::Runner;

@@ -13,9 +13,9 @@ use std::collections::VecDeque;
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
+use crate::runner::{MS, Runner};
 use crate::step::{Action, Answer, Notice, Phase};
 use crate::summary::{Failure, Recovery};
-use crate::test::{MS, Runner};
 use crate::timers::Timer;
 
 /// Pause before a node that does not serve is probed again, in thousandths of clients' patience, which is a second at

@@ -7,8 +7,8 @@ use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
 use crate::options::OptionsError;
+use crate::runner::Runner;
 use crate::step::Action;
-use crate::test::Runner;
 
 /// An operation with its time, its client, and the node that is asked first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

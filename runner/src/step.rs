@@ -75,7 +75,7 @@ pub struct View {
 
 /// How an injected or healed fault is known to have had an effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bite {
+pub struct FaultEffect {
     /// Whether it did.
     pub bit: bool,
     /// For cuts and packet faults: directed links with the packets dropped or mistreated on each.
@@ -105,14 +105,14 @@ pub enum Input {
         /// The fault.
         id: u32,
         /// What is known of its effect so far, or why it could not be carried out.
-        result: Result<Bite, String>,
+        result: Result<FaultEffect, String>,
     },
     /// A fault was healed, or could not be.
     Healed {
         /// The fault.
         id: u32,
         /// What is known of its effect in the end, or why healing failed: a harness failure.
-        result: Result<Bite, String>,
+        result: Result<FaultEffect, String>,
     },
     /// A node's process ended though nobody asked it to: a failure of the system under test. The main phase ends
     /// at once; the node is expected to stay down.
@@ -235,7 +235,7 @@ pub struct FaultRecord {
     /// When it was healed.
     pub healed_at: Option<u64>,
     /// What is known of its effect.
-    pub bite: Bite,
+    pub bite: FaultEffect,
     /// Why it could not be injected or healed.
     pub error: Option<String>,
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_runner::Options;
-use perjury_simulator::{Draws, Setup, Swarm, Wanted, run};
+use perjury_simulator::{Draws, RunOptions, Setup, Swarm, run};
 
 /// Goes of each line; the fastest counts.
 const GOES: usize = 3;
@@ -39,7 +39,7 @@ fn measure(name: &str, setups: &[Setup]) {
         (events, virtual_ns, operations) = (0, 0, 0);
         let before = spent();
         for setup in setups {
-            let outcome = run(setup, &Wanted::default()).expect("it can be run");
+            let outcome = run(setup, &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{name}: {:?}", outcome.violations);
             events += outcome.events;
             virtual_ns += outcome.virtual_ns;

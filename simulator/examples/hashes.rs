@@ -5,9 +5,9 @@
 use std::io::{self, BufWriter, Write};
 
 use perjury_runner::Options;
-use perjury_simulator::{Outcome, Setup, Swarm, Wanted, run};
+use perjury_simulator::{Outcome, RunOptions, Setup, Swarm, run};
 
-fn went(seed: u64, wanted: Wanted) -> Result<Outcome, String> {
+fn went(seed: u64, wanted: RunOptions) -> Result<Outcome, String> {
     let options = Options {
         recovery_limit_ms: 20_000,
         ..Options::default()
@@ -23,9 +23,9 @@ fn tell(args: &[&str], out: &mut impl Write) -> Result<(), String> {
     let unwritten = |error: io::Error| error.to_string();
     match args {
         ["of", seed] => {
-            let wanted = Wanted {
+            let wanted = RunOptions {
                 hashes: true,
-                ..Wanted::default()
+                ..RunOptions::default()
             };
             for hash in went(number(seed)?, wanted)?.hashes {
                 writeln!(out, "{hash:016x}").map_err(unwritten)?;
@@ -33,9 +33,9 @@ fn tell(args: &[&str], out: &mut impl Write) -> Result<(), String> {
         }
         ["around", seed, event] => {
             let event = number(event)?;
-            let wanted = Wanted {
+            let wanted = RunOptions {
                 transcript: Some((event, event + 1)),
-                ..Wanted::default()
+                ..RunOptions::default()
             };
             for line in went(number(seed)?, wanted)?.transcript {
                 writeln!(out, "{line}").map_err(unwritten)?;
@@ -43,7 +43,7 @@ fn tell(args: &[&str], out: &mut impl Write) -> Result<(), String> {
         }
         [seeds] => {
             for seed in 1..=number(seeds)? {
-                let outcome = went(seed, Wanted::default())?;
+                let outcome = went(seed, RunOptions::default())?;
                 let violations = outcome.violations.len();
                 writeln!(
                     out,

@@ -12,7 +12,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::quorum::{Staleness, Visibility, regularity, staleness};
 use perjury_checker::{Verdict, check};
 use perjury_runner::Options;
-use perjury_simulator::{Setup, Wanted, Weather, predicted_visibility, promised, run};
+use perjury_simulator::{RunOptions, Setup, Weather, predicted_visibility, promised, run};
 
 /// Runs of each line, and trials of its prediction.
 const RUNS: u64 = 30;
@@ -87,7 +87,7 @@ struct Seen {
 fn observe(case: &Case) -> Seen {
     let mut seen = Seen::default();
     for seed in 1..=RUNS {
-        let outcome = run(&setup(case, seed), &Wanted::default()).expect("it can be run");
+        let outcome = run(&setup(case, seed), &RunOptions::default()).expect("it can be run");
         assert!(outcome.is_clean(), "seed {seed}: {:?}", outcome.violations);
         let history = &outcome.finished.history;
         let linearizable = check(history, &Cell::register(), &Checking::default());

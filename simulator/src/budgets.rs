@@ -105,7 +105,7 @@ impl Costs {
     }
 
     /// What an operation took of each, in the worst median, and what it may take.
-    pub fn told(&self) -> impl Iterator<Item = (String, f64, f64)> {
+    pub fn worst_medians(&self) -> impl Iterator<Item = (String, f64, f64)> {
         let medians = self.budgets.iter().zip(&self.medians);
         medians.map(|(budget, median)| (budget.spent_on.name(), *median, budget.most))
     }

@@ -3,7 +3,7 @@
 use perjury_systems::replica::ConfigError;
 use serde::{Deserialize, Serialize};
 
-use crate::run::{Outcome, Wanted, run};
+use crate::run::{Outcome, RunOptions, run};
 use crate::setup::Setup;
 
 /// More events than this are not compared one by one.
@@ -83,11 +83,11 @@ fn digits(hash: &u64) -> String {
 
 impl Case {
     /// What a case has to be run with so that it can be compared.
-    pub fn wanted(&self) -> Wanted {
-        Wanted {
+    pub fn wanted(&self) -> RunOptions {
+        RunOptions {
             invariants: self.invariants,
             hashes: true,
-            ..Wanted::default()
+            ..RunOptions::default()
         }
     }
 
@@ -115,7 +115,7 @@ impl Case {
             .take_while(|(known, now)| *known == digits(now).as_bytes())
             .count() as u64;
         let event = same + 1;
-        let described = Wanted {
+        let described = RunOptions {
             transcript: Some((event, event + 1)),
             judge: false,
             hashes: false,

@@ -5,7 +5,7 @@ use std::fmt;
 use perjury_systems::replica::ConfigError;
 use perjury_systems::with_system;
 
-use crate::run::{Wanted, run_as};
+use crate::run::{RunOptions, run_as};
 use crate::setup::Setup;
 use crate::systems::{self, Simulated};
 use crate::world::Line;
@@ -44,10 +44,10 @@ pub fn compare(setup: &Setup) -> Result<Option<Difference>, ConfigError> {
 /// # Errors
 /// If the setup cannot be run.
 pub fn compare_as<R: Simulated>(setup: &Setup) -> Result<Option<Difference>, ConfigError> {
-    let hashes = Wanted {
+    let hashes = RunOptions {
         hashes: true,
         judge: false,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let one = run_as::<R>(setup, &hashes)?;
     let other = run_as::<R>(setup, &hashes)?;
@@ -61,10 +61,10 @@ pub fn compare_as<R: Simulated>(setup: &Setup) -> Result<Option<Difference>, Con
         .take_while(|(one, other)| one == other)
         .count() as u64;
     let event = same + 1;
-    let described = Wanted {
+    let described = RunOptions {
         transcript: Some((event, event + 1)),
         judge: false,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let descriptions = (
         words(&run_as::<R>(setup, &described)?.transcript),

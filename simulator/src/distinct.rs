@@ -4,7 +4,7 @@ use perjury_nemesis::StepKind;
 use perjury_systems::replica::ConfigError;
 
 use crate::hunt::Found;
-use crate::script::Blow;
+use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
 use crate::shrink::{Effort, shrink};
 
@@ -63,9 +63,9 @@ fn shape(setup: &Setup) -> Vec<String> {
     let befell = script
         .flat_map(|script| &script.mishaps)
         .filter_map(|mishap| match mishap.what {
-            Blow::Crash { .. } => Some("crash".to_owned()),
-            Blow::Stall { .. } => Some("stall".to_owned()),
-            Blow::Start => None,
+            ScriptedFaultKind::Crash { .. } => Some("crash".to_owned()),
+            ScriptedFaultKind::Stall { .. } => Some("stall".to_owned()),
+            ScriptedFaultKind::Start => None,
         });
     let mut seen = std::collections::BTreeSet::new();
     timed

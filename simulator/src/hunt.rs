@@ -9,7 +9,7 @@ use perjury_systems::replica::{ConfigError, MutantCounts};
 use serde::{Deserialize, Serialize};
 
 use crate::budgets::Costs;
-use crate::run::{Outcome, Violation, Wanted, run, validate};
+use crate::run::{Outcome, RunOptions, Violation, run, validate};
 use crate::setup::Setup;
 use crate::shard::Shard;
 use crate::swarm::Swarm;
@@ -60,9 +60,9 @@ impl Campaign {
 
     fn run_seed(&self, seed: u64) -> Result<(RunSummary, Option<Found>), ConfigError> {
         let setup = draw(&self.swarm, seed)?;
-        let wanted = Wanted {
+        let wanted = RunOptions {
             invariants: self.invariants,
-            ..Wanted::default()
+            ..RunOptions::default()
         };
         let outcome = run(&setup, &wanted)?;
         let summary = RunSummary::new(seed, &outcome, &Costs::new(&self.swarm));

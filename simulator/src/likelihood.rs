@@ -6,7 +6,7 @@
 
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Outcome, Violation, Wanted, run};
+use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::setup::{Branch, Setup};
 use crate::world::Topic;
 
@@ -76,9 +76,9 @@ pub fn likelihood(
     estimate: Estimate,
     stop: &dyn Fn() -> bool,
 ) -> Result<Option<Likelihood>, ConfigError> {
-    let wanted = Wanted {
+    let wanted = RunOptions {
         invariants,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let outcome = run(setup, &wanted)?;
     let Some(property) = outcome.violations.first().map(Violation::property) else {
@@ -98,7 +98,7 @@ pub fn likelihood(
                 event,
                 noise: setup.noise().wrapping_add(1 + number),
             };
-            let wanted = Wanted {
+            let wanted = RunOptions {
                 branch: Some(branch),
                 ..wanted
             };
@@ -134,7 +134,7 @@ pub fn likelihood(
     }
     let decisive = steepest(&moments).filter(|(from, to)| rises(&moments[*from], &moments[*to]));
     let happened = match decisive {
-        Some((from, to)) => told(setup, wanted, moments[from].event + 1, moments[to].event + 1)?,
+        Some((from, to)) => describe_events(setup, wanted, moments[from].event + 1, moments[to].event + 1)?,
         None => Vec::new(),
     };
     Ok(Some(Likelihood {
@@ -146,8 +146,13 @@ pub fn likelihood(
 }
 
 /// What happened from one event up to another, but for clients' work; the last lines, if there are many.
-fn told(setup: &Setup, wanted: Wanted, from: u64, to: u64) -> Result<Vec<String>, ConfigError> {
-    let described = Wanted {
+fn describe_events(
+    setup: &Setup,
+    wanted: RunOptions,
+    from: u64,
+    to: u64,
+) -> Result<Vec<String>, ConfigError> {
+    let described = RunOptions {
         transcript: Some((from, to)),
         judge: false,
         ..wanted

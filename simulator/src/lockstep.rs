@@ -3,9 +3,9 @@
 use perjury_runner::Runner;
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Violation, Wanted, run, runner_of};
+use crate::run::{RunOptions, Violation, run, runner_of};
 use crate::setup::Setup;
-pub use crate::world::turns::{Cue, Turn, TurnLog, What, effect};
+pub use crate::world::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect};
 
 /// A run for processes to repeat.
 #[derive(Debug)]
@@ -21,12 +21,12 @@ pub struct Lockstep {
 /// # Errors
 /// If the setup cannot be run.
 pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Runner), ConfigError> {
-    let wanted = Wanted {
+    let wanted = RunOptions {
         invariants,
         judge: false,
         recording: true,
         turn_log: true,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let mut outcome = run(setup, &wanted)?;
     let unseen = outcome
@@ -37,7 +37,7 @@ pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Run
     let turns = log.turns();
     if let Some(Violation::Invariant(_)) = unseen {
         // It ended the run before clients could see what comes of it.
-        let all = Wanted {
+        let all = RunOptions {
             invariants: false,
             ..wanted
         };

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::budgets::{Costs, OVERSPENT};
 use crate::directed::{SCHEDULES, Schedule};
-use crate::run::{Kind, Outcome, Wanted, run};
+use crate::run::{Kind, Outcome, RunOptions, run};
 use crate::setup::Setup;
 use crate::swarm::Swarm;
 
@@ -292,9 +292,9 @@ fn hunt(
         Some(mutant) => Swarm::for_mutant(matrix.base.clone(), mutant),
         None => Swarm::new(matrix.base.clone()),
     };
-    let wanted = Wanted {
+    let wanted = RunOptions {
         invariants: job.watched,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     // Far apart, so that campaigns share no run.
     let first_seed = matrix.seed.wrapping_add(job.campaign << 32);

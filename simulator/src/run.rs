@@ -25,7 +25,7 @@ use crate::world::{Invariants, Line, Played, Post, Recording, Transcript, Unwatc
 /// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
 /// breach ends the run) and `branch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct RunOptions {
     /// Check the system's invariants after every step.
     pub invariants: bool,
     /// Keep everything that the runner tells its listeners.
@@ -46,9 +46,9 @@ pub struct Wanted {
     pub branch: Option<Branch>,
 }
 
-impl Default for Wanted {
+impl Default for RunOptions {
     fn default() -> Self {
-        Wanted {
+        RunOptions {
             invariants: true,
             notices: false,
             hashes: false,
@@ -302,7 +302,7 @@ pub(crate) fn runner_of(setup: &Setup) -> Result<Runner, ConfigError> {
 ///
 /// # Errors
 /// If the setup cannot be run.
-pub fn run(setup: &Setup, wanted: &Wanted) -> Result<Outcome, ConfigError> {
+pub fn run(setup: &Setup, wanted: &RunOptions) -> Result<Outcome, ConfigError> {
     run_until(setup, wanted, &|| false)
 }
 
@@ -310,7 +310,11 @@ pub fn run(setup: &Setup, wanted: &Wanted) -> Result<Outcome, ConfigError> {
 ///
 /// # Errors
 /// If the setup cannot be run.
-pub fn run_until(setup: &Setup, wanted: &Wanted, stop: &dyn Fn() -> bool) -> Result<Outcome, ConfigError> {
+pub fn run_until(
+    setup: &Setup,
+    wanted: &RunOptions,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, ConfigError> {
     with_system!(&*setup.system, R => run_as_until::<R>(setup, wanted, stop))
         .unwrap_or_else(|| Err(systems::unknown(&setup.system)))
 }
@@ -322,13 +326,13 @@ const EVENTS_BETWEEN_QUESTIONS: u64 = 1 << 10;
 ///
 /// # Errors
 /// If the setup cannot be run.
-pub fn run_as<R: Simulated>(setup: &Setup, wanted: &Wanted) -> Result<Outcome, ConfigError> {
+pub fn run_as<R: Simulated>(setup: &Setup, wanted: &RunOptions) -> Result<Outcome, ConfigError> {
     run_as_until::<R>(setup, wanted, &|| false)
 }
 
 fn run_as_until<R: Simulated>(
     setup: &Setup,
-    wanted: &Wanted,
+    wanted: &RunOptions,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, ConfigError> {
     validate_as::<R>(setup)?;
@@ -346,7 +350,7 @@ fn run_as_until<R: Simulated>(
 /// If the setup cannot be run.
 pub fn run_watched<R: Simulated>(
     setup: &Setup,
-    wanted: &Wanted,
+    wanted: &RunOptions,
     watch: Box<dyn Invariants<R>>,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, ConfigError> {

@@ -22,7 +22,7 @@ pub struct Script {
     pub deliveries: Vec<Delivery>,
     /// What befalls machines.
     #[serde(default)]
-    pub mishaps: Vec<Mishap>,
+    pub mishaps: Vec<ScriptedFault>,
     /// What clients ask.
     #[serde(default)]
     pub operations: Vec<Scripted>,
@@ -65,19 +65,19 @@ pub struct Delivery {
 /// Something befalls a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Mishap {
+pub struct ScriptedFault {
     /// When.
     pub at_ns: u64,
     /// Which.
     pub node: Node,
     /// What.
-    pub what: Blow,
+    pub what: ScriptedFaultKind,
 }
 
 /// What can befall a machine at a time of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
-pub enum Blow {
+pub enum ScriptedFaultKind {
     /// Its process is killed, if it runs.
     Crash {
         /// How many of the writes that were not durable survive, the oldest first.

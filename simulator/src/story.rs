@@ -6,7 +6,7 @@ use std::fmt;
 use perjury_runner::{Notice, Phase};
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Outcome, Violation, Wanted, run};
+use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::setup::Setup;
 use crate::world::{Line, Topic};
 
@@ -36,11 +36,11 @@ impl fmt::Display for Sentence {
 /// # Errors
 /// If the setup cannot be run.
 pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentence>, ConfigError> {
-    let wanted = Wanted {
+    let wanted = RunOptions {
         invariants,
         notices: true,
         transcript: Some((0, u64::MAX)),
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let mut outcome = run(setup, &wanted)?;
     let lines = std::mem::take(&mut outcome.transcript);
@@ -59,7 +59,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
             text: line.describe(),
         })
         .collect();
-    sentences.extend(told(&outcome));
+    sentences.extend(faults_and_phases(&outcome));
     // A stable sort: what a fault brings about is told after it.
     sentences.sort_by_key(|sentence| sentence.at_ns);
     let violated = outcome.violations.iter().map(|violation: &Violation| Sentence {
@@ -220,7 +220,7 @@ fn kind(text: &str) -> String {
 }
 
 /// What the runner told of faults and phases.
-fn told(outcome: &Outcome) -> Vec<Sentence> {
+fn faults_and_phases(outcome: &Outcome) -> Vec<Sentence> {
     let mut sentences = Vec::new();
     for notice in &outcome.notices {
         match notice {

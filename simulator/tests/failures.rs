@@ -135,7 +135,7 @@ fn who_is_interrupted_keeps_the_smallest_run_so_far() {
         .expect("it can be run")
         .expect("it fails");
     assert!(small.runs <= 32, "{}", small.runs);
-    let again = run(&small.setup, &perjury_simulator::Wanted::default()).expect("it can be run");
+    let again = run(&small.setup, &perjury_simulator::RunOptions::default()).expect("it can be run");
     assert_eq!(
         again
             .violations

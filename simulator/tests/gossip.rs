@@ -5,7 +5,7 @@ mod campaigns;
 
 use campaigns::campaign;
 use perjury_runner::Options;
-use perjury_simulator::{Setup, Swarm, Wanted, run};
+use perjury_simulator::{RunOptions, Setup, Swarm, run};
 use perjury_systems::gossip::MUTANTS;
 
 #[test]
@@ -48,7 +48,7 @@ fn traffic(nodes: u16) -> f64 {
         ..Options::default()
     };
     let setup = Setup::new("gossip", "register", options);
-    let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
     assert!(outcome.is_clean(), "{nodes}: {:?}", outcome.violations);
     let (sent, _) = outcome.packets;
     sent as f64 / (outcome.virtual_ns as f64 / 1e9) / f64::from(nodes)

@@ -6,7 +6,7 @@ use campaigns::campaign;
 use perjury_checker::quorum::{Visibility, staleness};
 use perjury_checker::{Function, History, Operation, Outcome};
 use perjury_runner::Options;
-use perjury_simulator::{Setup, Wanted, Weather, Work, all_marks, predicted_visibility, run};
+use perjury_simulator::{RunOptions, Setup, Weather, Work, all_marks, predicted_visibility, run};
 use perjury_systems::nwr::MUTANTS;
 
 #[test]
@@ -92,7 +92,7 @@ fn reads_see_a_write_as_soon_after_it_as_wars_predicts() {
     for quorums in [(3, 1, 1), (3, 1, 2), (3, 2, 1), (5, 2, 2)] {
         let mut measured: Vec<Visibility> = Vec::new();
         for seed in 1..=40 {
-            let outcome = run(&unrepaired(quorums, seed), &Wanted::default()).expect("it can be run");
+            let outcome = run(&unrepaired(quorums, seed), &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{quorums:?} {seed}: {:?}", outcome.violations);
             let one =
                 staleness(&quiet_reads(&outcome.finished.history)).expect("answers name their replicas");

@@ -4,7 +4,7 @@ mod campaigns;
 
 use campaigns::campaign;
 use perjury_runner::Options;
-use perjury_simulator::{Outcome, Setup, Wanted, run};
+use perjury_simulator::{Outcome, RunOptions, Setup, run};
 use perjury_systems::NodeId;
 use perjury_systems::pbft::MUTANTS;
 use perjury_systems::traitor::Lie;
@@ -22,9 +22,9 @@ fn run_with_traitors(nodes: u16, traitors: u16, lie: Lie, invariants: bool) -> O
     setup.traitors = (1..=traitors).map(|node| (NodeId(node), lie)).collect();
     run(
         &setup,
-        &Wanted {
+        &RunOptions {
             invariants,
-            ..Wanted::default()
+            ..RunOptions::default()
         },
     )
     .expect("it can be run")
@@ -56,7 +56,7 @@ fn a_cluster_that_is_slower_than_its_timeout_settles_in_a_view() {
     let mut setup = Setup::new("pbft", "register", options);
     setup.settings.insert("view-timeout-ms".into(), "200".into());
     setup.weather.latency_us = 100_000;
-    let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
     assert_eq!(outcome.violations, []);
     assert!(outcome.marks["LeftView"] <= 4 * 8, "{:?}", outcome.marks);
 }
@@ -96,7 +96,7 @@ fn a_cluster_that_is_slower_than_its_clients_patience_is_not_accused() {
     };
     let mut setup = Setup::new("pbft", "set", options);
     setup.weather.latency_us = 40_000;
-    let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
     assert_eq!((outcome.violations, outcome.summary.trouble), (vec![], vec![]));
 }
 

@@ -5,7 +5,9 @@ mod campaigns;
 use campaigns::{campaign, hunt};
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::{Fate, Options};
-use perjury_simulator::{Draws, Effort, SCHEDULES, Schedule, Setup, Swarm, Wanted, all_marks, run, shrink};
+use perjury_simulator::{
+    Draws, Effort, RunOptions, SCHEDULES, Schedule, Setup, Swarm, all_marks, run, shrink,
+};
 
 #[test]
 fn correct_raft_is_never_accused_under_any_nemesis() {
@@ -49,9 +51,9 @@ fn correct_raft_is_never_accused_over_connections() {
         let mut setup = swarm.setup(seed).expect("drawn");
         setup.weather.connections = true;
         setup.weather.loss_ppm = 2_000;
-        let wanted = Wanted {
+        let wanted = RunOptions {
             transcript: Some((0, u64::MAX)),
-            ..Wanted::default()
+            ..RunOptions::default()
         };
         let outcome = run(&setup, &wanted).expect("it can be run");
         assert!(outcome.is_clean(), "seed {seed}: {:?}", outcome.violations);
@@ -165,7 +167,7 @@ fn copies_of_an_answer_do_not_multiply_the_chunks_of_a_snapshot() {
         let mut planning = Planning::new(5, 4_000);
         planning.interval_ms = Some(500);
         setup.plan = plan(&nemesis, &planning, &mut stream(seed, "nemesis")).expect("a plan");
-        let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+        let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
         assert!(
             outcome.marks.contains_key("SnapshotInstalled"),
             "seed {seed} tests nothing"
@@ -203,7 +205,7 @@ fn a_failing_run_shrinks_and_the_small_one_fails_alike_every_time() {
     assert!(small.size.actions <= 5, "{:?}", small.setup);
     assert!(small.size.delivered < small.before.delivered);
     assert_eq!(small.property, found.property());
-    let again = run(&small.setup, &Wanted::default()).expect("it can be run");
+    let again = run(&small.setup, &RunOptions::default()).expect("it can be run");
     assert_eq!(
         (again.hash, again.violations),
         (small.outcome.hash, small.outcome.violations)
@@ -220,12 +222,12 @@ fn whoever_takes_down_the_messages_changes_nothing_and_misses_none() {
     let mut setup = Setup::new("raft", "cas", options);
     let nemesis = "packets".parse().expect("a nemesis");
     setup.plan = plan(&nemesis, &Planning::new(5, 10_000), &mut stream(11, "nemesis")).expect("a plan");
-    let wanted = Wanted {
+    let wanted = RunOptions {
         messages: true,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let with = run(&setup, &wanted).expect("it can be run");
-    let without = run(&setup, &Wanted::default()).expect("it can be run");
+    let without = run(&setup, &RunOptions::default()).expect("it can be run");
     assert_eq!((with.hash, with.events), (without.hash, without.events));
     assert_eq!(without.messages, None);
     let messages = with.messages.expect("the messages");

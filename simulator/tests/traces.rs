@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use perjury_simulator::run::run_watched;
-use perjury_simulator::{Invariants, Simulated, Swarm, Wanted};
+use perjury_simulator::{Invariants, RunOptions, Simulated, Swarm};
 use perjury_systems::breach::Breach;
 use perjury_systems::raft::Raft;
 use perjury_systems::{Lsn, NodeId, Replica, registry};
@@ -31,7 +31,8 @@ impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
 fn judge_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), Breach> {
     let setup = swarm.setup(seed).expect("drawn");
     let files = TraceFiles(Rc::default());
-    run_watched::<R>(&setup, &Wanted::default(), Box::new(files.clone()), &|| false).expect("it can be run");
+    run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
+        .expect("it can be run");
     let mut judge = R::judge(&setup.as_asked()).expect("a judge of traces");
     for (node, traces) in files.0.take() {
         traces.iter().try_for_each(|trace| judge.observe(node, trace))?;

@@ -5,7 +5,7 @@ mod campaigns;
 
 use campaigns::{campaign, hunt};
 use perjury_runner::Options;
-use perjury_simulator::{Effort, Setup, Swarm, Wanted, Work, run, shrink};
+use perjury_simulator::{Effort, RunOptions, Setup, Swarm, Work, run, shrink};
 use perjury_systems::registry;
 
 const WORKLOADS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
@@ -104,9 +104,9 @@ fn a_run_stops_soon_after_transactions_are_proven_wrong() {
         };
         let mut setup = Setup::new("raft", workload, options);
         setup.mutant = Some(mutant.to_owned());
-        let wanted = Wanted {
+        let wanted = RunOptions {
             invariants: false,
-            ..Wanted::default()
+            ..RunOptions::default()
         };
         let outcome = run(&setup, &wanted).expect("it can be run");
         assert!(

@@ -5,7 +5,7 @@ mod toy;
 use perjury_nemesis::{Crash, Fault, Node, Options as Planning, Plan, Step, StepKind, Target, plan, stream};
 use perjury_runner::{Failure, Options};
 use perjury_simulator::determinism::compare_as;
-use perjury_simulator::{On, Outcome, Setup, Strike, Trigger, Violation, Wanted, run_as};
+use perjury_simulator::{Outcome, RunOptions, Setup, Strike, Trigger, TriggerOn, Violation, run_as};
 use toy::Toy;
 
 fn setup(seed: u64) -> Setup {
@@ -28,7 +28,7 @@ fn with_nemesis(name: &str, seed: u64) -> Setup {
 }
 
 fn went(setup: &Setup) -> Outcome {
-    run_as::<Toy>(setup, &Wanted::default()).expect("it can be run")
+    run_as::<Toy>(setup, &RunOptions::default()).expect("it can be run")
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_kill_at_an_event_strikes_at_that_event() {
         let mut setup = setup(3);
         setup.triggers.push(Trigger {
             node: Some(Node(1)),
-            on: On::Step("Wrote".into()),
+            on: TriggerOn::Step("Wrote".into()),
             skip: 5,
             after_ms: 500,
             strike,
@@ -118,7 +118,7 @@ fn struck_at_a_write(strike: Strike, seed: u64) -> Setup {
     setup.triggers = (0..6)
         .map(|turn| Trigger {
             node: Some(Node(1)),
-            on: On::Step("Wrote".into()),
+            on: TriggerOn::Step("Wrote".into()),
             skip: 2,
             after_ms: 500 + 500 * turn,
             strike,

@@ -155,7 +155,7 @@ pub struct Request {
     /// What it wants.
     pub command: Command,
     /// How it wants it, where the system leaves a choice.
-    pub wish: Wish,
+    pub wish: RequestOptions,
 }
 
 impl Request {
@@ -164,14 +164,14 @@ impl Request {
         Request {
             session,
             command,
-            wish: Wish::default(),
+            wish: RequestOptions::default(),
         }
     }
 }
 
 /// What a client may ask of one request, where the system leaves it a choice; it is the cluster's choice otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Wish {
+pub struct RequestOptions {
     /// How many replicas have to store a write.
     pub w: Option<u16>,
     /// How many replicas have to answer a read.

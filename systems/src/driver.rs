@@ -88,19 +88,19 @@ impl<R: Replica> Driver<R> {
 
     /// Hands the replica a message or a request; what it wants done at once is added to `out`.
     pub fn step(&mut self, event: Event<R>, clocks: Clocks, out: &mut Vec<Output<R>>) {
-        self.lets(clocks, out, |replica, context| replica.step(event, context));
+        self.with_context(clocks, out, |replica, context| replica.step(event, context));
     }
 
     /// Tells the replica that its connection with another node broke, and that there is a new one.
     pub fn disconnected(&mut self, peer: NodeId, clocks: Clocks, out: &mut Vec<Output<R>>) {
-        self.lets(clocks, out, |replica, context| {
+        self.with_context(clocks, out, |replica, context| {
             replica.disconnected(peer, context)
         });
     }
 
     /// Everything up to `lsn` is on disk: what waited for it leaves, then the replica is told.
     pub fn durable(&mut self, lsn: Lsn, clocks: Clocks, out: &mut Vec<Output<R>>) {
-        self.lets(clocks, out, |replica, context| {
+        self.with_context(clocks, out, |replica, context| {
             if context.synced(lsn) {
                 replica.step(Event::Durable(lsn), context);
             }
@@ -141,7 +141,12 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Lets the replica do something, which collects what it wants done right where it is to be added.
-    fn lets(&mut self, clocks: Clocks, out: &mut Vec<Output<R>>, what: impl FnOnce(&mut R, &mut Context<R>)) {
+    fn with_context(
+        &mut self,
+        clocks: Clocks,
+        out: &mut Vec<Output<R>>,
+        what: impl FnOnce(&mut R, &mut Context<R>),
+    ) {
         (self.context.now, self.context.wall) = clocks;
         let before = out.len();
         std::mem::swap(&mut self.context.out, out);

@@ -36,7 +36,7 @@ pub mod traitor;
 pub mod wal;
 pub mod zab;
 
-pub use api::{Command, Failure, MicroOp, Request, Response, Value, Wish};
+pub use api::{Command, Failure, MicroOp, Request, RequestOptions, Response, Value};
 pub use context::{Context, Output, Written};
 pub use driver::Driver;
 pub use replica::{Cluster, Durable, Event, Lsn, NodeId, Replica, RequestId, Role, Status};

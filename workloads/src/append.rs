@@ -12,9 +12,9 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, FINAL_KEYS, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -49,7 +49,7 @@ impl Workload for Append {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
         if percent(rng, READS_PERCENT) {
-            return parts::read(key);
+            return common::read(key);
         }
         Call {
             f: Function::Append,
@@ -59,7 +59,7 @@ impl Workload for Append {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -75,6 +75,6 @@ impl Workload for Append {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 10), (Function::Append, 10)])
+        common::minimum(&[(Function::Read, 10), (Function::Append, 10)])
     }
 }

@@ -13,8 +13,8 @@ use perjury_checker::{Finding, Function, History, Key, Value, transactions};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, percent};
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::transactions::{call, step};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -91,6 +91,6 @@ impl Workload for Bank {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Txn, 20)])
+        common::minimum(&[(Function::Txn, 20)])
     }
 }

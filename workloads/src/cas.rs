@@ -13,9 +13,9 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, FINAL_KEYS, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -72,7 +72,7 @@ impl Workload for Cas {
             self.seen[place] = Seen::default();
         }
         if percent(rng, READS_PERCENT) {
-            return parts::read(key);
+            return common::read(key);
         }
         let new = Value::Int(self.values.next(rng));
         if percent(rng, WRITES_PERCENT) {
@@ -117,7 +117,7 @@ impl Workload for Cas {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -133,6 +133,6 @@ impl Workload for Cas {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)])
+        common::minimum(&[(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)])
     }
 }

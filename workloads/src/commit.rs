@@ -14,9 +14,9 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, Values, percent};
 use crate::rows::{self, ROWS, part, row, transaction};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -91,6 +91,6 @@ impl Workload for Commit {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 5), (Function::Txn, 10)])
+        common::minimum(&[(Function::Read, 5), (Function::Txn, 10)])
     }
 }

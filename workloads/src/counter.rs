@@ -10,9 +10,9 @@
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -45,7 +45,7 @@ impl Workload for Counter {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
         if percent(rng, READS_PERCENT) {
-            return parts::read(key);
+            return common::read(key);
         }
         Call {
             f: Function::Increment,
@@ -56,7 +56,7 @@ impl Workload for Counter {
 
     /// Every key: only the read at rest has bounds that meet.
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(usize::MAX))
+        common::reads(self.keys.used(usize::MAX))
     }
 
     fn retries(&self) -> bool {
@@ -68,6 +68,6 @@ impl Workload for Counter {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 10), (Function::Increment, 10)])
+        common::minimum(&[(Function::Read, 10), (Function::Increment, 10)])
     }
 }

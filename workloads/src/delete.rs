@@ -15,9 +15,9 @@ use perjury_checker::{Finding, Function, History, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, FINAL_KEYS, Values};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, FINAL_KEYS, Values};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -51,7 +51,7 @@ impl Workload for Delete {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
         match rng.random_range(0..10) {
-            0..5 => parts::read(key),
+            0..5 => common::read(key),
             5..8 => Call {
                 f: Function::Write,
                 key,
@@ -66,7 +66,7 @@ impl Workload for Delete {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -79,15 +79,15 @@ impl Workload for Delete {
             findings.extend(quorum::evidence(history, self.promise));
             return findings;
         }
-        quorum::judge(&parts::writing_nil(history), self.promise, options)
+        quorum::judge(&common::writing_nil(history), self.promise, options)
     }
 
     fn watch(&self) -> Option<Box<dyn Watch>> {
-        parts::watch(Cell::key_value(), self.promise)
+        common::watch(Cell::key_value(), self.promise)
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 10), (Function::Write, 10), (Function::Delete, 5)])
+        common::minimum(&[(Function::Read, 10), (Function::Write, 10), (Function::Delete, 5)])
     }
 }
 

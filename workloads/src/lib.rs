@@ -6,9 +6,9 @@
 //! out. Whoever does maps them: `read`, `write` and `cas` as they are; `append` and `add` to an append to the
 //! key's list, `increment` to an addition to the key's integer; `read` reads any of them.
 
+mod common;
 mod keys;
 mod options;
-mod parts;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -34,4 +34,4 @@ pub mod workload;
 
 pub use menu::{Entry, MENU, UnknownWorkload, build, judges};
 pub use options::Options;
-pub use workload::{Bites, Call, Counts, Coverage, Minimum, Workload};
+pub use workload::{Call, Counts, Coverage, FaultCounts, Minimum, Workload};

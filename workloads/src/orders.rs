@@ -12,9 +12,9 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, Values, percent};
 use crate::rows::{self, part, row, transaction};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -89,6 +89,6 @@ impl Workload for Orders {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Txn, 10)])
+        common::minimum(&[(Function::Txn, 10)])
     }
 }

@@ -17,8 +17,8 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, FINAL_KEYS, Values, percent};
 use crate::options::Options;
-use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const SHARED_KEYS: usize = 2;
@@ -192,7 +192,7 @@ impl Workload for Probe {
                 Some(own) => &self.own[own],
             };
             let before = place.before.clone().filter(|_| percent(rng, EARLIER_PERCENT));
-            return parts::read(before.unwrap_or_else(|| place.key.clone()));
+            return common::read(before.unwrap_or_else(|| place.key.clone()));
         }
         let key = if percent(rng, SHARED_PERCENT) {
             let place = rng.random_range(0..self.shared.len());
@@ -231,7 +231,7 @@ impl Workload for Probe {
     fn final_calls(&mut self) -> Vec<Call> {
         let every = self.used.len().div_ceil(FINAL_KEYS).max(1);
         let some: Vec<Key> = self.used.iter().step_by(every).cloned().collect();
-        parts::reads(&some)
+        common::reads(&some)
     }
 
     fn retries(&self) -> bool {
@@ -260,7 +260,7 @@ impl Workload for Probe {
             Does::Add => Function::Increment,
             Does::Write => Function::Write,
         };
-        parts::minimum(&[(Function::Read, 10), (write, 10)])
+        common::minimum(&[(Function::Read, 10), (write, 10)])
     }
 }
 

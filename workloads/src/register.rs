@@ -15,9 +15,9 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, FINAL_KEYS, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, FINAL_KEYS, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -51,7 +51,7 @@ impl Workload for Register {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
         if percent(rng, READS_PERCENT) {
-            return parts::read(key);
+            return common::read(key);
         }
         Call {
             f: Function::Write,
@@ -61,7 +61,7 @@ impl Workload for Register {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -73,10 +73,10 @@ impl Workload for Register {
     }
 
     fn watch(&self) -> Option<Box<dyn Watch>> {
-        parts::watch(Cell::register(), self.promise)
+        common::watch(Cell::register(), self.promise)
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Read, 10), (Function::Write, 10)])
+        common::minimum(&[(Function::Read, 10), (Function::Write, 10)])
     }
 }

@@ -4,7 +4,7 @@ use perjury_checker::{Function, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::parts;
+use crate::common;
 use crate::workload::Call;
 
 /// Rows of a key: `k0.0` to `k0.4`. The number at the end says whose a row is, so that these are on different
@@ -45,13 +45,13 @@ pub(crate) fn read_all(key: &Key) -> Call {
 
 /// A read of one row.
 pub(crate) fn read_one(key: &Key, rng: &mut ChaCha8Rng) -> Call {
-    parts::read(row(key, rng.random_range(0..ROWS)).into())
+    common::read(row(key, rng.random_range(0..ROWS)).into())
 }
 
 /// In the end: everything in one transaction a key; and, where that counts, row by row.
 pub(crate) fn final_reads(keys: &[Key], single_rows: bool) -> Vec<Call> {
     let singly = keys.iter().filter(|_| single_rows).flat_map(|key| {
-        let row = |number| parts::read(row(key, number).into());
+        let row = |number| common::read(row(key, number).into());
         (0..ROWS).map(row)
     });
     singly.chain(keys.iter().map(read_all)).collect()

@@ -10,9 +10,9 @@
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -47,7 +47,7 @@ impl Workload for Set {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
         if percent(rng, READS_PERCENT) {
-            return parts::read(key);
+            return common::read(key);
         }
         Call {
             f: Function::Add,
@@ -58,7 +58,7 @@ impl Workload for Set {
 
     /// Every key: what is not read at the end cannot be said to be lost.
     fn final_calls(&mut self) -> Vec<Call> {
-        parts::reads(self.keys.used(usize::MAX))
+        common::reads(self.keys.used(usize::MAX))
     }
 
     fn retries(&self) -> bool {
@@ -70,6 +70,6 @@ impl Workload for Set {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Add, 10), (Function::Read, 1)])
+        common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
     }
 }

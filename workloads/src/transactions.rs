@@ -14,9 +14,9 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const KEYS: usize = 3;
@@ -127,6 +127,6 @@ impl Workload for Transactions {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Txn, 20)])
+        common::minimum(&[(Function::Txn, 20)])
     }
 }

@@ -12,9 +12,9 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::rows::{self, ROWS, part, row, transaction};
 use crate::workload::{Call, Minimum, Workload};
 
@@ -100,6 +100,6 @@ impl Workload for Transfers {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Txn, 10)])
+        common::minimum(&[(Function::Txn, 10)])
     }
 }

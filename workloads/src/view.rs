@@ -9,8 +9,8 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, convergence};
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, percent};
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::probe::Probe;
 use crate::workload::{Call, Minimum, Workload};
 
@@ -55,7 +55,7 @@ impl Workload for View {
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
         if percent(rng, LISTS_PERCENT) {
-            return parts::read(MEMBERS_KEY.into());
+            return common::read(MEMBERS_KEY.into());
         }
         if percent(rng, LOCKS_PERCENT) && !self.locks_refused {
             let key = format!("lock-{}", self.attempts / ATTEMPTS_PER_LOCK).into();
@@ -81,7 +81,7 @@ impl Workload for View {
 
     fn final_calls(&mut self) -> Vec<Call> {
         let mut calls = self.probe.final_calls();
-        calls.push(parts::read(MEMBERS_KEY.into()));
+        calls.push(common::read(MEMBERS_KEY.into()));
         calls
     }
 
@@ -101,7 +101,7 @@ impl Workload for View {
         let registers = hide(history.clone(), |one| {
             one.f == Function::Cas || one.key.as_deref() == Some(MEMBERS_KEY)
         });
-        let mut findings = self.probe.judge(&parts::writing_nil(&registers), options);
+        let mut findings = self.probe.judge(&common::writing_nil(&registers), options);
         // Without a time within which nodes agree, that they do not proves nothing.
         let rest_ns = self.rests_ms().saturating_mul(1_000_000);
         findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns)));

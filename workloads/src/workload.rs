@@ -98,7 +98,7 @@ pub struct Coverage {
     /// Fault kind → function → how many were invoked and succeeded while such a fault was active.
     pub during: BTreeMap<String, BTreeMap<String, u64>>,
     /// Fault kind → how many were injected, and how many of these bit.
-    pub faults: BTreeMap<String, Bites>,
+    pub faults: BTreeMap<String, FaultCounts>,
     /// Changes of leadership that were seen in the main phase.
     pub leader_changes: u64,
     /// Directed links that were cut.
@@ -138,7 +138,7 @@ impl Counts {
 
 /// Faults of a kind, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bites {
+pub struct FaultCounts {
     /// Injected.
     pub injected: u64,
     /// Of these, verified to have had an effect.

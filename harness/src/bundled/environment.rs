@@ -136,12 +136,12 @@ pub struct Summary {
     #[serde(skip)]
     pub messages: Option<Messages>,
     /// How it went, if the run was led in step.
-    pub led: Option<Led>,
+    pub led: Option<LockstepResult>,
 }
 
 /// How a run went that was led in step, as it was simulated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Led {
+pub struct LockstepResult {
     /// How many turns were taken.
     pub turns: usize,
     /// The first turn that came out otherwise than in the simulation.

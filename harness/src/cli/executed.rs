@@ -14,7 +14,7 @@ use crate::event_loop::Step;
 pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";
 
 /// What a test left behind.
-pub struct Ran {
+pub struct ExecutedTest {
     /// What clients saw, and what became of everything.
     pub finished: Finished,
     /// What is known besides: the protocol's invariants.
@@ -30,10 +30,10 @@ pub struct Ran {
     pub case: Option<(Case, Comparison)>,
 }
 
-impl Ran {
+impl ExecutedTest {
     /// What a run left of which nothing else is known.
     pub fn of(finished: Finished) -> Self {
-        Ran {
+        ExecutedTest {
             finished,
             more: Vec::new(),
             mutant: None,
@@ -51,7 +51,7 @@ impl Ran {
         finished
             .trouble
             .push(format!("the cluster did not start: {}", lines.join(" | ")));
-        Ran::of(finished)
+        ExecutedTest::of(finished)
     }
 }
 

@@ -11,7 +11,7 @@ use perjury_results::TestRecord;
 use super::Trouble;
 use crate::foreign::description::Description;
 use crate::host::allowed;
-use crate::net::{self, Kind, Mistreatment, Net, Plain};
+use crate::net::{self, Kind, LinkFault, Net, Plain};
 use crate::remote::{Hosts, Target};
 
 /// What links the nodes.
@@ -134,7 +134,7 @@ impl Tried {
         Ok(tried)
     }
 
-    fn links(&mut self, network: NetworkArg, how: Mistreatment) -> Option<String> {
+    fn links(&mut self, network: NetworkArg, how: LinkFault) -> Option<String> {
         if self.remote {
             return how.refusal_by_proxies();
         }
@@ -186,9 +186,9 @@ impl Tried {
                 reorder_percent: 1,
                 ..calm
             },
-            _ => return self.links(network, Mistreatment::Cut),
+            _ => return self.links(network, LinkFault::Cut),
         };
-        self.links(network, Mistreatment::Packets(packets))
+        self.links(network, LinkFault::Packets(packets))
     }
 }
 

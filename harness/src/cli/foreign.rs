@@ -11,7 +11,7 @@ use perjury_systems::registry;
 use perjury_workloads::MENU;
 
 use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
-use super::executed::{Ran, drive};
+use super::executed::{ExecutedTest, drive};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::Armed;
 use super::{Outcome, Trouble};
@@ -182,7 +182,7 @@ pub fn run(
     record: &TestRecord,
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<Ran, Trouble> {
+) -> Result<ExecutedTest, Trouble> {
     folder.clone_into(&mut config.folder);
     let claims = config.description.clients.fail.is_some() || config.description.clients.driver.is_some();
     let (file, system) = (config.description.file.clone(), config.description.name.clone());
@@ -190,7 +190,7 @@ pub fn run(
     say!("starting {system}, {} node{plural}", config.nodes);
     let (net, why) = match feasible::network(record, &config.description) {
         Ok(network) => network,
-        Err(error) => return Ok(Ran::not_started(runner, &error)),
+        Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let remedy = if config.description.is_remote() {
         ""
@@ -217,7 +217,7 @@ pub fn run(
     });
     let cluster = match started {
         Ok(cluster) => cluster,
-        Err(error) => return Ok(Ran::not_started(runner, &error)),
+        Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
     let (mut finished, _) = drive(
@@ -233,11 +233,11 @@ pub fn run(
              unknown. Say of an error that nothing was done only if the system promises it"
         ));
     }
-    Ok(Ran::of(finished))
+    Ok(ExecutedTest::of(finished))
 }
 
 /// What its registers are judged by, if somebody said so.
-pub fn told(record: &TestRecord) -> Option<String> {
+pub fn describe_promise(record: &TestRecord) -> Option<String> {
     let description = record.description.as_ref();
     let said = record
         .expected

@@ -10,7 +10,7 @@ use perjury_workloads::maelstrom::MENU;
 
 use super::Trouble;
 use super::args::{Environment, TargetArg, TestArgs};
-use super::executed::{Ran, drive};
+use super::executed::{ExecutedTest, drive};
 use super::foreign::folder_name as of_file;
 use crate::maelstrom::dialect::Dialect;
 use crate::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
@@ -118,12 +118,12 @@ pub fn run(
     mut config: MaelstromConfig,
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<Ran, Trouble> {
+) -> Result<ExecutedTest, Trouble> {
     folder.clone_into(&mut config.folder);
     let settings = config.settings;
     let cluster = match MaelstromCluster::start(config) {
         Ok(cluster) => cluster,
-        Err(error) => return Ok(Ran::not_started(runner, &error)),
+        Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
     let (finished, summary) = drive(
@@ -142,9 +142,9 @@ pub fn run(
         );
         more.push(efficiency::judge(history, messages, &settings.goals));
     }
-    Ok(Ran {
+    Ok(ExecutedTest {
         more,
         messages,
-        ..Ran::of(finished)
+        ..ExecutedTest::of(finished)
     })
 }

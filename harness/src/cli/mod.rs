@@ -1,7 +1,6 @@
 //! The command line: parses, dispatches, and turns what came of it into an exit code.
 
 mod args;
-mod cases;
 mod check;
 mod ci;
 mod cluster;
@@ -9,13 +8,14 @@ mod command;
 mod config;
 mod doctor;
 mod examine;
+mod execute;
 mod executed;
 mod expect;
 mod explore;
 mod export;
 mod feasible;
 mod foreign;
-mod full;
+mod full_disk;
 mod generals;
 mod generate;
 mod hunt;
@@ -29,9 +29,9 @@ mod play;
 mod probe;
 mod proof_of_work;
 mod quorums;
-mod ran;
 mod repeat;
 mod replay;
+mod run_file;
 mod runs;
 mod serve;
 mod shards;

@@ -54,7 +54,7 @@ pub fn is_judged(system: &str, workload: &str, settings: &BTreeMap<String, Strin
 
 /// What a run is judged by, and why, if that is not always linearizability; a warning if it is less than registers usually
 /// promise.
-pub fn told(record: &TestRecord, cluster: &Cluster) -> Option<String> {
+pub fn describe_promise(record: &TestRecord, cluster: &Cluster) -> Option<String> {
     let promise = perjury_simulator::promised(&record.system, cluster);
     if promise == Promise::Sequential {
         let what =

@@ -4,11 +4,11 @@ use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Case, Comparison, Expected};
 
 use super::args::DrawArgs;
-use super::cases::{self, Wanted};
+use super::execute::PreparedTest;
 use super::parse::duration;
-use super::ran::Ready;
+use super::run_file::{self, RunSource};
 use super::store::StoreArg;
-use super::test::{How, run_once};
+use super::test::{RunContext, run_once};
 use super::{Outcome, Trouble, hunt};
 use std::time::Duration;
 
@@ -44,13 +44,13 @@ fn hash(text: &str) -> Result<String, String> {
 
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {
-    let how = How {
+    let how = RunContext {
         store: &args.store,
         check_limit: args.check_limit,
         json: args.json,
     };
-    match cases::find(&args.store, &args.run)? {
-        Wanted::Run(folder) => {
+    match run_file::find(&args.store, &args.run)? {
+        RunSource::Run(folder) => {
             let mut record = folder.test()?;
             older(&record.version);
             record.started_at = Timestamp::now();
@@ -59,19 +59,19 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             if record.environment != "sim" {
                 say!("repeating the same faults and operations; real processes do not repeat bit for bit");
             }
-            run_once(&record, Ready::new(&record)?, &how).map(|(code, ..)| code)
+            run_once(&record, PreparedTest::new(&record)?, &how).map(|(code, ..)| code)
         }
-        Wanted::Case(case, path) => {
-            let command = cases::replays(&path);
+        RunSource::Case(case, path) => {
+            let command = run_file::replays(&path);
             replay_case(*case, command, &how)
         }
-        Wanted::Seed(seed) => {
+        RunSource::Seed(seed) => {
             let swarm = hunt::swarm(&args.drawn)?;
             let setup = swarm
                 .setup(seed)
                 .map_err(|error| Trouble::Usage(error.to_string()))?;
             perjury_simulator::validate(&setup).map_err(|error| Trouble::Usage(error.to_string()))?;
-            let mut case = cases::new(setup, !args.drawn.black_box);
+            let mut case = run_file::new(setup, !args.drawn.black_box);
             case.expected = args.hash.clone().map(|hash| Expected {
                 property: None,
                 hash,
@@ -92,10 +92,10 @@ fn older(version: &str) {
     }
 }
 
-fn replay_case(case: Case, command: String, how: &How<'_>) -> Outcome {
+fn replay_case(case: Case, command: String, how: &RunContext<'_>) -> Outcome {
     older(&case.version);
-    let record = cases::record(&case, "replay", command);
-    let (code, _, compared) = run_once(&record, Ready::Simulation(Box::new(case)), how)?;
+    let record = run_file::record(&case, "replay", command);
+    let (code, _, compared) = run_once(&record, PreparedTest::Simulation(Box::new(case)), how)?;
     match compared {
         Comparison::Nothing => {}
         Comparison::Identical => say!("bit-identical: same trace hash"),

@@ -10,7 +10,7 @@ use perjury_simulator::{Case, Effort, Estimate, Expected, Likelihood, Size};
 
 use super::interrupt::{Armed, interrupted};
 use super::store::StoreArg;
-use super::{Outcome, Trouble, cases};
+use super::{Outcome, Trouble, run_file};
 
 /// The options of `shrink`.
 #[derive(Debug, clap::Args)]
@@ -79,7 +79,7 @@ fn usage(error: impl std::fmt::Display) -> Trouble {
 /// Makes a failing run small, writes it to a file, and tells what happens in it. Exits 0 if it is small, 2 if the run
 /// does not fail.
 pub fn shrink(args: &ShrinkArgs) -> Outcome {
-    let (case, path) = cases::simulated(&args.store, &args.run)?;
+    let (case, path) = run_file::simulated(&args.store, &args.run)?;
     let _armed = Armed::new(|| say!("interrupted: keeping the smallest run found so far"))?;
     let effort = Effort {
         noises: args.noises,
@@ -110,7 +110,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
     let story = perjury_simulator::story(&shrunk.setup, case.invariants, most).map_err(usage)?;
     let mut small = Case {
         story: story.iter().map(ToString::to_string).collect(),
-        ..cases::new(shrunk.setup, case.invariants)
+        ..run_file::new(shrunk.setup, case.invariants)
     };
     let outcome = perjury_simulator::run(&small.setup, &small.wanted()).map_err(usage)?;
     small.expected = Some(Expected::of(&outcome));
@@ -118,7 +118,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         .output
         .clone()
         .unwrap_or_else(|| path.with_file_name("shrunk.json"));
-    cases::write(&output, &small)?;
+    run_file::write(&output, &small)?;
     say!("from {}", words(&shrunk.before));
     say!("to   {}, in {} runs", words(&shrunk.size), shrunk.runs);
     let mut out = std::io::stdout().lock();
@@ -147,14 +147,14 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
             writeln!(out, "{sentence}")?;
         }
         writeln!(out, "written to {}", output.display())?;
-        writeln!(out, "again: {}", cases::replays(&output))?;
+        writeln!(out, "again: {}", run_file::replays(&output))?;
     }
     Ok(exit::VALID)
 }
 
 /// Shows how probable a failure had become over time. Exits 0, or 2 if the run does not fail.
 pub fn likelihood(args: &LikelihoodArgs) -> Outcome {
-    let (case, path) = cases::simulated(&args.store, &args.run)?;
+    let (case, path) = run_file::simulated(&args.store, &args.run)?;
     let _armed = Armed::new(|| say!("interrupted: the result so far follows"))?;
     let estimate = Estimate {
         moments: args.moments,
@@ -249,7 +249,7 @@ fn record(found: &Likelihood) -> LikelihoodRecord {
 
 /// Draws it in the run's report, if the file is that of a run in a store. Says which report that is.
 fn draw(path: &Path, record: &LikelihoodRecord) -> Result<Option<PathBuf>, Trouble> {
-    let Some(dir) = path.parent().filter(|_| path.ends_with(cases::PLAN)) else {
+    let Some(dir) = path.parent().filter(|_| path.ends_with(run_file::PLAN)) else {
         return Ok(None);
     };
     let folder = RunFolder::at(dir);

@@ -14,7 +14,7 @@ use perjury_systems::replica::Cluster;
 use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
 use super::feasible::NetworkArg;
 use super::repeat::{program, quoted};
-use super::{Trouble, cases, expect, feasible, foreign, maelstrom, quorums};
+use super::{Trouble, expect, feasible, foreign, maelstrom, quorums, run_file};
 use crate::foreign::description::Description;
 
 /// The bundled systems that a name on the command line means.
@@ -163,7 +163,7 @@ pub fn case(args: &TestArgs) -> Result<Option<Case>, Trouble> {
     let Some(file) = &args.plan else { return Ok(None) };
     let text = std::fs::read_to_string(file)
         .map_err(|error| Trouble::Usage(format!("{}: {error}", file.display())))?;
-    cases::read(file, &text)
+    run_file::read(file, &text)
 }
 
 /// The record of such a run: where it runs and what it is called is as the options say, everything else as the run
@@ -180,7 +180,7 @@ pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
     if args.env != Environment::Process {
         line += &format!(" --env {}", environment_name(args.env));
     }
-    let mut record = cases::record(case, &name, line);
+    let mut record = run_file::record(case, &name, line);
     record.environment = environment_name(args.env).to_owned();
     Ok(record)
 }

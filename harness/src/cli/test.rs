@@ -8,13 +8,13 @@ use perjury_runner::{Summary, exit};
 use perjury_simulator::Comparison;
 
 use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
-use super::ran::Ready;
+use super::execute::PreparedTest;
 use super::runs::announce;
 use super::store::StoreArg;
-use super::{Outcome, Trouble, cases, check, full, generals, ran, repeat, spec, verdict};
+use super::{Outcome, Trouble, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
 
 /// What a run is to be done with, besides the test itself.
-pub struct How<'a> {
+pub struct RunContext<'a> {
     /// Where it is kept.
     pub store: &'a StoreArg,
     /// How long the checker may take.
@@ -91,7 +91,7 @@ fn test_all(args: &TestArgs) -> Outcome {
 /// Tests one system; stops at the first run that is not a clean pass.
 fn test_one(args: &TestArgs) -> Outcome {
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
-    let how = How {
+    let how = RunContext {
         store: &args.store,
         check_limit: args.check_limit,
         json: args.json,
@@ -116,11 +116,11 @@ fn test_one(args: &TestArgs) -> Outcome {
             say!("run {} of {}", run + 1, args.runs);
         }
         let ready = match &case {
-            Some(case) => Ready::of(case, &record)?,
-            None => Ready::new(&record)?,
+            Some(case) => PreparedTest::of(case, &record)?,
+            None => PreparedTest::new(&record)?,
         };
         if run == 0
-            && let Some(told) = ready.told(&record)
+            && let Some(told) = ready.describe_promise(&record)
         {
             say!("{told}");
         }
@@ -136,8 +136,8 @@ fn test_one(args: &TestArgs) -> Outcome {
 /// compares with what was expected of it.
 pub fn run_once(
     record: &TestRecord,
-    ready: Ready,
-    how: &How<'_>,
+    ready: PreparedTest,
+    how: &RunContext<'_>,
 ) -> Result<(u8, RunFolder, Comparison), Trouble> {
     let run = record_run(record, ready, how.store, how.check_limit, how.json)?;
     announce(&run.folder, &run.evidence, how.json)?;
@@ -156,7 +156,7 @@ pub struct StoredRun {
 /// Runs a test, judges it and stores it, without printing the verdict.
 pub fn record_run(
     record: &TestRecord,
-    ready: Ready,
+    ready: PreparedTest,
     store: &StoreArg,
     check_limit: Duration,
     quiet: bool,
@@ -177,7 +177,7 @@ pub fn record_run(
         .iter()
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
     ran.finished.coverage.missing.extend(missing);
-    full::excuse(&mut ran.finished, &mut ran.more);
+    full_disk::excuse(&mut ran.finished, &mut ran.more);
     let took = began.elapsed();
 
     let checking = Instant::now();
@@ -187,7 +187,7 @@ pub fn record_run(
         ..CheckOptions::default()
     };
     let summary = if record.expected.is_some() {
-        let mut findings = ran::judge(record, &ran.finished.history, &options)?;
+        let mut findings = execute::judge(record, &ran.finished.history, &options)?;
         findings.extend(ran.more);
         ran.finished.sum_up(findings)
     } else {
@@ -195,7 +195,7 @@ pub fn record_run(
     };
     let mut verdict = verdict::record(record, &summary, ran.mutant, took, checking.elapsed());
     if let Some((case, _)) = &ran.case {
-        verdict.predicted_visibility = cases::predicted_visibility(&case.setup);
+        verdict.predicted_visibility = run_file::predicted_visibility(&case.setup);
     }
     let keep = || -> Result<(RunFolder, Evidence), Trouble> {
         if let Some(messages) = &ran.messages {
@@ -205,7 +205,7 @@ pub fn record_run(
             writer.folder().write_gossip(gossip)?;
         }
         if let Some((case, _)) = &ran.case {
-            cases::write(&writer.folder().path().join(cases::PLAN), case)?;
+            run_file::write(&writer.folder().path().join(run_file::PLAN), case)?;
         }
         let folder = writer.finish(&verdict)?;
         let evidence = folder.evidence_with(ran.finished.history)?;

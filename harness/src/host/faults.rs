@@ -22,12 +22,12 @@ const LOOK: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     clocks: Option<Clocks>,
-    bend: Option<Bend>,
+    bend: Option<ClockOffset>,
     disk: Option<Arc<Disk>>,
 }
 
 #[derive(Debug)]
-struct Bend {
+struct ClockOffset {
     offset_ms: i64,
     flips_every: Option<Duration>,
     since: Instant,
@@ -35,7 +35,7 @@ struct Bend {
     looked: Instant,
 }
 
-impl Bend {
+impl ClockOffset {
     /// How often it has flipped.
     fn flips(&self) -> u32 {
         let flips = |every: Duration| self.since.elapsed().as_nanos() / every.as_nanos().max(1);
@@ -89,7 +89,7 @@ impl Faults {
         let count = clocks.set(std::process::id(), offset_ms)?;
         let now = Instant::now();
         // Right clocks stay right.
-        self.bend = (offset_ms != 0).then_some(Bend {
+        self.bend = (offset_ms != 0).then_some(ClockOffset {
             offset_ms,
             flips_every: flips_every_ms.map(Duration::from_millis),
             since: now,

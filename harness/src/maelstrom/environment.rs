@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{Crash, Link, Node, Resolved, stream};
-use perjury_runner::{Answer, Attempt, Bite, Input, Notice, View};
+use perjury_runner::{Answer, Attempt, FaultEffect, Input, Notice, View};
 use serde_json::Value as Json;
 
 use super::dialect::Dialect;
@@ -19,7 +19,7 @@ use super::services::Services;
 use super::settings::Settings;
 use crate::bundled::environment::{StartError, Summary};
 use crate::event_loop::{self, Environment, Inbox, Interrupter, Step};
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 
 /// Who sends a node its name, and whom it answers then.
 const HARNESS: &str = "c0";
@@ -348,8 +348,8 @@ fn is_client(name: &str) -> bool {
 }
 
 /// What is known of a fault's effect.
-fn bite(bit: bool, evidence: String) -> Bite {
-    Bite {
+fn bite(bit: bool, evidence: String) -> FaultEffect {
+    FaultEffect {
         bit,
         links: Vec::new(),
         evidence,
@@ -361,7 +361,7 @@ fn list(nodes: &BTreeSet<Node>) -> String {
 }
 
 impl MaelstromCluster {
-    fn inject(&mut self, id: u32, fault: &Resolved) -> Result<Bite, String> {
+    fn inject(&mut self, id: u32, fault: &Resolved) -> Result<FaultEffect, String> {
         let mistreat = |network: &mut Network, links: &BTreeSet<Link>, how| {
             network.mistreat(id, links.clone(), how);
             Ok(bite(false, format!("{} links", links.len())))
@@ -382,17 +382,17 @@ impl MaelstromCluster {
                     .count();
                 Ok(bite(frozen > 0, format!("froze {}", list(nodes))))
             }
-            Resolved::Cut { links } => mistreat(&mut self.network, links, Mistreatment::Cut),
+            Resolved::Cut { links } => mistreat(&mut self.network, links, LinkFault::Cut),
             Resolved::Packets { links, packets } => {
-                mistreat(&mut self.network, links, Mistreatment::Packets(*packets))
+                mistreat(&mut self.network, links, LinkFault::Packets(*packets))
             }
             _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
         }
     }
 
-    fn heal(&mut self, id: u32) -> Result<Bite, String> {
+    fn heal(&mut self, id: u32) -> Result<FaultEffect, String> {
         let Some(fault) = self.faults.remove(&id) else {
-            return Ok(Bite::default());
+            return Ok(FaultEffect::default());
         };
         match fault {
             Resolved::Kill { nodes, .. } => {
@@ -419,7 +419,7 @@ impl MaelstromCluster {
                 }
                 let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();
-                Ok(Bite {
+                Ok(FaultEffect {
                     bit: hit > 0,
                     evidence: format!("hit {hit} messages on {on} of {} links", links.len()),
                     links,

@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::message::Message;
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 
 /// Messages that are kept for the report at most.
 const KEPT: usize = 2_000_000;
@@ -105,7 +105,7 @@ impl Ord for UnderWay {
 
 #[derive(Debug)]
 struct Mistreated {
-    how: Mistreatment,
+    how: LinkFault,
     links: BTreeSet<Link>,
     hits: BTreeMap<Link, u64>,
 }
@@ -123,7 +123,7 @@ impl Network {
     }
 
     /// Begins to do this to these links.
-    pub fn mistreat(&mut self, fault: u32, links: BTreeSet<Link>, how: Mistreatment) {
+    pub fn mistreat(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
         let hits = BTreeMap::new();
         self.mistreated.insert(fault, Mistreated { how, links, hits });
     }
@@ -155,8 +155,8 @@ impl Network {
                 continue;
             }
             let happens = match mistreated.how {
-                Mistreatment::Cut => Some((Fate::Dropped, 0)),
-                Mistreatment::Packets(packets) => drawn(packets, &mut self.rng),
+                LinkFault::Cut => Some((Fate::Dropped, 0)),
+                LinkFault::Packets(packets) => drawn(packets, &mut self.rng),
             };
             let Some((what, nanos)) = happens else { continue };
             *mistreated.hits.entry(link).or_default() += 1;
@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn a_cut_link_drops_what_is_sent_and_counts_it() {
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(1));
-        network.mistreat(7, BTreeSet::from([LINK]), Mistreatment::Cut);
+        network.mistreat(7, BTreeSet::from([LINK]), LinkFault::Cut);
         network.send(0, message(1), Some(LINK));
         let back = Link {
             from: LINK.to,
@@ -314,7 +314,7 @@ mod tests {
             reorder_percent: 20,
         };
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(5));
-        network.mistreat(1, BTreeSet::from([LINK]), Mistreatment::Packets(packets));
+        network.mistreat(1, BTreeSet::from([LINK]), LinkFault::Packets(packets));
         for number in 0..1_000 {
             network.send(number, message(number), Some(LINK));
         }

@@ -7,7 +7,7 @@ use perjury_nemesis::Packets;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::Mistreatment;
+use super::LinkFault;
 use super::faults::Active;
 
 /// A packet that others overtake is held back for this long when the fault itself has no delay.
@@ -43,11 +43,11 @@ pub(crate) fn fate(faults: &[Active], rng: &mut ChaCha8Rng) -> Fate {
     };
     for Active { how, counts, .. } in faults {
         match how {
-            Mistreatment::Cut => {
+            LinkFault::Cut => {
                 bump(&counts.dropped);
                 fate.dropped = true;
             }
-            Mistreatment::Packets(packets) => {
+            LinkFault::Packets(packets) => {
                 let percent = |rng: &mut ChaCha8Rng, chance: u8| rng.random_range(0..100) < u32::from(chance);
                 let lost = percent(rng, packets.loss_percent);
                 let doubled = percent(rng, packets.duplicate_percent);
@@ -95,7 +95,7 @@ mod tests {
 
     use super::*;
 
-    fn active(how: Mistreatment) -> Active {
+    fn active(how: LinkFault) -> Active {
         Active {
             id: 1,
             how,
@@ -127,7 +127,7 @@ mod tests {
                 reorder_percent: 50,
                 delay_ms: 3,
             };
-            let faults = [active(Mistreatment::Packets(packets))];
+            let faults = [active(LinkFault::Packets(packets))];
             let mut rng = ChaCha8Rng::seed_from_u64(7);
             (0..1000).map(|_| fate(&faults, &mut rng)).collect::<Vec<_>>()
         };
@@ -144,7 +144,7 @@ mod tests {
             reorder_percent: 0,
             delay_ms: 0,
         };
-        let faults = [active(Mistreatment::Cut), active(Mistreatment::Packets(packets))];
+        let faults = [active(LinkFault::Cut), active(LinkFault::Packets(packets))];
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         assert!((0..10).all(|_| fate(&faults, &mut rng).dropped));
         assert!(

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use perjury_nemesis::{Link, Node};
 
-use super::Mistreatment;
+use super::LinkFault;
 
 /// What a mistreatment did to the packets of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,13 +52,13 @@ impl Counts {
 #[derive(Clone, Debug)]
 pub(crate) struct Active {
     pub id: u32,
-    pub how: Mistreatment,
+    pub how: LinkFault,
     pub counts: Arc<Counts>,
 }
 
 /// Something was stopped by these faults: counts it for those that cut.
 pub(crate) fn count_stopped(faults: &[Active]) {
-    for fault in faults.iter().filter(|fault| fault.how == Mistreatment::Cut) {
+    for fault in faults.iter().filter(|fault| fault.how == LinkFault::Cut) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -72,7 +72,7 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    pub fn add(&self, id: u32, how: Mistreatment) {
+    pub fn add(&self, id: u32, how: LinkFault) {
         let mut active = self.lock();
         active.push(Active {
             id,
@@ -137,7 +137,7 @@ impl Links {
     }
 
     /// See [`Net::mistreat`](super::Net::mistreat).
-    pub fn mistreat(&self, fault: u32, link: Link, how: Mistreatment) -> Result<(), String> {
+    pub fn mistreat(&self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         let faults = self.0.get(&link);
         let faults = faults.ok_or_else(|| format!("there is no link from {} to {}", link.from, link.to))?;
         faults.add(fault, how);

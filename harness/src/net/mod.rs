@@ -42,17 +42,17 @@ pub struct Address {
 
 /// What is done to a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mistreatment {
+pub enum LinkFault {
     /// Nothing passes.
     Cut,
     /// What passes is delayed, lost, doubled or overtaken.
     Packets(Packets),
 }
 
-impl Mistreatment {
+impl LinkFault {
     /// The reason why proxies cannot do it, if they cannot.
     pub fn refusal_by_proxies(self) -> Option<String> {
-        let Mistreatment::Packets(packets) = self else {
+        let LinkFault::Packets(packets) = self else {
             return None;
         };
         (packets.loss_percent + packets.duplicate_percent + packets.reorder_percent > 0).then(|| {
@@ -90,7 +90,7 @@ pub trait Net: Send {
     ///
     /// # Errors
     /// Why it cannot be done.
-    fn mistreat(&mut self, fault: u32, link: Link, how: Mistreatment) -> Result<(), String>;
+    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String>;
 
     /// Heals what a fault did to a link, and says how many packets (or pieces of streams) it hit. Healing what was not
     /// mistreated changes nothing.
@@ -103,7 +103,7 @@ pub trait Net: Send {
     fn leaks(&mut self) -> Vec<String>;
 
     /// Why it cannot mistreat links like this at all, and how to allow it; none if it can.
-    fn cannot(&self, how: Mistreatment) -> Option<String>;
+    fn cannot(&self, how: LinkFault) -> Option<String>;
 }
 
 /// What there is to link nodes.

@@ -7,7 +7,7 @@ use std::process::{Child, Command};
 
 use perjury_nemesis::{Link, Node};
 
-use super::{Address, Mistreatment, Net, ports};
+use super::{Address, LinkFault, Net, ports};
 use crate::host::spawn;
 
 /// The plain network.
@@ -43,7 +43,7 @@ impl Net for Plain {
         spawn::spawn_survivor(command)
     }
 
-    fn mistreat(&mut self, _: u32, _: Link, how: Mistreatment) -> Result<(), String> {
+    fn mistreat(&mut self, _: u32, _: Link, how: LinkFault) -> Result<(), String> {
         Err(self.cannot(how).unwrap_or_default())
     }
 
@@ -59,7 +59,7 @@ impl Net for Plain {
         Vec::new()
     }
 
-    fn cannot(&self, _: Mistreatment) -> Option<String> {
+    fn cannot(&self, _: LinkFault) -> Option<String> {
         Some(
             "the nodes talk to each other directly on loopback, so no link between them can be cut"
                 .to_owned(),

@@ -19,7 +19,7 @@ use super::bootstrap::Launcher;
 use super::connection::Connection;
 use super::protocol::Request;
 use crate::host::{RemoteHost, spawn};
-use crate::net::{Address, Mistreatment, Net, ports};
+use crate::net::{Address, LinkFault, Net, ports};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
@@ -225,7 +225,7 @@ impl Net for Hosts {
         Some(self.connection(node)?.clone())
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: Mistreatment) -> Result<(), String> {
+    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         let request = Request::Mistreat { fault, link, how };
         self.ends(link)
             .try_for_each(|connection| connection.call(&request))
@@ -251,7 +251,7 @@ impl Net for Hosts {
         self.connections.iter().flat_map(leaks).collect()
     }
 
-    fn cannot(&self, how: Mistreatment) -> Option<String> {
+    fn cannot(&self, how: LinkFault) -> Option<String> {
         how.refusal_by_proxies()
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::command::Output;
 use crate::host::keeper::{Order, Report};
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 
 /// The agent's first line.
 pub const GREETING: &str = concat!("perjury-agent ", env!("CARGO_PKG_VERSION"));
@@ -65,7 +65,7 @@ pub enum Request {
     Mistreat {
         fault: u32,
         link: Link,
-        how: Mistreatment,
+        how: LinkFault,
     },
     Heal {
         fault: u32,

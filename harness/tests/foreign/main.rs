@@ -12,7 +12,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use perjury::foreign::description::Description;
 use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury::net::Plain;
-use perjury_nemesis::{Bend, Crash, Node, Resolved};
+use perjury_nemesis::{ClockFault, Crash, Node, Resolved};
 use perjury_runner::{Action, Input};
 
 fn main() -> ExitCode {
@@ -237,7 +237,7 @@ fn driver_lacking() -> Result<(), Failed> {
 fn clock_jump() -> Resolved {
     Resolved::Clock {
         nodes: [Node(1)].into(),
-        bend: Bend::Jump { offset_ms: 5_000 },
+        bend: ClockFault::Jump { offset_ms: 5_000 },
     }
 }
 

@@ -6,10 +6,9 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use libtest_mimic::{Completion, Trial};
-use perjury::host::Supervised;
-use perjury::host::allowed;
 use perjury::host::keeper::{self, Kept, Lost, Order, Report, Tail};
-use perjury::net::{Address, CLIENTS, Mistreatment, Namespaces, Net, Proxies};
+use perjury::host::{Supervised, allowed};
+use perjury::net::{Address, CLIENTS, LinkFault, Namespaces, Net, Proxies};
 use perjury_nemesis::{Link, Node, Packets};
 
 use super::peer::PEER;
@@ -101,7 +100,7 @@ impl Stage {
 
     fn cut(&mut self, fault: u32, from: u16, to: u16) {
         self.net
-            .mistreat(fault, link(from, to), Mistreatment::Cut)
+            .mistreat(fault, link(from, to), LinkFault::Cut)
             .expect("possible");
     }
 
@@ -175,7 +174,7 @@ fn delays_delay(stage: &mut Stage) {
     };
     stage
         .net
-        .mistreat(1, link(1, 2), Mistreatment::Packets(packets))
+        .mistreat(1, link(1, 2), LinkFault::Packets(packets))
         .expect("possible");
     let begun = Instant::now();
     stage.ask(1, "send to-n2 late");
@@ -266,7 +265,7 @@ fn streams_have_no_packets_to_lose(stage: &mut Stage) {
         loss_percent: 5,
         ..Packets::default()
     };
-    let refused = stage.net.mistreat(1, link(1, 2), Mistreatment::Packets(packets));
+    let refused = stage.net.mistreat(1, link(1, 2), LinkFault::Packets(packets));
     assert!(refused.is_err_and(|why| why.contains("streams")));
 }
 
@@ -320,9 +319,9 @@ fn packets_are_lost_doubled_and_cut(stage: &mut Stage) {
         ..calm
     };
     for (how, expected) in [
-        (Mistreatment::Packets(half), 20..=80),
-        (Mistreatment::Packets(twice), 200..=200),
-        (Mistreatment::Cut, 0..=0),
+        (LinkFault::Packets(half), 20..=80),
+        (LinkFault::Packets(twice), 200..=200),
+        (LinkFault::Cut, 0..=0),
     ] {
         stage.net.mistreat(1, link(1, 2), how).expect("possible");
         let answers = answers(stage);

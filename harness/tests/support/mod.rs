@@ -27,8 +27,8 @@ pub struct Tally {
     pub errors: Vec<String>,
     pub inputs: Vec<String>,
     pub first_ok_ns: Option<u64>,
-    pub injected: Vec<(u32, Result<perjury_runner::Bite, String>)>,
-    pub healed: Vec<(u32, Result<perjury_runner::Bite, String>)>,
+    pub injected: Vec<(u32, Result<perjury_runner::FaultEffect, String>)>,
+    pub healed: Vec<(u32, Result<perjury_runner::FaultEffect, String>)>,
     pub died: Vec<(Node, String)>,
 }
 

@@ -1,6 +1,6 @@
 //! The nodes' own words, merged into one table on the control node's time.
 
-use perjury_nemesis::{Bend, Resolved};
+use perjury_nemesis::{ClockFault, Resolved};
 use perjury_runner::Notice;
 
 use crate::evidence::Evidence;
@@ -113,14 +113,14 @@ fn skew(evidence: &Evidence, node: &str, at: u64) -> String {
         });
     let told: Vec<String> = bends
         .map(|(bend, since)| match bend {
-            Bend::Jump { offset_ms } => format!("{offset_ms:+} ms"),
-            Bend::Drift { rate_ppm } => {
+            ClockFault::Jump { offset_ms } => format!("{offset_ms:+} ms"),
+            ClockFault::Drift { rate_ppm } => {
                 let gained_ms = since as f64 / 1e6 * *rate_ppm as f64 / 1e6;
                 let percent = rate_ppm.unsigned_abs() as f64 / 1e4;
                 let pace = if *rate_ppm < 0 { "slow" } else { "fast" };
                 format!("{gained_ms:+.1} ms, {percent:.1} % {pace}")
             }
-            Bend::Strobe { offset_ms, .. } => format!("0 or {offset_ms:+} ms"),
+            ClockFault::Strobe { offset_ms, .. } => format!("0 or {offset_ms:+} ms"),
         })
         .collect();
     told.join("; ")

@@ -14,8 +14,8 @@ use perjury_nemesis::{Link, Node, Plan, Resolved};
 use perjury_results::{
     Evidence, Machine, NodeLog, Recovery, RunOutcome, SCHEMA, TestRecord, VerdictRecord, run_id,
 };
-use perjury_runner::{Bite, FaultRecord, Notice, Phase, View};
-use perjury_workloads::{Bites, Counts, Coverage};
+use perjury_runner::{FaultEffect, FaultRecord, Notice, Phase, View};
+use perjury_workloads::{Counts, Coverage, FaultCounts};
 
 pub const SECOND: u64 = 1_000_000_000;
 const MS: u64 = 1_000_000;
@@ -356,7 +356,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
             },
             injected_at: Some(round * 5 * SECOND + 2 * SECOND),
             healed_at: Some(round * 5 * SECOND + 4 * SECOND),
-            bite: Bite {
+            bite: FaultEffect {
                 bit: true,
                 links: Vec::new(),
                 evidence: "dropped 312 packets on 12 links".to_owned(),
@@ -447,7 +447,7 @@ fn coverage(sample: &Sample, history: &History, faults: &[FaultRecord]) -> Cover
         let count = faults.len() as u64;
         coverage.faults.insert(
             "partition".to_owned(),
-            Bites {
+            FaultCounts {
                 injected: count,
                 bit: count,
             },

@@ -2,7 +2,7 @@
 
 use crate::toy::Test;
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, Bite, Failure, Input, Options, Phase, View, exit};
+use perjury_runner::{Action, Answer, Failure, FaultEffect, Input, Options, Phase, View, exit};
 use rand::RngExt;
 
 const MS: u64 = 1_000_000;
@@ -11,7 +11,7 @@ const MS: u64 = 1_000_000;
 fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let id = rng.random_range(0..20);
     let node = Node(rng.random_range(0..8));
-    let bite = || Bite {
+    let bite = || FaultEffect {
         bit: true,
         links: Vec::new(),
         evidence: String::new(),

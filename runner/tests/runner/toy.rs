@@ -10,7 +10,7 @@ use std::sync::Arc;
 use perjury_checker::{Function, Value};
 use perjury_nemesis::{Link, Nemesis, Node, Plan, Resolved, plan, stream};
 use perjury_runner::{
-    Action, Answer, Attempt, Bite, Finished, Input, Notice, Options, Runner, Summary, View,
+    Action, Answer, Attempt, FaultEffect, Finished, Input, Notice, Options, Runner, Summary, View,
 };
 use perjury_workloads::{Call, build};
 use rand::RngExt;
@@ -293,7 +293,7 @@ impl Toy {
         match action {
             Action::Send(attempt) => self.send(attempt),
             Action::Inject { id, fault } => {
-                let bite = Bite {
+                let bite = FaultEffect {
                     bit: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
@@ -307,7 +307,7 @@ impl Toy {
             }
             Action::Heal { id } => {
                 self.faults.remove(&id);
-                let bite = Bite {
+                let bite = FaultEffect {
                     bit: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),

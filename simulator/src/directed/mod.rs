@@ -22,9 +22,8 @@ mod stage;
 
 use std::collections::BTreeMap;
 
-use perjury_systems::registry;
 use perjury_systems::replica::{Cluster, ConfigError, MutantCounts, NodeId};
-use perjury_systems::with_system;
+use perjury_systems::{registry, with_system};
 
 use crate::run::{Violation, checking};
 use crate::systems::{self, Simulated};
@@ -47,12 +46,12 @@ pub struct Schedule {
     pub settings: BTreeMap<String, String>,
     /// The planted bugs that it convicts, by their whole names; none for a control, which nobody must fail.
     pub convicts: Vec<String>,
-    steps: Vec<(usize, Step)>,
+    steps: Vec<(usize, Directive)>,
 }
 
 /// One step. Nodes are named n1, n2, ….
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Step {
+enum Directive {
     /// A timer runs out: `timer n1 election`.
     Timer(NodeId, String),
     /// Everything on the way is lost, the node campaigns, the others are asked and answer once, and what else was sent
@@ -94,7 +93,7 @@ enum Step {
     /// Healthy and connected, these nodes are a majority, and have to serve: `serve n2 n3`.
     Serve(Vec<NodeId>),
     /// Steps that are repeated: `repeat 3`, …, `end`.
-    Repeat(usize, Vec<(usize, Step)>),
+    Repeat(usize, Vec<(usize, Directive)>),
 }
 
 /// What came of playing a schedule.
@@ -198,10 +197,10 @@ fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Playe
     })
 }
 
-fn take<R: Simulated>(stage: &mut Stage<R>, steps: &[(usize, Step)]) -> Result<(), ConfigError> {
+fn take<R: Simulated>(stage: &mut Stage<R>, steps: &[(usize, Directive)]) -> Result<(), ConfigError> {
     for (line, step) in steps {
         match step {
-            Step::Repeat(times, steps) => {
+            Directive::Repeat(times, steps) => {
                 for _ in 0..*times {
                     take(stage, steps)?;
                 }

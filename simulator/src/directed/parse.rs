@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use perjury_systems::replica::NodeId;
 
-use super::{Schedule, Step};
+use super::{Directive, Schedule};
 
 /// The most nodes of a schedule.
 const MAX_NODES: u16 = 15;
@@ -24,10 +24,10 @@ impl fmt::Display for ScheduleError {
 impl std::error::Error for ScheduleError {}
 
 /// A repetition that has not ended.
-struct Open {
+struct OpenRepetition {
     line: usize,
     times: usize,
-    steps: Vec<(usize, Step)>,
+    steps: Vec<(usize, Directive)>,
 }
 
 impl FromStr for Schedule {
@@ -44,7 +44,7 @@ impl FromStr for Schedule {
             steps: Vec::new(),
         };
         // The repetitions that have not ended.
-        let mut open: Vec<Open> = Vec::new();
+        let mut open: Vec<OpenRepetition> = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
             let wrong = |problem: String| ScheduleError(format!("line {line}: {problem}"));
             let text = text.trim();
@@ -61,13 +61,13 @@ impl FromStr for Schedule {
                 continue;
             };
             match (*verb, rest) {
-                ("repeat", [times]) => open.push(Open {
+                ("repeat", [times]) => open.push(OpenRepetition {
                     line,
                     times: number(times).map_err(wrong)?,
                     steps: Vec::new(),
                 }),
                 ("end", []) => {
-                    let Some(Open {
+                    let Some(OpenRepetition {
                         line: began,
                         times,
                         steps,
@@ -78,7 +78,7 @@ impl FromStr for Schedule {
                     let place = open
                         .last_mut()
                         .map_or(&mut schedule.steps, |open| &mut open.steps);
-                    place.push((began, Step::Repeat(times, steps)));
+                    place.push((began, Directive::Repeat(times, steps)));
                 }
                 _ if header(&mut schedule, verb, rest).map_err(wrong)? => {}
                 _ => {
@@ -93,7 +93,7 @@ impl FromStr for Schedule {
                 }
             }
         }
-        if let Some(Open { line, .. }) = open.pop() {
+        if let Some(OpenRepetition { line, .. }) = open.pop() {
             return Err(ScheduleError(format!("line {line}: `repeat` without an `end`")));
         }
         if schedule.steps.is_empty() {
@@ -137,7 +137,7 @@ fn number<T: FromStr>(word: &str) -> Result<T, String> {
         .map_err(|_| format!("{word:?} is not a number, or too large a one"))
 }
 
-fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Step, String> {
+fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Directive, String> {
     let node = |word: &str| -> Result<NodeId, String> {
         word.strip_prefix('n')
             .and_then(|digits| digits.parse().ok())
@@ -147,31 +147,31 @@ fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Step, String> {
     };
     let some = |words: &[&str]| words.iter().map(|word| node(word)).collect::<Result<Vec<_>, _>>();
     Ok(match (verb, rest) {
-        ("timer", [who, name]) => Step::Timer(node(who)?, (*name).to_owned()),
-        ("elect", [who, voters @ ..]) => Step::Elect(node(who)?, some(voters)?),
-        ("beat", [who, others @ ..]) => Step::Beat(node(who)?, some(others)?),
-        ("deliver", [from, to]) => Step::Deliver(node(from)?, node(to)?, None),
-        ("deliver", [from, to, count]) => Step::Deliver(node(from)?, node(to)?, Some(number(count)?)),
-        ("hold", [from, to]) => Step::Hold(node(from)?, node(to)?),
-        ("release", [from, to]) => Step::Release(node(from)?, node(to)?),
-        ("lose", []) => Step::Lose(None),
-        ("lose", [from, to]) => Step::Lose(Some((node(from)?, node(to)?))),
-        ("write", [at, key, value]) => Step::Write(node(at)?, (*key).to_owned(), number(value)?),
-        ("read", [at, key]) => Step::Read(node(at)?, (*key).to_owned()),
-        ("join", [at, who]) => Step::Join(node(at)?, node(who)?),
-        ("leave", [at, who]) => Step::Leave(node(at)?, node(who)?),
-        ("replace", [at, leaves, joins]) => Step::Replace(node(at)?, node(leaves)?, node(joins)?),
-        ("kill", [who]) => Step::Kill(node(who)?, 0),
-        ("kill", [who, keeps]) => Step::Kill(node(who)?, number(keeps)?),
-        ("start", [who]) => Step::Start(node(who)?),
-        ("wipe", [who]) => Step::Wipe(node(who)?),
-        ("hold-disk", [who]) => Step::HoldDisk(node(who)?),
-        ("sync", [who]) => Step::Sync(node(who)?),
-        ("expect", [who, "leads"]) => Step::ExpectLeader(node(who)?),
+        ("timer", [who, name]) => Directive::Timer(node(who)?, (*name).to_owned()),
+        ("elect", [who, voters @ ..]) => Directive::Elect(node(who)?, some(voters)?),
+        ("beat", [who, others @ ..]) => Directive::Beat(node(who)?, some(others)?),
+        ("deliver", [from, to]) => Directive::Deliver(node(from)?, node(to)?, None),
+        ("deliver", [from, to, count]) => Directive::Deliver(node(from)?, node(to)?, Some(number(count)?)),
+        ("hold", [from, to]) => Directive::Hold(node(from)?, node(to)?),
+        ("release", [from, to]) => Directive::Release(node(from)?, node(to)?),
+        ("lose", []) => Directive::Lose(None),
+        ("lose", [from, to]) => Directive::Lose(Some((node(from)?, node(to)?))),
+        ("write", [at, key, value]) => Directive::Write(node(at)?, (*key).to_owned(), number(value)?),
+        ("read", [at, key]) => Directive::Read(node(at)?, (*key).to_owned()),
+        ("join", [at, who]) => Directive::Join(node(at)?, node(who)?),
+        ("leave", [at, who]) => Directive::Leave(node(at)?, node(who)?),
+        ("replace", [at, leaves, joins]) => Directive::Replace(node(at)?, node(leaves)?, node(joins)?),
+        ("kill", [who]) => Directive::Kill(node(who)?, 0),
+        ("kill", [who, keeps]) => Directive::Kill(node(who)?, number(keeps)?),
+        ("start", [who]) => Directive::Start(node(who)?),
+        ("wipe", [who]) => Directive::Wipe(node(who)?),
+        ("hold-disk", [who]) => Directive::HoldDisk(node(who)?),
+        ("sync", [who]) => Directive::Sync(node(who)?),
+        ("expect", [who, "leads"]) => Directive::ExpectLeader(node(who)?),
         ("serve", [first, others @ ..]) => {
             let mut majority = vec![node(first)?];
             majority.extend(some(others)?);
-            Step::Serve(majority)
+            Directive::Serve(majority)
         }
         _ => return Err(format!("no step reads `{verb} {}`; {STEPS}", rest.join(" "))),
     })

@@ -17,7 +17,7 @@ use perjury_systems::replica::{
 };
 use perjury_workloads::Call;
 
-use super::Step;
+use super::Directive;
 use crate::environment::calls;
 use crate::run::Violation;
 use crate::systems::Simulated;
@@ -52,7 +52,7 @@ struct Packet<R: Replica> {
 }
 
 /// A request that was not answered.
-struct Open {
+struct PendingRequest {
     call: Option<Call>,
     node: NodeId,
     process: u64,
@@ -70,7 +70,7 @@ pub(super) struct Stage<R: Simulated> {
     unserved: Option<Vec<NodeId>>,
     now: Duration,
     requests: u64,
-    open: BTreeMap<RequestId, Open>,
+    open: BTreeMap<RequestId, PendingRequest>,
     answered: Vec<RequestId>,
     events: Vec<Recorded>,
     keys: Vec<Arc<str>>,
@@ -114,14 +114,14 @@ impl<R: Simulated> Stage<R> {
     ///
     /// # Errors
     /// Why it cannot be taken.
-    pub(super) fn take(&mut self, step: &Step) -> Result<(), String> {
+    pub(super) fn take(&mut self, step: &Directive) -> Result<(), String> {
         match step {
-            Step::Timer(node, name) => {
+            Directive::Timer(node, name) => {
                 let timer =
                     R::timer(name).ok_or_else(|| format!("{} has no timer called {name:?}", R::NAME))?;
                 self.fire(*node, timer);
             }
-            Step::Elect(node, voters) => {
+            Directive::Elect(node, voters) => {
                 self.net.clear();
                 self.campaign(*node)?;
                 for voter in voters {
@@ -130,7 +130,7 @@ impl<R: Simulated> Stage<R> {
                 }
                 self.net.clear();
             }
-            Step::Beat(node, others) => {
+            Directive::Beat(node, others) => {
                 let heartbeat = R::timer("heartbeat")
                     .ok_or_else(|| format!("{} has no timer called \"heartbeat\"", R::NAME))?;
                 self.fire(*node, heartbeat);
@@ -138,54 +138,54 @@ impl<R: Simulated> Stage<R> {
                 all.push(*node);
                 self.settle(&all);
             }
-            Step::Deliver(from, to, count) => self.deliver(*from, *to, *count),
-            Step::Hold(from, to) => {
+            Directive::Deliver(from, to, count) => self.deliver(*from, *to, *count),
+            Directive::Hold(from, to) => {
                 let taken = self.off(*from, *to, None);
                 self.held.extend(taken);
             }
-            Step::Release(from, to) => {
+            Directive::Release(from, to) => {
                 let (released, held) = std::mem::take(&mut self.held)
                     .into_iter()
                     .partition(|packet| (packet.from, packet.to) == (*from, *to));
                 self.held = held;
                 self.hand(released);
             }
-            Step::Lose(None) => self.net.clear(),
-            Step::Lose(Some((from, to))) => drop(self.off(*from, *to, None)),
-            Step::Write(node, key, value) => {
+            Directive::Lose(None) => self.net.clear(),
+            Directive::Lose(Some((from, to))) => drop(self.off(*from, *to, None)),
+            Directive::Write(node, key, value) => {
                 self.call(*node, Function::Write, key, Value::Int(*value))?;
             }
-            Step::Read(node, key) => {
+            Directive::Read(node, key) => {
                 self.call(*node, Function::Read, key, Value::Nil)?;
             }
-            Step::Join(node, who) => self.reconfigure(*node, Reconfigure::Join(*who)),
-            Step::Leave(node, who) => self.reconfigure(*node, Reconfigure::Leave(*who)),
-            Step::Replace(node, leaves, joins) => {
+            Directive::Join(node, who) => self.reconfigure(*node, Reconfigure::Join(*who)),
+            Directive::Leave(node, who) => self.reconfigure(*node, Reconfigure::Leave(*who)),
+            Directive::Replace(node, leaves, joins) => {
                 let (leaves, joins) = (*leaves, *joins);
                 self.reconfigure(*node, Reconfigure::Replace { leaves, joins });
             }
-            Step::Kill(node, keeps) => self.kill(*node, *keeps),
-            Step::Start(node) => self.start(*node),
-            Step::Wipe(node) => {
+            Directive::Kill(node, keeps) => self.kill(*node, *keeps),
+            Directive::Start(node) => self.start(*node),
+            Directive::Wipe(node) => {
                 self.kill(*node, 0);
                 self.watch.wiped(*node);
                 self.machine(*node).durable = Durable::default();
             }
-            Step::HoldDisk(node) => self.machine(*node).prompt = false,
-            Step::Sync(node) => self.sync(*node),
-            Step::ExpectLeader(node) => {
+            Directive::HoldDisk(node) => self.machine(*node).prompt = false,
+            Directive::Sync(node) => self.sync(*node),
+            Directive::ExpectLeader(node) => {
                 if !self.leads(*node) {
                     let last = self.told.len().saturating_sub(12);
                     let told = self.told[last..].join("\n  ");
                     return Err(format!("{node} does not lead; before that:\n  {told}"));
                 }
             }
-            Step::Serve(nodes) => {
+            Directive::Serve(nodes) => {
                 if !self.serves(nodes)? {
                     self.unserved.get_or_insert_with(|| nodes.clone());
                 }
             }
-            Step::Repeat(..) => return Err("a repetition is no single step".to_owned()),
+            Directive::Repeat(..) => return Err("a repetition is no single step".to_owned()),
         }
         Ok(())
     }
@@ -476,7 +476,7 @@ impl<R: Simulated> Stage<R> {
             self.record(process, node, EventKind::Invoke, call, call.value.clone(), None);
         }
         let down = self.machine(node).driver.is_none();
-        self.open.insert(id, Open { call, node, process });
+        self.open.insert(id, PendingRequest { call, node, process });
         if down {
             let error = "connection-refused".into();
             self.answer(id, Answer::Unavailable { error, leader: None });
@@ -498,7 +498,7 @@ impl<R: Simulated> Stage<R> {
     }
 
     fn answer(&mut self, id: RequestId, answer: Answer) {
-        let Some(Open {
+        let Some(PendingRequest {
             call: Some(call),
             node,
             process,

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::{Node, Resolved};
-use perjury_runner::{Bite, Phase};
+use perjury_runner::{FaultEffect, Phase};
 use perjury_systems::api::{Command, Failure, Reconfigure, Request, Response};
 use perjury_systems::replica::{NodeId, Replica};
 
@@ -128,7 +128,7 @@ impl<R: Replica> Environment<R> {
                 let evidence = format!("{} out of the cluster", counted(left as u64, "node"));
                 self.healed(
                     fault,
-                    Ok(Bite {
+                    Ok(FaultEffect {
                         bit: left > 0,
                         links: Vec::new(),
                         evidence,
@@ -142,7 +142,7 @@ impl<R: Replica> Environment<R> {
                 let evidence = format!("{} left the cluster", counted(left as u64, "node"));
                 self.injected(
                     fault,
-                    Ok(Bite {
+                    Ok(FaultEffect {
                         bit: left > 0,
                         links: Vec::new(),
                         evidence,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use perjury_checker::{Function, Key, Quorum, Tag, Value};
 use perjury_nemesis::Node;
 use perjury_runner::Answer;
-use perjury_systems::api::{self, Command, Failure, MicroOp, Request, Response, Session, Wish};
+use perjury_systems::api::{self, Command, Failure, MicroOp, Request, RequestOptions, Response, Session};
 use perjury_systems::replica::NodeId;
 use perjury_workloads::Call;
 
@@ -52,15 +52,19 @@ pub(crate) fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Re
     Ok(Request {
         session: session.map(|(client, sequence)| Session { client, sequence }),
         command,
-        wish: if reads { since(seen) } else { Wish::default() },
+        wish: if reads {
+            since(seen)
+        } else {
+            RequestOptions::default()
+        },
     })
 }
 
 /// Nothing older than what the client has seen, if it has seen anything.
-fn since(seen: u64) -> Wish {
-    Wish {
+fn since(seen: u64) -> RequestOptions {
+    RequestOptions {
         seen: Some(seen).filter(|seen| *seen > 0),
-        ..Wish::default()
+        ..RequestOptions::default()
     }
 }
 

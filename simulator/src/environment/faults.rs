@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use perjury_nemesis::{Bend, Crash, Defect, Node, Resolved};
-use perjury_runner::Bite;
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Node, Resolved};
+use perjury_runner::FaultEffect;
 use perjury_systems::replica::Replica;
 
 use super::{Alarm, Environment};
@@ -59,7 +59,7 @@ impl Active {
 impl<R: Replica> Environment<R> {
     pub(super) fn inject(&mut self, id: u32, fault: Resolved) {
         let mut active = Active::new(fault.clone());
-        let mut told = Some(Bite::default());
+        let mut told = Some(FaultEffect::default());
         match fault {
             Resolved::Cut { links } => {
                 for link in links {
@@ -89,9 +89,9 @@ impl<R: Replica> Environment<R> {
             Resolved::Disk { nodes, defect } => {
                 for node in nodes {
                     match defect {
-                        Defect::Slow { fsync_ms } => self.world.slow_disk(node, fsync_ms * MILLISECOND),
-                        Defect::Full => self.world.fill_disk(node, true),
-                        Defect::FlippedBit => active.hits += u64::from(self.world.rot_disk(node)),
+                        DiskFault::Slow { fsync_ms } => self.world.slow_disk(node, fsync_ms * MILLISECOND),
+                        DiskFault::Full => self.world.fill_disk(node, true),
+                        DiskFault::FlippedBit => active.hits += u64::from(self.world.rot_disk(node)),
                     }
                 }
             }
@@ -207,13 +207,13 @@ impl<R: Replica> Environment<R> {
 
     pub(super) fn heal(&mut self, id: u32) {
         let Some(active) = self.active.get_mut(&id) else {
-            self.healed(id, Ok(Bite::default()));
+            self.healed(id, Ok(FaultEffect::default()));
             return;
         };
         active.healing = true;
         let bite = match active.fault.clone() {
             Resolved::Cut { links } | Resolved::Packets { links, .. } => {
-                let mut hit = Bite::default();
+                let mut hit = FaultEffect::default();
                 let mut sum = 0;
                 for link in links {
                     let count = self.world.hits(id, link);
@@ -248,9 +248,9 @@ impl<R: Replica> Environment<R> {
                     steps += self.world.mend(*node);
                 }
                 let how = match bend {
-                    Bend::Jump { .. } => "jumped",
-                    Bend::Drift { .. } => "drifted",
-                    Bend::Strobe { .. } => "flipped",
+                    ClockFault::Jump { .. } => "jumped",
+                    ClockFault::Drift { .. } => "drifted",
+                    ClockFault::Strobe { .. } => "flipped",
                 };
                 bite(steps > 0, format!("{steps} steps by clocks that had {how}"))
             }
@@ -275,14 +275,14 @@ impl<R: Replica> Environment<R> {
         self.healed(id, Ok(bite));
     }
 
-    fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: Defect) {
+    fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault) {
         let mut slow = 0;
         let mut down = BTreeSet::new();
         for node in nodes {
             match defect {
-                Defect::Slow { .. } => slow += self.world.hasten_disk(node),
-                Defect::Full => self.world.fill_disk(node, false),
-                Defect::FlippedBit => self.world.restore_disk(node),
+                DiskFault::Slow { .. } => slow += self.world.hasten_disk(node),
+                DiskFault::Full => self.world.fill_disk(node, false),
+                DiskFault::FlippedBit => self.world.restore_disk(node),
             }
             if defect.stops() && !self.world.is_up(node) && !self.world.is_dead(node) {
                 down.insert(node);
@@ -292,10 +292,10 @@ impl<R: Replica> Environment<R> {
             return;
         };
         match defect {
-            Defect::Slow { .. } => active.hits = slow,
-            Defect::Full => active.hits = down.len() as u64,
+            DiskFault::Slow { .. } => active.hits = slow,
+            DiskFault::Full => active.hits = down.len() as u64,
             // It was counted when it was damaged.
-            Defect::FlippedBit => {}
+            DiskFault::FlippedBit => {}
         }
         active.down = down;
         self.start_again(id);
@@ -341,8 +341,8 @@ impl<R: Replica> Environment<R> {
     }
 }
 
-fn bite(bit: bool, evidence: String) -> Bite {
-    Bite {
+fn bite(bit: bool, evidence: String) -> FaultEffect {
+    FaultEffect {
         bit,
         links: Vec::new(),
         evidence,
@@ -358,16 +358,16 @@ pub(super) fn counted(number: u64, one: &str) -> String {
     }
 }
 
-fn disk_bite(hits: u64, defect: Defect) -> Bite {
+fn disk_bite(hits: u64, defect: DiskFault) -> FaultEffect {
     let evidence = match defect {
-        Defect::Slow { .. } => format!("{} took longer", counted(hits, "fsync")),
-        Defect::Full => format!("{} stopped for want of space on disk", counted(hits, "node")),
-        Defect::FlippedBit => format!("a bit flipped in {}", counted(hits, "log")),
+        DiskFault::Slow { .. } => format!("{} took longer", counted(hits, "fsync")),
+        DiskFault::Full => format!("{} stopped for want of space on disk", counted(hits, "node")),
+        DiskFault::FlippedBit => format!("a bit flipped in {}", counted(hits, "log")),
     };
     bite(hits > 0, evidence)
 }
 
-fn kill_bite(active: &Active) -> Bite {
+fn kill_bite(active: &Active) -> FaultEffect {
     let has_to_lose = matches!(
         active.fault,
         Resolved::Kill {

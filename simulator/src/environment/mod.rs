@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::{Discriminant, discriminant};
 
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, Attempt, Bite, Input, Notice, Phase, Runner, View};
+use perjury_runner::{Action, Answer, Attempt, FaultEffect, Input, Notice, Phase, Runner, View};
 use perjury_systems::api::{Command, Request, Response};
 use perjury_systems::breach::Breach;
 use perjury_systems::replica::{NodeId, Promise, Replica};
@@ -74,7 +74,7 @@ pub(crate) enum Alarm {
 
 /// A request that was not answered yet.
 #[derive(Debug)]
-struct Open {
+struct PendingRequest {
     call: Call,
     way: Way,
 }
@@ -103,7 +103,7 @@ pub(crate) struct Environment<R: Replica> {
     pipelines: bool,
     /// How many replicas are to store and to answer, if requests say so.
     quorums: Option<(u16, u16)>,
-    open: FxHashMap<u64, Open>,
+    open: FxHashMap<u64, PendingRequest>,
     patience: Patience,
     active: BTreeMap<u32, Active>,
     /// Those that are members from the start.
@@ -309,7 +309,7 @@ impl<R: Replica> Environment<R> {
             };
             let now = self.world.now();
             if let Some(turn_log) = &mut self.world.turn_log {
-                turn_log.told(now, &input);
+                turn_log.record_input(now, &input);
             }
             let mut actions = std::mem::take(&mut self.actions);
             self.runner.step(now, input, &mut actions);
@@ -573,14 +573,14 @@ impl<R: Replica> Environment<R> {
                 }
             }
         }
-        self.open.insert(id, Open { call, way });
+        self.open.insert(id, PendingRequest { call, way });
     }
 
-    fn injected(&mut self, id: u32, result: Result<Bite, String>) {
+    fn injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.inputs.push_back(Input::Injected { id, result });
     }
 
-    fn healed(&mut self, id: u32, result: Result<Bite, String>) {
+    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.inputs.push_back(Input::Healed { id, result });
     }
 }

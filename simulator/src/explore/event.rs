@@ -2,7 +2,7 @@
 
 /// An event that can happen to a node, in 32 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum NodeEvent {
     /// This message arrives.
     Message(u32),
     /// This timer runs out.
@@ -17,25 +17,25 @@ pub(super) enum What {
 
 const KIND: u32 = 28;
 
-impl What {
+impl NodeEvent {
     pub(super) fn number(self) -> u32 {
         match self {
-            What::Message(message) => message,
-            What::Timer(timer) => 1 << KIND | timer,
-            What::Request(operation, attempt) => 2 << KIND | operation << 8 | u32::from(attempt),
-            What::Sync => 3 << KIND,
-            What::Crash(kept) => 4 << KIND | kept,
+            NodeEvent::Message(message) => message,
+            NodeEvent::Timer(timer) => 1 << KIND | timer,
+            NodeEvent::Request(operation, attempt) => 2 << KIND | operation << 8 | u32::from(attempt),
+            NodeEvent::Sync => 3 << KIND,
+            NodeEvent::Crash(kept) => 4 << KIND | kept,
         }
     }
 
     pub(super) fn of(number: u32) -> Self {
         let rest = number & ((1 << KIND) - 1);
         match number >> KIND {
-            0 => What::Message(rest),
-            1 => What::Timer(rest),
-            2 => What::Request(rest >> 8, rest as u8),
-            3 => What::Sync,
-            _ => What::Crash(rest),
+            0 => NodeEvent::Message(rest),
+            1 => NodeEvent::Timer(rest),
+            2 => NodeEvent::Request(rest >> 8, rest as u8),
+            3 => NodeEvent::Sync,
+            _ => NodeEvent::Crash(rest),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use perjury_systems::breach::Breach;
 
-use super::event::What;
+use super::event::NodeEvent;
 use super::machine::{Glimpse, Machine};
 use super::system::{Explored, Observed};
 use super::tables::{Asymmetric, MOST_NODES, NONE, Tables, node_id, pair};
@@ -72,7 +72,7 @@ impl<R: Explored> Tables<R> {
     /// Judges a step and its images.
     fn judge_all(&mut self, shared: u32, outcome: u32, locals: &[u32]) -> Result<Judged, Asymmetric> {
         let one = &self.outcomes[outcome as usize];
-        let (local, what) = (one.local, What::of(one.what));
+        let (local, what) = (one.local, NodeEvent::of(one.what));
         let count = self.symmetry.len();
         let mut numbers = Vec::with_capacity(count);
         for permutation in 0..count {
@@ -97,7 +97,7 @@ impl<R: Explored> Tables<R> {
     }
 
     /// What there is to be seen of a step. The same ones are judged again and again, each time after another past.
-    fn glimpses(&mut self, local: u32, what: What) -> Rc<[Glimpse<R>]> {
+    fn glimpses(&mut self, local: u32, what: NodeEvent) -> Rc<[Glimpse<R>]> {
         let key = pair(local, what.number());
         if let Some(known) = self.recent.get(&key) {
             return Rc::clone(known);

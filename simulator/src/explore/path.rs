@@ -2,30 +2,30 @@
 
 use std::fmt::{Debug, Write};
 
-use super::event::What;
-use super::search::{Search, Step};
+use super::event::NodeEvent;
+use super::search::{Search, Transition};
 use super::system::Explored;
 use super::tables::node_id;
 use crate::spoken::spoken as words;
 
 /// Every step of a path.
-pub(super) fn told<R: Explored>(search: &Search<R>, path: &[Step]) -> Vec<String> {
+pub(super) fn told<R: Explored>(search: &Search<R>, path: &[Transition]) -> Vec<String> {
     path.iter().map(|step| sentence(search, step)).collect()
 }
 
 /// What happens to the node, what it does, what it sends, and what it answers.
-fn sentence<R: Explored>(search: &Search<R>, step: &Step) -> String {
+fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
     let tables = &search.tables;
     let me = node_id(step.node);
     let mut text = match step.what {
-        What::Message(message) => {
+        NodeEvent::Message(message) => {
             let sent = &tables.messages[message as usize];
             let from = node_id(usize::from(sent.from));
             let again = if step.again { ", and will once more" } else { "" };
             format!("{me} receives from {from}: {}{again}", spoken(&sent.message))
         }
-        What::Timer(_) => format!("{me}: {}", tables.timer_name(step.what)),
-        What::Request(operation, attempt) => {
+        NodeEvent::Timer(_) => format!("{me}: {}", tables.timer_name(step.what)),
+        NodeEvent::Request(operation, attempt) => {
             let call = tables.clients.call(operation as usize);
             let again = if attempt > 0 { " again" } else { "" };
             format!(
@@ -35,8 +35,8 @@ fn sentence<R: Explored>(search: &Search<R>, step: &Step) -> String {
                 call.value
             )
         }
-        What::Sync => format!("{me} fsyncs"),
-        What::Crash(kept) => {
+        NodeEvent::Sync => format!("{me} fsyncs"),
+        NodeEvent::Crash(kept) => {
             let lost = match kept {
                 0 => "nothing",
                 1 => "one write",

@@ -3,7 +3,7 @@
 use perjury_systems::replica::ConfigError;
 
 use super::bounds::{Counted, Disk, Spent};
-use super::event::What;
+use super::event::NodeEvent;
 use super::machine::World;
 use super::symmetry::Symmetry;
 use super::system::Explored;
@@ -37,11 +37,11 @@ impl State {
 
 /// One step from a state.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct Transition {
     /// The node to which something happens.
     pub(super) node: usize,
     /// What happens.
-    pub(super) what: What,
+    pub(super) what: NodeEvent,
     /// The message stays on its way, to be delivered again.
     pub(super) again: bool,
     pub(super) outcome: u32,
@@ -74,7 +74,7 @@ pub(super) struct Search<R: Explored> {
     /// Invariants are not asked.
     black_box: bool,
     /// The steps from the state that is being left.
-    found: Vec<Step>,
+    found: Vec<Transition>,
 }
 
 impl<R: Explored> Search<R> {
@@ -193,7 +193,11 @@ impl<R: Explored> Search<R> {
     }
 
     /// Every step from a state that changes anything.
-    pub(super) fn steps_from(&mut self, state: &State, found: &mut Vec<Step>) -> Result<(), Asymmetric> {
+    pub(super) fn steps_from(
+        &mut self,
+        state: &State,
+        found: &mut Vec<Transition>,
+    ) -> Result<(), Asymmetric> {
         found.clear();
         let nodes = self.tables.nodes;
         let counted = Counted(state.words[State::counted(nodes)]);
@@ -207,24 +211,24 @@ impl<R: Explored> Search<R> {
                     continue;
                 }
                 let rest = self.tables.without(inbox, place);
-                let what = What::Message(message);
+                let what = NodeEvent::Message(message);
                 self.try_step(state, node, (what, rest), None, found)?;
                 self.try_step(state, node, (what, inbox), Some(Spent::Duplicates), found)?;
             }
             for place in 0..self.tables.timers(local).len() {
                 let (timer, spent) = self.tables.timers(local)[place];
-                self.try_step(state, node, (What::Timer(timer), inbox), Some(spent), found)?;
+                self.try_step(state, node, (NodeEvent::Timer(timer), inbox), Some(spent), found)?;
             }
             let unsynced = u32::from(self.tables.locals[local as usize].unsynced);
             if unsynced > 0 && self.tables.world.bounds.disk == Disk::Later {
-                self.try_step(state, node, (What::Sync, inbox), None, found)?;
+                self.try_step(state, node, (NodeEvent::Sync, inbox), None, found)?;
             }
             if self.left(counted, Spent::Crashes) {
                 for kept in 0..=unsynced {
                     self.try_step(
                         state,
                         node,
-                        (What::Crash(kept), inbox),
+                        (NodeEvent::Crash(kept), inbox),
                         Some(Spent::Crashes),
                         found,
                     )?;
@@ -233,7 +237,7 @@ impl<R: Explored> Search<R> {
             for operation in 0..self.tables.clients.operations() {
                 if let Some(attempts) = self.tables.clients.attempts(counted.clients(), operation) {
                     let again = (attempts > 0).then_some(Spent::Resends);
-                    let what = What::Request(operation as u32, attempts);
+                    let what = NodeEvent::Request(operation as u32, attempts);
                     self.try_step(state, node, (what, inbox), again, found)?;
                 }
             }
@@ -251,9 +255,9 @@ impl<R: Explored> Search<R> {
         &mut self,
         state: &State,
         node: usize,
-        (what, inbox): (What, u32),
+        (what, inbox): (NodeEvent, u32),
         spent: Option<Spent>,
-        found: &mut Vec<Step>,
+        found: &mut Vec<Transition>,
     ) -> Result<(), Asymmetric> {
         let nodes = self.tables.nodes;
         let mut counted = Counted(state.words[State::counted(nodes)]);
@@ -293,7 +297,7 @@ impl<R: Explored> Search<R> {
             counted = counted.with_clients(clients);
         }
         next.words[State::counted(nodes)] = counted.0;
-        found.push(Step {
+        found.push(Transition {
             node,
             what,
             again: spent == Some(Spent::Duplicates),
@@ -371,7 +375,7 @@ impl<R: Explored> Search<R> {
 
     /// The steps from the first state to what a step from state `last` breaks, in names that stay the same on the
     /// way.
-    pub(super) fn path(&mut self, last: u32) -> Result<Vec<Step>, Asymmetric> {
+    pub(super) fn path(&mut self, last: u32) -> Result<Vec<Transition>, Asymmetric> {
         let mut way = vec![last];
         while let Some(number) = way.last().filter(|number| **number > 0) {
             way.push(self.visited.parent(*number));

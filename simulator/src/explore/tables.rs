@@ -17,7 +17,7 @@ use rustc_hash::FxHashMap;
 
 use super::bounds::Spent;
 use super::clients::{Seen, Table, Told};
-use super::event::What;
+use super::event::NodeEvent;
 use super::judging::Judged;
 use super::machine::{Glimpse, Happens, Machine, Stepped, World};
 use super::slices::Slices;
@@ -215,7 +215,7 @@ impl<R: Explored> Tables<R> {
                 .iter()
                 .map(|image| Machine::boot(&self.world, node_id(*image)))
                 .collect();
-            let first = self.admit((NONE, What::Sync), &images, steps)?;
+            let first = self.admit((NONE, NodeEvent::Sync), &images, steps)?;
             for (permutation, image) in images.into_iter().enumerate() {
                 boots[image] = first + permutation as u32;
             }
@@ -225,7 +225,7 @@ impl<R: Explored> Tables<R> {
 
     /// What follows when something happens to a node.
     #[inline]
-    pub(super) fn follow(&mut self, local: u32, what: What) -> Result<u32, Asymmetric> {
+    pub(super) fn follow(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
         if self.memo
             && let Some(known) = self.outcome_of.get(&pair(local, what.number()))
         {
@@ -234,7 +234,7 @@ impl<R: Explored> Tables<R> {
         self.compute(local, what)
     }
 
-    fn compute(&mut self, local: u32, what: What) -> Result<u32, Asymmetric> {
+    fn compute(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
         let node = usize::from(self.locals[local as usize].node);
         let mut images = Vec::with_capacity(self.symmetry.len());
         let mut steps = Vec::with_capacity(self.symmetry.len());
@@ -247,36 +247,36 @@ impl<R: Explored> Tables<R> {
         self.admit((local, what), &images, steps)
     }
 
-    pub(super) fn image_of(&self, what: What, permutation: usize) -> What {
+    pub(super) fn image_of(&self, what: NodeEvent, permutation: usize) -> NodeEvent {
         match what {
-            What::Message(message) => {
-                What::Message(self.message_images[message as usize * self.symmetry.len() + permutation])
+            NodeEvent::Message(message) => {
+                NodeEvent::Message(self.message_images[message as usize * self.symmetry.len() + permutation])
             }
             other => other,
         }
     }
 
-    pub(super) fn happens(&self, what: What) -> Happens<R> {
+    pub(super) fn happens(&self, what: NodeEvent) -> Happens<R> {
         match what {
-            What::Message(message) => {
+            NodeEvent::Message(message) => {
                 let sent = &self.messages[message as usize];
                 Happens::Message(node_id(usize::from(sent.from)), sent.message.clone())
             }
-            What::Timer(timer) => {
+            NodeEvent::Timer(timer) => {
                 let found = self.timers.iter().find(|(_, number)| **number == timer);
                 Happens::Timer(*found.expect("it was numbered").0)
             }
-            What::Request(operation, attempt) => {
+            NodeEvent::Request(operation, attempt) => {
                 let (id, request) = self.clients.request(operation as usize, attempt);
                 Happens::Request(id, request)
             }
-            What::Sync => Happens::Sync,
-            What::Crash(kept) => Happens::Crash(kept as usize),
+            NodeEvent::Sync => Happens::Sync,
+            NodeEvent::Crash(kept) => Happens::Crash(kept as usize),
         }
     }
 
     /// Computes what follows.
-    pub(super) fn step(&self, local: u32, what: What) -> Stepped<R> {
+    pub(super) fn step(&self, local: u32, what: NodeEvent) -> Stepped<R> {
         let me = node_id(usize::from(self.locals[local as usize].node));
         self.machines[local as usize].step(&self.world, me, self.happens(what))
     }
@@ -285,12 +285,12 @@ impl<R: Explored> Tables<R> {
     /// first outcome; those of the images follow.
     fn admit(
         &mut self,
-        (local, what): (u32, What),
+        (local, what): (u32, NodeEvent),
         nodes: &[usize],
         steps: Vec<Stepped<R>>,
     ) -> Result<u32, Asymmetric> {
         let mut seen = Vec::new();
-        if let What::Request(operation, _) = what {
+        if let NodeEvent::Request(operation, _) = what {
             seen.push(Seen::Sent(operation as usize));
         }
         let answers = |step: &Stepped<R>| -> Vec<Seen> {
@@ -530,11 +530,11 @@ impl<R: Explored> Tables<R> {
     /// Computes an outcome again, to see what the node did.
     pub(super) fn again(&self, outcome: u32) -> Stepped<R> {
         let Outcome { local, what, .. } = self.outcomes[outcome as usize];
-        self.step(local, What::of(what))
+        self.step(local, NodeEvent::of(what))
     }
 
     /// A timer's name, in words.
-    pub(super) fn timer_name(&self, what: What) -> String {
+    pub(super) fn timer_name(&self, what: NodeEvent) -> String {
         match self.happens(what) {
             Happens::Timer(timer) => format!("the {timer:?} timer runs out").replace("Timer::", ""),
             _ => String::new(),

@@ -10,8 +10,8 @@ mod written;
 
 use perjury_systems::replica::ConfigError;
 
-use crate::run::{Outcome, Violation, Wanted, run};
-use crate::script::Blow;
+use crate::run::{Outcome, RunOptions, Violation, run};
+use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
 
 /// How much may be spent.
@@ -51,7 +51,10 @@ impl Size {
     /// The size of a run.
     pub fn of(setup: &Setup, outcome: &Outcome) -> Self {
         let written = setup.script.as_ref().map_or(0, |script| {
-            let starts = script.mishaps.iter().filter(|mishap| mishap.what == Blow::Start);
+            let starts = script
+                .mishaps
+                .iter()
+                .filter(|mishap| mishap.what == ScriptedFaultKind::Start);
             script.requests.len() + script.mishaps.len() - starts.count()
         });
         Size {
@@ -95,9 +98,9 @@ pub fn shrink(
     stop: &dyn Fn() -> bool,
     progress: &mut dyn FnMut(u64, &Size),
 ) -> Result<Option<Shrunk>, ConfigError> {
-    let wanted = Wanted {
+    let wanted = RunOptions {
         invariants,
-        ..Wanted::default()
+        ..RunOptions::default()
     };
     let outcome = run(setup, &wanted)?;
     let Some(violation) = outcome.violations.first() else {
@@ -144,7 +147,7 @@ struct Shrinker<'a> {
     property: String,
     setup: Setup,
     outcome: Outcome,
-    wanted: Wanted,
+    wanted: RunOptions,
     effort: Effort,
     runs: u64,
     events: u64,

@@ -8,8 +8,8 @@ use perjury_workloads::Call;
 
 use super::Shrinker;
 use super::ddmin::ddmin;
-use crate::run::{Outcome, Violation, Wanted, run};
-use crate::script::{Asked, Delivery, Firing, Mishap, Script};
+use crate::run::{Outcome, RunOptions, Violation, run};
+use crate::script::{Asked, Delivery, Firing, Script, ScriptedFault};
 use crate::setup::Setup;
 use crate::world::{Strike, Weather};
 
@@ -24,7 +24,7 @@ enum Item {
     Timer(usize),
     Delivery(usize),
     Operation(usize),
-    Mishap(usize),
+    ScriptedFault(usize),
     Request(usize),
     Fault(u32),
     Trigger(usize),
@@ -65,7 +65,7 @@ impl Shrinker<'_> {
         if !needs_no_peace {
             return false;
         }
-        let wanted = Wanted {
+        let wanted = RunOptions {
             recording: true,
             ..self.wanted
         };
@@ -256,7 +256,7 @@ fn items(setup: &Setup) -> Vec<Item> {
     items.extend(
         (0..)
             .zip(&script.mishaps)
-            .map(|(place, one)| (one.at_ns, Item::Mishap(place))),
+            .map(|(place, one)| (one.at_ns, Item::ScriptedFault(place))),
     );
     items.extend(
         (0..)
@@ -282,7 +282,9 @@ fn without(setup: &Setup, gone: &BTreeSet<Item>) -> Setup {
         script.operations = kept(&script.operations, |place| {
             !gone.contains(&Item::Operation(place))
         });
-        script.mishaps = kept(&script.mishaps, |place| !gone.contains(&Item::Mishap(place)));
+        script.mishaps = kept(&script.mishaps, |place| {
+            !gone.contains(&Item::ScriptedFault(place))
+        });
         script.requests = kept(&script.requests, |place| !gone.contains(&Item::Request(place)));
     }
     setup.triggers = kept(&setup.triggers, |place| !gone.contains(&Item::Trigger(place)));
@@ -425,7 +427,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
         mishaps: recording
             .mishaps
             .iter()
-            .map(|(at, node, what)| Mishap {
+            .map(|(at, node, what)| ScriptedFault {
                 at_ns: *at,
                 node: *node,
                 what: *what,

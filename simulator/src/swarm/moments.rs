@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::setup::Setup;
 use crate::systems::Drawing;
 use crate::systems::drawing::{Event, Moment};
-use crate::world::{On, Strike, Trigger, below, between, percent, pick};
+use crate::world::{Strike, Trigger, TriggerOn, below, between, percent, pick};
 
 fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
     let heal_ms = pick(rng, moment.heal_ms);
@@ -23,8 +23,8 @@ fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<
         triggers.push(Trigger {
             node: None,
             on: match event {
-                Event::Step(name) => On::Step(name.to_owned()),
-                Event::Message(name) => On::Message(name.to_owned()),
+                Event::Step(name) => TriggerOn::Step(name.to_owned()),
+                Event::Message(name) => TriggerOn::Message(name.to_owned()),
             },
             skip: pick(rng, &[0, 0, 1, 3]),
             after_ms,
@@ -94,11 +94,11 @@ pub(super) fn draw_triggers(
         .map(|_| {
             let node = percent(rng, 40).then(|| Node(between(rng, 1, u64::from(setup.options.nodes)) as u16));
             let on = match below(rng, 10) {
-                0 => On::Append,
-                1 => On::Send,
-                2 => On::Reply,
-                3 => On::Snapshot,
-                _ => On::Step(pick(rng, &steps).to_owned()),
+                0 => TriggerOn::Append,
+                1 => TriggerOn::Send,
+                2 => TriggerOn::Reply,
+                3 => TriggerOn::Snapshot,
+                _ => TriggerOn::Step(pick(rng, &steps).to_owned()),
             };
             let strike = pick(rng, STRIKES);
             Trigger {

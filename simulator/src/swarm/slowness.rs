@@ -5,7 +5,7 @@
 //! drawn as if all its machines stood side by side, and then slowed down as a whole: the system's timers, the network,
 //! the disks, the clients, the faults, and all limits.
 
-use perjury_nemesis::{Bend, Defect, Fault, Plan, StepKind};
+use perjury_nemesis::{ClockFault, DiskFault, Fault, Plan, StepKind};
 use perjury_systems::registry;
 use rand_chacha::ChaCha8Rng;
 
@@ -103,11 +103,11 @@ fn stretch_plan(plan: &mut Plan, long: &dyn Fn(u64) -> u64) {
         match &mut step.what {
             StepKind::Inject(Fault::Packets { packets, .. }) => packets.delay_ms = long(packets.delay_ms),
             StepKind::Inject(Fault::Clock {
-                bend: Bend::Strobe { every_ms, .. },
+                bend: ClockFault::Strobe { every_ms, .. },
                 ..
             }) => *every_ms = long(*every_ms),
             StepKind::Inject(Fault::Disk {
-                defect: Defect::Slow { fsync_ms },
+                defect: DiskFault::Slow { fsync_ms },
                 ..
             }) => *fsync_ms = long(*fsync_ms),
             StepKind::Inject(_) | StepKind::Heal => {}

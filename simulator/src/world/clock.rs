@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use perjury_nemesis::Bend;
+use perjury_nemesis::ClockFault;
 use perjury_systems::driver::Clocks;
 
 use super::chance::{MILLION, scaled};
@@ -46,15 +46,15 @@ impl Clock {
     }
 
     /// Bends it.
-    pub(crate) fn bend(&mut self, now: u64, bend: Bend) {
+    pub(crate) fn bend(&mut self, now: u64, bend: ClockFault) {
         match bend {
-            Bend::Jump { offset_ms } => self.offset_ms = offset_ms,
-            Bend::Drift { rate_ppm } => {
+            ClockFault::Jump { offset_ms } => self.offset_ms = offset_ms,
+            ClockFault::Drift { rate_ppm } => {
                 self.rebase(now);
                 // It never stands still.
                 self.rate_ppm = rate_ppm.max(-999_000);
             }
-            Bend::Strobe { offset_ms, every_ms } => self.strobe = Some((offset_ms, every_ms.max(1))),
+            ClockFault::Strobe { offset_ms, every_ms } => self.strobe = Some((offset_ms, every_ms.max(1))),
         }
     }
 
@@ -124,7 +124,7 @@ mod tests {
     fn a_timer_runs_out_at_the_first_moment_at_which_the_clock_says_so() {
         for ppm in [-999_000, -300_000, -1, 0, 1, 77, 250_000, 3_000_000] {
             let mut clock = Clock::new(0, 0);
-            clock.bend(3, Bend::Drift { rate_ppm: ppm });
+            clock.bend(3, ClockFault::Drift { rate_ppm: ppm });
             for due in [SECOND, 123_456_789, 10 * SECOND + 7] {
                 let when = clock.when(Duration::from_nanos(due));
                 assert!(clock.read(when).0.as_nanos() as u64 >= due, "{ppm} ppm");
@@ -138,13 +138,13 @@ mod tests {
         let mut clock = Clock::new(40, -5);
         let mut last = Duration::ZERO;
         let bends = [
-            Bend::Jump { offset_ms: -60_000 },
-            Bend::Drift { rate_ppm: -500_000 },
-            Bend::Strobe {
+            ClockFault::Jump { offset_ms: -60_000 },
+            ClockFault::Drift { rate_ppm: -500_000 },
+            ClockFault::Strobe {
                 offset_ms: -200,
                 every_ms: 3,
             },
-            Bend::Drift { rate_ppm: 900_000 },
+            ClockFault::Drift { rate_ppm: 900_000 },
         ];
         for (step, bend) in bends.into_iter().enumerate() {
             let now = (step as u64 + 1) * SECOND;

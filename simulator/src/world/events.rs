@@ -4,7 +4,7 @@ use perjury_nemesis::Node;
 use perjury_systems::api::{Request, Response};
 use perjury_systems::replica::Lsn;
 
-use crate::script::Blow;
+use crate::script::ScriptedFaultKind;
 
 /// Something that will happen.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub(super) enum Planned<A> {
     /// What befalls a machine in a script.
     Befall {
         node: u16,
-        what: Blow,
+        what: ScriptedFaultKind,
     },
     Alarm(A),
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use perjury_nemesis::{Bend, Node};
+use perjury_nemesis::{ClockFault, Node};
 use perjury_systems::driver::Driver;
 use perjury_systems::replica::{NodeId, Replica};
 
 use super::chance::below;
-use super::turns::Cue;
+use super::turns::LockstepEvent;
 use super::{Happened, Keep, MILLISECOND, Note, Planned, Strike, Topic, World};
-use crate::script::Blow;
+use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
     /// A disk is damaged while its node is down, within what the protocol claims to survive.
@@ -38,7 +38,9 @@ impl<R: Replica, A> World<R, A> {
                 machine.disk.wipe();
                 self.watch.wiped(node);
                 if let Some(turn_log) = &mut self.turn_log {
-                    turn_log.cues.push((self.now, Cue::Wipe { node: Node(node.0) }));
+                    turn_log
+                        .cues
+                        .push((self.now, LockstepEvent::Wipe { node: Node(node.0) }));
                 }
                 self.describe(place, Topic::Fault, |_| "loses its disk".to_owned());
             }
@@ -167,7 +169,7 @@ impl<R: Replica, A> World<R, A> {
             }
         };
         if let Some(recording) = &mut self.recording {
-            let what = Blow::Crash { keeps: kept };
+            let what = ScriptedFaultKind::Crash { keeps: kept };
             recording
                 .mishaps
                 .push((self.now + 1, Node(place as u16 + 1), what));
@@ -176,18 +178,20 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// What befalls a machine in a script.
-    pub(super) fn befall<B>(&mut self, place: usize, what: Blow) -> Happened<B> {
+    pub(super) fn befall<B>(&mut self, place: usize, what: ScriptedFaultKind) -> Happened<B> {
         match what {
-            Blow::Crash { keeps } if self.machines[place].driver.is_some() => self.end_process(place, keeps),
-            Blow::Start => {
+            ScriptedFaultKind::Crash { keeps } if self.machines[place].driver.is_some() => {
+                self.end_process(place, keeps)
+            }
+            ScriptedFaultKind::Start => {
                 let incarnation = self.machines[place].incarnation;
                 return self.boot(place, incarnation);
             }
-            Blow::Stall { for_ns } => {
+            ScriptedFaultKind::Stall { for_ns } => {
                 let until = self.now + for_ns;
                 self.stall(Node(place as u16 + 1), until);
             }
-            Blow::Crash { .. } => {}
+            ScriptedFaultKind::Crash { .. } => {}
         }
         Happened::Nothing
     }
@@ -196,7 +200,9 @@ impl<R: Replica, A> World<R, A> {
     fn end_process(&mut self, place: usize, kept: u64) {
         if let Some(turn_log) = &mut self.turn_log {
             let node = Node(place as u16 + 1);
-            turn_log.cues.push((self.now, Cue::Kill { node, keeps: kept }));
+            turn_log
+                .cues
+                .push((self.now, LockstepEvent::Kill { node, keeps: kept }));
         }
         let machine = &mut self.machines[place];
         let lost = machine.disk.crash(kept);
@@ -241,7 +247,9 @@ impl<R: Replica, A> World<R, A> {
     pub(crate) fn stall(&mut self, node: Node, until: u64) {
         if let Some(recording) = &mut self.recording {
             let for_ns = until - self.now;
-            recording.mishaps.push((self.now, node, Blow::Stall { for_ns }));
+            recording
+                .mishaps
+                .push((self.now, node, ScriptedFaultKind::Stall { for_ns }));
         }
         let disk = &mut self.machine_mut(node).disk;
         disk.stalled_until = disk.stalled_until.max(until);
@@ -338,7 +346,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Bends a node's clocks.
-    pub(crate) fn bend(&mut self, node: Node, bend: Bend) {
+    pub(crate) fn bend(&mut self, node: Node, bend: ClockFault) {
         let now = self.now;
         let machine = self.machine_mut(node);
         machine.clock.bend(now, bend);

@@ -54,8 +54,8 @@ use slots::Slots;
 pub(crate) use transcript::Transcript;
 pub use transcript::{Line, Topic};
 use triggers::Armed;
-pub use triggers::{On, Strike, Trigger};
-use turns::{TurnLog, What};
+pub use triggers::{Strike, Trigger, TriggerOn};
+use turns::{TurnKind, TurnLog};
 pub(crate) use variant::variant;
 pub use watch::{Invariants, Unwatched};
 pub use weather::Weather;
@@ -101,7 +101,7 @@ pub(crate) struct World<R: Replica, A> {
     sleeping: Vec<usize>,
     watching: Vec<usize>,
     /// What any trigger waited for since it could strike, each once.
-    watched: Vec<On>,
+    watched: Vec<TriggerOn>,
     /// Since the world was last asked.
     pub(crate) notes: Vec<Note>,
     /// What the node that stepped recorded, in this event.
@@ -418,7 +418,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Received(Node(from.0)), |_| format!("{message:?}"));
         if self.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant(&message));
-            self.cue(place, What::Message { from, name, nth });
+            self.cue(place, TurnKind::Message { from, name, nth });
         }
         self.step(place, |driver, clocks, out| {
             driver.step(Event::Message { from, message }, clocks, out);

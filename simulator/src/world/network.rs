@@ -18,7 +18,7 @@ const NOTICED: u64 = 50 * MILLISECOND;
 
 /// One fault of one link, with how many packets it dropped or mistreated.
 #[derive(Debug)]
-struct Affliction {
+struct ActiveLinkFault {
     fault: u32,
     /// None for a cut.
     packets: Option<Packets>,
@@ -31,7 +31,7 @@ struct Line {
     slowness: u64,
     /// What its latency exceeds the least one by has a heavy tail.
     heavy: bool,
-    afflictions: Vec<Affliction>,
+    afflictions: Vec<ActiveLinkFault>,
     /// From when until when what is sent waits.
     clogged: (u64, u64),
     /// With connections: when the last packet arrives.
@@ -153,7 +153,7 @@ impl Network {
 
     /// Links from `from` to `to` (counted from 0) suffer from a fault: a cut, or mistreated packets.
     pub(crate) fn afflict(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
-        self.line(from, to).afflictions.push(Affliction {
+        self.line(from, to).afflictions.push(ActiveLinkFault {
             fault,
             packets,
             hits: 0,
@@ -209,7 +209,7 @@ impl Network {
 
     /// A node was told that its connection with another one broke: what it sends now goes through the next one, unless
     /// that broke meanwhile.
-    pub(crate) fn told(&mut self, now: u64, node: usize, peer: usize) {
+    pub(crate) fn note_disconnect_seen(&mut self, now: u64, node: usize, peer: usize) {
         let line = self.line(node, peer);
         line.broken &= line.told_at > now;
     }
@@ -384,7 +384,7 @@ mod tests {
                     arrived += 1;
                 }
                 Happens::Told => {
-                    network.told(now, end, 1 - end);
+                    network.note_disconnect_seen(now, end, 1 - end);
                     (connection[end], sent[end], got[end]) = (connection[end] + 1, 0, None);
                     told[end] += 1;
                 }

@@ -3,7 +3,7 @@
 use perjury_nemesis::Node;
 
 use super::network::Arrivals;
-use crate::script::{Blow, Script};
+use crate::script::{Script, ScriptedFaultKind};
 
 const MICROSECOND: u64 = 1_000;
 
@@ -140,7 +140,7 @@ pub struct Recording {
     /// When whose timers went off.
     pub timers: Vec<(u64, Node)>,
     /// What befell machines, but for triggers.
-    pub mishaps: Vec<(u64, Node, Blow)>,
+    pub mishaps: Vec<(u64, Node, ScriptedFaultKind)>,
     sent: Vec<(usize, usize, &'static str, u32)>,
 }
 

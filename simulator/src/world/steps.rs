@@ -14,9 +14,9 @@ use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 use super::chance::{MILLION, below, heavy_tailed_of, mixed};
 use super::network::Broken;
 use super::node::Machine;
-use super::turns::{Cue, Turn, TurnLog, What, effect};
+use super::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect};
 use super::{Happened, Keep, MICROSECOND, MILLISECOND, Note, Planned, Strike, Topic, World, variant};
-use crate::script::Blow;
+use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
     pub(super) fn look_at_timers(&mut self, place: usize) -> Happened<A> {
@@ -42,7 +42,7 @@ impl<R: Replica, A> World<R, A> {
         if let Some(recording) = &mut self.recording {
             recording.timers.push((now, Node(place as u16 + 1)));
         }
-        self.cue(place, What::Timers);
+        self.cue(place, TurnKind::Timers);
         self.step(place, Driver::fire)
     }
 
@@ -60,7 +60,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     pub(super) fn disconnected(&mut self, place: usize, peer: usize) -> Happened<A> {
-        self.network.told(self.now, place, peer);
+        self.network.note_disconnect_seen(self.now, place, peer);
         if self.machines[place].driver.is_none() {
             return Happened::Nothing;
         }
@@ -68,7 +68,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Work, |_| {
             format!("loses its connection with {peer}")
         });
-        self.cue(place, What::Disconnected { peer });
+        self.cue(place, TurnKind::Disconnected { peer });
         self.step(place, |driver, clocks, out| {
             driver.disconnected(peer, clocks, out)
         })
@@ -103,7 +103,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Synced, |_| {
             format!("its log is durable up to {}", lsn.0)
         });
-        self.cue(place, What::Durable { lsn });
+        self.cue(place, TurnKind::Durable { lsn });
         self.step(place, |driver, clocks, out| driver.durable(lsn, clocks, out))
     }
 
@@ -119,7 +119,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Work, |_| format!("is asked: {:?}", request.command));
         if self.turn_log.is_some() {
             let request = request.clone();
-            self.cue(place, What::Request { ticket, request });
+            self.cue(place, TurnKind::Request { ticket, request });
         }
         self.step(place, |driver, clocks, out| {
             driver.step(Event::Request { id, request }, clocks, out);
@@ -159,12 +159,14 @@ impl<R: Replica, A> World<R, A> {
         if incarnation > 0
             && let Some(recording) = &mut self.recording
         {
-            recording.mishaps.push((now, Node(me.0), Blow::Start));
+            recording
+                .mishaps
+                .push((now, Node(me.0), ScriptedFaultKind::Start));
         }
         self.describe(place, Topic::Fault, |_| {
             format!("starts with {} durable writes", durable.end.0)
         });
-        self.cue(place, What::Boot);
+        self.cue(place, TurnKind::Boot);
         let cluster = &self.cluster;
         let mut out = std::mem::take(&mut self.out);
         out.clear();
@@ -307,7 +309,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Takes down that a node is about to do something, if somebody wants to know.
-    pub(super) fn cue(&mut self, place: usize, what: What) {
+    pub(super) fn cue(&mut self, place: usize, what: TurnKind) {
         if let Some(turn_log) = &mut self.turn_log {
             let turn = Turn {
                 node: Node(place as u16 + 1),
@@ -317,7 +319,7 @@ impl<R: Replica, A> World<R, A> {
                 effect: 0,
                 dies: false,
             };
-            turn_log.cues.push((self.now, Cue::Turn(turn)));
+            turn_log.cues.push((self.now, LockstepEvent::Turn(turn)));
         }
     }
 

@@ -21,7 +21,7 @@ pub struct Trigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Node>,
     /// What it has to do.
-    pub on: On,
+    pub on: TriggerOn,
     /// How often it may do so first, counted from when the trigger is armed.
     #[serde(default)]
     pub skip: u32,
@@ -40,7 +40,7 @@ pub struct Trigger {
 /// What a node does.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum On {
+pub enum TriggerOn {
     /// It writes a record to its log.
     Append,
     /// It writes a snapshot.
@@ -55,13 +55,15 @@ pub enum On {
     Step(String),
 }
 
-impl On {
+impl TriggerOn {
     fn is(&self, doing: Doing) -> bool {
         match (self, doing) {
-            (On::Append, Doing::Append) | (On::Snapshot, Doing::Snapshot) | (On::Reply, Doing::Reply) => true,
-            (On::Send, Doing::Send(_)) => true,
-            (On::Message(name), Doing::Send(sent)) => name == sent,
-            (On::Step(name), Doing::Step(recorded)) => name == recorded,
+            (TriggerOn::Append, Doing::Append)
+            | (TriggerOn::Snapshot, Doing::Snapshot)
+            | (TriggerOn::Reply, Doing::Reply) => true,
+            (TriggerOn::Send, Doing::Send(_)) => true,
+            (TriggerOn::Message(name), Doing::Send(sent)) => name == sent,
+            (TriggerOn::Step(name), Doing::Step(recorded)) => name == recorded,
             _ => false,
         }
     }
@@ -99,12 +101,12 @@ impl fmt::Display for Trigger {
             None => "whichever node".to_owned(),
         };
         let does = match &self.on {
-            On::Append => "writes to its log".to_owned(),
-            On::Snapshot => "writes a snapshot".to_owned(),
-            On::Send => "sends a message".to_owned(),
-            On::Message(name) => format!("sends a `{name}`"),
-            On::Reply => "answers a client".to_owned(),
-            On::Step(name) => format!("does `{name}`"),
+            TriggerOn::Append => "writes to its log".to_owned(),
+            TriggerOn::Snapshot => "writes a snapshot".to_owned(),
+            TriggerOn::Send => "sends a message".to_owned(),
+            TriggerOn::Message(name) => format!("sends a `{name}`"),
+            TriggerOn::Reply => "answers a client".to_owned(),
+            TriggerOn::Step(name) => format!("does `{name}`"),
         };
         let strike = match self.strike {
             Strike::KillBefore => "kill it before that is done",

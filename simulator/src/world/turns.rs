@@ -16,7 +16,7 @@ use super::Rolling;
 #[derive(Debug, Default)]
 pub struct TurnLog {
     /// What happens, in order, and when.
-    pub cues: Vec<(u64, Cue)>,
+    pub cues: Vec<(u64, LockstepEvent)>,
     /// What real processes cannot do of it.
     pub obstacle: Option<&'static str>,
     /// Attempts that a node has answered, and whose client was not told yet.
@@ -25,7 +25,7 @@ pub struct TurnLog {
 
 /// One thing that happens.
 #[derive(Debug)]
-pub enum Cue {
+pub enum LockstepEvent {
     /// A node does something.
     Turn(Turn),
     /// A node's process is killed, if it runs; of the writes that were not durable, the first so many survive.
@@ -57,7 +57,7 @@ pub struct Turn {
     /// What its monotonic and its wall clock show.
     pub clocks: Clocks,
     /// Why it does something.
-    pub what: What,
+    pub what: TurnKind,
     /// Of what it wants done only the first so many things are done, since it is killed in the middle; none for all.
     pub done: Option<u64>,
     /// A hash of all that it wants done and of the state that it is in then ([`effect`]).
@@ -68,7 +68,7 @@ pub struct Turn {
 
 /// Why a node does something.
 #[derive(Debug)]
-pub enum What {
+pub enum TurnKind {
     /// It starts.
     Boot,
     /// A message arrives.
@@ -104,13 +104,16 @@ pub enum What {
 impl TurnLog {
     /// How many turns there are.
     pub fn turns(&self) -> usize {
-        let turns = self.cues.iter().filter(|(_, cue)| matches!(cue, Cue::Turn(_)));
+        let turns = self
+            .cues
+            .iter()
+            .filter(|(_, cue)| matches!(cue, LockstepEvent::Turn(_)));
         turns.count()
     }
 
     pub(crate) fn last_turn(&mut self) -> Option<&mut Turn> {
         self.cues.iter_mut().rev().find_map(|(_, cue)| match cue {
-            Cue::Turn(turn) => Some(turn),
+            LockstepEvent::Turn(turn) => Some(turn),
             _ => None,
         })
     }
@@ -125,10 +128,10 @@ impl TurnLog {
         self.replied.remove(&attempt);
     }
 
-    pub(crate) fn told(&mut self, at: u64, input: &Input) {
+    pub(crate) fn record_input(&mut self, at: u64, input: &Input) {
         let replied = matches!(input, Input::Answer { attempt, .. } if self.replied.remove(attempt));
         let input = input.clone();
-        self.cues.push((at, Cue::Input { input, replied }));
+        self.cues.push((at, LockstepEvent::Input { input, replied }));
     }
 }
 

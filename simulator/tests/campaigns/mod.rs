@@ -5,7 +5,7 @@
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::Options;
 use perjury_simulator::determinism::compare;
-use perjury_simulator::{Campaign, Setup, Swarm, Tally, Wanted, run};
+use perjury_simulator::{Campaign, RunOptions, Setup, Swarm, Tally, run};
 use perjury_systems::registry::{self, System};
 
 fn bundled(system: &str) -> &'static System {
@@ -58,7 +58,7 @@ pub fn never_accused(mut campaign: Campaign, unreached: usize) -> Tally {
         .collect();
     assert_eq!((tally.runs, found), (campaign.runs, Vec::new()));
     assert_eq!(tally.first_trouble, None);
-    let costs: Vec<_> = tally.costs.told().collect();
+    let costs: Vec<_> = tally.costs.worst_medians().collect();
     println!("{} {costs:?}", campaign.swarm.base.system);
     assert_eq!(tally.costs.overspent, Vec::<String>::new());
     let marks = bundled(&campaign.swarm.base.system).marks;
@@ -80,7 +80,7 @@ pub fn never_accused_under(system: &str, nemeses: &[&str]) {
             let nemesis = name.parse().expect("a nemesis");
             let planning = Planning::new(5, 10_000);
             setup.plan = plan(&nemesis, &planning, &mut stream(seed, "nemesis")).expect("a plan");
-            let outcome = run(&setup, &Wanted::default()).expect("it can be run");
+            let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
             assert!(outcome.is_clean(), "{name} {workload}: {:?}", outcome.violations);
             let trouble = &outcome.summary.trouble;
             assert!(trouble.is_empty(), "{name} {workload}: {trouble:?}");
@@ -104,7 +104,7 @@ pub fn found<'a>(bugs: impl IntoIterator<Item = &'a str>, runs: u64) {
     let mut unfound = Vec::new();
     for name in bugs.into_iter().filter(|name| name.contains(&only)) {
         let tally = hunt(&campaign_against(name, runs));
-        let costs: Vec<_> = tally.costs.told().collect();
+        let costs: Vec<_> = tally.costs.worst_medians().collect();
         println!("{name} {} {:?} {costs:?}", tally.runs, tally.mutant_runs);
         if tally.is_clean() || tally.mutant_runs.1 == 0 {
             unfound.push((name, tally.mutant_runs));

@@ -8,7 +8,7 @@ use perjury_checker::{Function, Outcome, Verdict, commitment};
 use perjury_nemesis::{Nemesis, Options as Planning, plan, stream};
 use perjury_runner::Options;
 use perjury_simulator::spoken::named;
-use perjury_simulator::{Setup, Topic, Wanted, run};
+use perjury_simulator::{RunOptions, Setup, Topic, run};
 
 const SECONDS: u64 = 10;
 
@@ -69,11 +69,11 @@ pub struct Line {
 pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
     let mut line = Line::default();
     for seed in 1..=runs {
-        let wanted = Wanted {
+        let wanted = RunOptions {
             invariants: false,
             messages: true,
             transcript: Some((0, u64::MAX)),
-            ..Wanted::default()
+            ..RunOptions::default()
         };
         let outcome = run(&setup(system, setting, nemesis, seed), &wanted).expect("it can be run");
         let history = &outcome.finished.history;

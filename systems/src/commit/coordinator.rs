@@ -25,7 +25,7 @@ pub(super) struct Asked {
 
 /// A transaction that is not decided.
 #[derive(Clone, Debug)]
-pub(super) struct Open {
+pub(super) struct Undecided {
     pub(super) asked: Asked,
     /// Each participant, with its vote if it has voted.
     votes: BTreeMap<NodeId, Option<Vote>>,
@@ -95,7 +95,7 @@ impl Commit {
             let branches = branches.clone();
             self.write(Record::Begun { tx, branches }, cx);
         }
-        let open = Open {
+        let open = Undecided {
             asked,
             votes: participants.iter().map(|node| (*node, None)).collect(),
             branches,
@@ -205,7 +205,7 @@ impl Commit {
 
     /// Decides where votes are late.
     pub(super) fn count_the_silent(&mut self, cx: &mut Cx) {
-        let late = |(tx, open): (&Tx, &Open)| open.due.is_some_and(|due| due <= cx.now).then_some(*tx);
+        let late = |(tx, open): (&Tx, &Undecided)| open.due.is_some_and(|due| due <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.open.iter().filter_map(late).collect();
         for tx in late {
             let timeout = self.settings.vote_timeout;
@@ -258,7 +258,7 @@ impl Commit {
     /// What the client is told; or that the transaction is worth another attempt.
     fn conclude(
         &self,
-        open: Open,
+        open: Undecided,
         commit: bool,
         because: Because,
     ) -> Result<(RequestId, Result<Reply, Failure>), Asked> {
@@ -274,7 +274,7 @@ impl Commit {
     }
 
     /// What the parts of a transaction read, in their order.
-    fn read(&self, open: Open) -> Reply {
+    fn read(&self, open: Undecided) -> Reply {
         let mut read: BTreeMap<NodeId, _> = BTreeMap::new();
         for (node, vote) in open.votes {
             if let Some(Vote::Yes(values)) = vote {

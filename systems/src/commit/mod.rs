@@ -53,7 +53,7 @@ pub use state::State;
 pub use types::{Message, Record, Timer, Trace, Tx};
 
 use books::{Books, Closed};
-use coordinator::{Asked, Open};
+use coordinator::{Asked, Undecided};
 use doubts::Doubt;
 use orders::Order;
 use requests::Reader;
@@ -96,7 +96,7 @@ pub struct Commit {
     /// Attempts at transactions that this coordinator has begun.
     number: u64,
     /// Those that are not decided.
-    open: BTreeMap<Tx, Open>,
+    open: BTreeMap<Tx, Undecided>,
     /// Sagas under way.
     runs: BTreeMap<Tx, Run>,
     /// Those that are tried again, and when; each with the name of the attempt before.

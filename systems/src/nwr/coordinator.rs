@@ -9,7 +9,7 @@ use super::rules::quorums::{Heard, Met, Short};
 use super::settings::{ReadMode, Versions};
 use super::types::{Cell, Clock, Epoch, Kind, Message, Ticket, Trace, Version, View, newest};
 use super::{Cx, Nwr};
-use crate::api::{Command, Failure, MicroOp, Request, Tag, Value, Wish};
+use crate::api::{Command, Failure, MicroOp, Request, RequestOptions, Tag, Value};
 use crate::replica::{NodeId, RequestId};
 
 /// The most operations that may wait; more are refused.
@@ -81,7 +81,7 @@ impl Nwr {
     }
 
     /// How many replicas have to store, and to answer; none if there are not so many.
-    fn quorums(&self, wish: Wish) -> Option<(usize, usize)> {
+    fn quorums(&self, wish: RequestOptions) -> Option<(usize, usize)> {
         let n = self.settings.n;
         let number = |wish: Option<u16>, usual: usize| {
             let number = self.rules.needed(wish.map(usize::from), usual);

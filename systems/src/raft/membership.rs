@@ -15,7 +15,7 @@ use crate::replica::{NodeId, RequestId};
 pub(crate) struct Change {
     /// The client that waits; none once it was told that it takes too long.
     pub(crate) id: Option<RequestId>,
-    step: Step,
+    step: ChangeStage,
     leaves: Option<NodeId>,
     joins: Option<NodeId>,
     /// Until when the client waits, and the learner must have caught up.
@@ -24,7 +24,7 @@ pub(crate) struct Change {
 
 /// How far a change has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum ChangeStage {
     /// The joining node receives the log without a vote.
     CatchingUp,
     /// The configuration at this place is to be committed; if it is joint, another follows.
@@ -147,11 +147,11 @@ impl Raft {
             .first
             .map(|config| self.append_entry(Payload::Config(config), cx).index);
         let step = match (plan.joins, index) {
-            (Some(_), _) => Step::CatchingUp,
-            (None, Some(index)) => Step::Committing(index),
+            (Some(_), _) => ChangeStage::CatchingUp,
+            (None, Some(index)) => ChangeStage::Committing(index),
             (None, None) => {
                 let target = self.target(plan.leaves, None, None);
-                Step::Committing(self.switch_to(target, cx))
+                ChangeStage::Committing(self.switch_to(target, cx))
             }
         };
         let change = Change {
@@ -211,13 +211,13 @@ impl Raft {
             if let State::Leader(leader) = &mut self.state
                 && let Some(change) = &mut leader.change
             {
-                change.step = Step::Committing(index);
+                change.step = ChangeStage::Committing(index);
             }
             return;
         }
         let removed = committed && !joint && !config.is_voter(self.me) && self.commit >= leader.first_own;
         match leader.change {
-            Some(change) if change.step == Step::CatchingUp && committed => {
+            Some(change) if change.step == ChangeStage::CatchingUp && committed => {
                 let Some((node, progress)) = change
                     .joins
                     .and_then(|node| Some((node, leader.progress.get(node)?)))
@@ -235,12 +235,12 @@ impl Raft {
                 let index = self.switch_to(target, cx);
                 if let State::Leader(leader) = &mut self.state {
                     leader.change = Some(Change {
-                        step: Step::Committing(index),
+                        step: ChangeStage::Committing(index),
                         ..change
                     });
                 }
             }
-            Some(change) if change.step == Step::Committing(index) && committed => {
+            Some(change) if change.step == ChangeStage::Committing(index) && committed => {
                 leader.change = None;
                 self.answer_change(
                     change.id,
@@ -294,7 +294,7 @@ impl Raft {
             return;
         }
         let id = change.id.take();
-        let reason = if change.step == Step::CatchingUp {
+        let reason = if change.step == ChangeStage::CatchingUp {
             leader.change = None;
             "the node did not catch up; it is a learner now"
         } else {

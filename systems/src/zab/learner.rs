@@ -14,7 +14,7 @@ use crate::rules::Gate;
 
 /// How far a learner has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Step {
+pub(super) enum LearnerStage {
     /// It has asked to follow.
     Asking,
     /// It has agreed to the epoch and receives the history.
@@ -30,7 +30,7 @@ pub(super) enum Step {
 pub(super) struct Following {
     pub(super) leader: NodeId,
     pub(super) session: u64,
-    pub(super) step: Step,
+    pub(super) step: LearnerStage,
     epoch: Epoch,
     /// The last transaction that it was told to be committed, while it does not serve yet.
     told: Zxid,
@@ -46,7 +46,7 @@ impl Zab {
         self.state = State::Following(Box::new(Following {
             leader,
             session: self.session,
-            step: Step::Asking,
+            step: LearnerStage::Asking,
             epoch: 0,
             told: Zxid::default(),
             heard_at: cx.now,
@@ -74,8 +74,8 @@ impl Zab {
             return;
         };
         match following.step {
-            Step::Asking => self.ask_to_follow(cx),
-            Step::Serving if cx.now - following.heard_at >= self.settings.sync_limit => {
+            LearnerStage::Asking => self.ask_to_follow(cx),
+            LearnerStage::Serving if cx.now - following.heard_at >= self.settings.sync_limit => {
                 self.look("the leader was not heard", cx);
             }
             _ => {}
@@ -129,7 +129,7 @@ impl Zab {
         let State::Following(following) = &mut self.state else {
             return;
         };
-        if following.step != Step::Asking {
+        if following.step != LearnerStage::Asking {
             return;
         }
         let fresh = self.rules.is_new(epoch, self.epochs.accepted);
@@ -139,7 +139,7 @@ impl Zab {
             return;
         }
         following.epoch = epoch;
-        following.step = Step::Synchronising;
+        following.step = LearnerStage::Synchronising;
         let message = Message::AckEpoch {
             session: following.session,
             current: self.epochs.current,
@@ -177,7 +177,7 @@ impl Zab {
             return;
         };
         let (leader, session, step) = (following.leader, following.session, following.step);
-        if step == Step::Asking {
+        if step == LearnerStage::Asking {
             return;
         }
         if let Some(incoming) = &mut following.incoming {
@@ -186,12 +186,12 @@ impl Zab {
             return;
         }
         let zxid = txn.zxid;
-        self.log_txn(txn, step < Step::Complete, cx);
-        if step == Step::Complete {
+        self.log_txn(txn, step < LearnerStage::Complete, cx);
+        if step == LearnerStage::Complete {
             self.rules.reach(Place::HeardWhileSyncing as u8);
         }
         // Before that it acknowledges the history as a whole.
-        if step >= Step::Complete {
+        if step >= LearnerStage::Complete {
             let ack = Message::Ack { session, zxid };
             match self.rules.ack_gate() {
                 Gate::Durable => cx.send(leader, ack),
@@ -204,7 +204,7 @@ impl Zab {
         let State::Following(following) = &mut self.state else {
             return;
         };
-        if following.step == Step::Serving {
+        if following.step == LearnerStage::Serving {
             self.rules
                 .ensure(zxid <= self.log.last(), "what is committed was proposed before");
             self.commit_to(zxid.min(self.log.last()), false, cx);
@@ -218,7 +218,10 @@ impl Zab {
             return;
         };
         let zxid = txn.zxid;
-        let (serving, complete) = (following.step == Step::Serving, following.step >= Step::Complete);
+        let (serving, complete) = (
+            following.step == LearnerStage::Serving,
+            following.step >= LearnerStage::Complete,
+        );
         following.told = following.told.max(zxid);
         self.log_txn(txn, !complete, cx);
         self.rules.reach(Place::Informed as u8);
@@ -232,10 +235,10 @@ impl Zab {
         let State::Following(following) = &mut self.state else {
             return;
         };
-        if following.step != Step::Synchronising || epoch != following.epoch {
+        if following.step != LearnerStage::Synchronising || epoch != following.epoch {
             return;
         }
-        following.step = Step::Complete;
+        following.step = LearnerStage::Complete;
         let (leader, session) = (following.leader, following.session);
         if following
             .incoming
@@ -263,10 +266,10 @@ impl Zab {
         let State::Following(following) = &mut self.state else {
             return;
         };
-        if following.step != Step::Complete {
+        if following.step != LearnerStage::Complete {
             return;
         }
-        following.step = Step::Serving;
+        following.step = LearnerStage::Serving;
         let (epoch, told) = (following.epoch, following.told);
         cx.disarm(Timer::Init);
         self.adopt_epoch_at(Moment::UpToDate, epoch, cx);
@@ -281,7 +284,7 @@ impl Zab {
         let State::Following(following) = &mut self.state else {
             return;
         };
-        if following.step == Step::Complete {
+        if following.step == LearnerStage::Complete {
             self.rules.reach(Place::EpochBeforeServing as u8);
         }
         let Some(incoming) = following.incoming.take() else {
@@ -320,7 +323,7 @@ impl Zab {
         incoming.complete |= done;
         // NEWLEADER was to come after it.
         if done
-            && following.step >= Step::Complete
+            && following.step >= LearnerStage::Complete
             && let Some(incoming) = following.incoming.take()
         {
             self.install(incoming, cx);

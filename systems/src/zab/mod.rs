@@ -50,7 +50,7 @@ pub use types::{Epoch, Epochs, Message, Record, Timer, Trace, Txn, Vote, Zxid};
 
 use election::Search;
 use leading::{Leading, Phase};
-use learner::{Following, Step};
+use learner::{Following, LearnerStage};
 use requests::Requests;
 use rules::Rules;
 use snapshots::Shot;
@@ -143,7 +143,7 @@ impl Replica for Zab {
                 "it votes for {} to lead, and no quorum does",
                 self.vote.leader
             )),
-            (None, State::Following(following)) if following.step != Step::Serving => {
+            (None, State::Following(following)) if following.step != LearnerStage::Serving => {
                 Some(format!("it waits for what {} has to tell it", following.leader))
             }
             (None, State::Leading(leading)) if leading.phase != Phase::Broadcast => {
@@ -294,7 +294,7 @@ impl Zab {
     fn init_limit(&mut self, cx: &mut Cx) {
         match &self.state {
             State::Looking(_) => {}
-            State::Following(following) if following.step == Step::Serving => {}
+            State::Following(following) if following.step == LearnerStage::Serving => {}
             State::Leading(leading) if leading.phase == Phase::Broadcast => {}
             _ => self.look("no quorum came together in time", cx),
         }
@@ -335,7 +335,9 @@ impl Zab {
     fn leader(&self) -> Option<NodeId> {
         match &self.state {
             State::Looking(_) => None,
-            State::Following(following) => (following.step == Step::Serving).then_some(following.leader),
+            State::Following(following) => {
+                (following.step == LearnerStage::Serving).then_some(following.leader)
+            }
             State::Leading(leading) => (leading.phase == Phase::Broadcast).then_some(self.me),
         }
     }
@@ -392,7 +394,9 @@ impl Zab {
     pub fn is_in_broadcast(&self) -> bool {
         match &self.state {
             State::Looking(_) => false,
-            State::Following(following) => matches!(following.step, Step::Complete | Step::Serving),
+            State::Following(following) => {
+                matches!(following.step, LearnerStage::Complete | LearnerStage::Serving)
+            }
             State::Leading(leading) => leading.phase != Phase::Discovery,
         }
     }

@@ -4,7 +4,7 @@ use super::leading::{Phase, Stage};
 use super::marks::Place;
 use super::rules::discovery::Progress;
 use super::rules::synchronisation::{Behind, Place as When};
-use super::types::{Epoch, How, Message, Timer, Trace, Zxid};
+use super::types::{Epoch, Message, SyncMode, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 
@@ -45,17 +45,17 @@ impl Zab {
             cx.send_now(node, new_leader.clone());
         }
         let from = match how {
-            How::Diff => {
+            SyncMode::Diff => {
                 self.rules.reach(Place::SyncedByDiff as u8);
                 cx.send_now(node, Message::Diff { session });
                 common.unwrap_or(self.log.base())
             }
-            How::Trunc(last) => {
+            SyncMode::Trunc(last) => {
                 self.rules.reach(Place::SyncedByTrunc as u8);
                 cx.send_now(node, Message::Trunc { session, last });
                 last
             }
-            How::Snap => {
+            SyncMode::Snap => {
                 self.rules.reach(Place::SyncedBySnap as u8);
                 if common.is_some() {
                     self.rules.reach(Place::SnapAcrossEpochs as u8);

@@ -108,7 +108,7 @@ pub enum Trace {
         /// Whom.
         with: NodeId,
         /// How.
-        how: How,
+        how: SyncMode,
     },
     /// A learner adopted an epoch.
     EpochAdopted {
@@ -240,7 +240,7 @@ pub enum Trace {
 
 /// How a learner is synchronised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum How {
+pub enum SyncMode {
     /// What it lacks.
     Diff,
     /// It drops everything after this transaction first.

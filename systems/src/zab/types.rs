@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 use crate::sealed::Sealed;
 use crate::sessions::Known;
 
-pub use super::trace::{How, Trace};
+pub use super::trace::{SyncMode, Trace};
 
 /// An epoch: at most one leader each that a quorum follows.
 pub type Epoch = u32;

@@ -5,8 +5,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::{last_change, settled};
+use crate::common::{self, percent};
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 const READS_PERCENT: u32 = 50;
@@ -49,7 +49,7 @@ impl Workload for Counter {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         if percent(rng, READS_PERCENT) {
-            return parts::read(Key::from("counter"));
+            return common::read(Key::from("counter"));
         }
         Call {
             f: Function::Increment,
@@ -59,7 +59,7 @@ impl Workload for Counter {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        vec![parts::read(Key::from("counter"))]
+        vec![common::read(Key::from("counter"))]
     }
 
     fn retries(&self) -> bool {
@@ -80,6 +80,6 @@ impl Workload for Counter {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Increment, 10), (Function::Read, 1)])
+        common::minimum(&[(Function::Increment, 10), (Function::Read, 1)])
     }
 }

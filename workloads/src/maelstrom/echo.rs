@@ -3,7 +3,7 @@
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
 use rand_chacha::ChaCha8Rng;
 
-use crate::parts;
+use crate::common;
 use crate::workload::{Call, Minimum, Workload};
 
 /// The workload `echo`.
@@ -77,6 +77,6 @@ impl Workload for Echo {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(echo(), 10)])
+        common::minimum(&[(echo(), 10)])
     }
 }

@@ -4,8 +4,8 @@ use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
 use super::settled;
+use crate::common::{self, percent};
 use crate::options::Options;
-use crate::parts::{self, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 /// Reads tell how soon elements arrive everywhere.
@@ -36,7 +36,7 @@ impl Workload for GrowOnly {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         if percent(rng, READS_PERCENT) {
-            return parts::read(Key::from("set"));
+            return common::read(Key::from("set"));
         }
         self.last += 1;
         Call {
@@ -47,7 +47,7 @@ impl Workload for GrowOnly {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        vec![parts::read(Key::from("set"))]
+        vec![common::read(Key::from("set"))]
     }
 
     fn retries(&self) -> bool {
@@ -63,6 +63,6 @@ impl Workload for GrowOnly {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(Function::Add, 10), (Function::Read, 1)])
+        common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
     }
 }

@@ -3,7 +3,7 @@
 use perjury_checker::{Finding, Function, History, Key, Value, unique_ids};
 use rand_chacha::ChaCha8Rng;
 
-use crate::parts;
+use crate::common;
 use crate::workload::{Call, Minimum, Workload};
 
 /// The workload `unique-ids`.
@@ -40,6 +40,6 @@ impl Workload for UniqueIds {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(generate(), 10)])
+        common::minimum(&[(generate(), 10)])
     }
 }

@@ -82,13 +82,13 @@ struct Connection<Tag> {
     address: SocketAddr,
     stream: Option<TcpStream>,
     connected: bool,
-    open: Option<Open<Tag>>,
+    open: Option<PendingRequest<Tag>>,
     input: Vec<u8>,
 }
 
 /// A request without an answer yet.
 #[derive(Debug)]
-struct Open<Tag> {
+struct PendingRequest<Tag> {
     tag: Tag,
     bytes: Vec<u8>,
     sent: usize,
@@ -144,7 +144,7 @@ impl<Tag> Connections<Tag> {
             "lane {lane} already waits for an answer of node {place}"
         );
         self.earliest = Some(self.earliest.map_or(deadline, |earliest| earliest.min(deadline)));
-        connection.open = Some(Open {
+        connection.open = Some(PendingRequest {
             tag,
             bytes,
             sent: 0,

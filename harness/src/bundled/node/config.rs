@@ -33,7 +33,7 @@ pub struct NodeConfig {
     /// How its clock is bent from the start.
     pub clock: Bends,
     /// What is wrong with its disk from the start.
-    pub disk: Ailment,
+    pub disk: DiskCondition,
     /// Its first turn, if it is led through a run in step: then it does nothing but what it is told with
     /// [`Command::Turn`].
     pub in_step: Option<Turn>,
@@ -47,7 +47,7 @@ pub enum Command {
     Clock(Bends),
     /// What is wrong with the disk from now on; replaces what was said before. [`Report::Slowed`] follows if an fsync is
     /// slow.
-    Disk(Ailment),
+    Disk(DiskCondition),
     /// Stop writing to disk, go on for a moment, report [`Report::Crashing`], and die of SIGKILL.
     Crash(Tail),
     /// Do this now, and report [`Report::Turned`]: for a node that is led in step.
@@ -59,7 +59,7 @@ pub enum Command {
 /// What is wrong with a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Ailment {
+pub struct DiskCondition {
     /// Each fsync takes so many milliseconds longer, on average.
     pub slow_ms: u64,
     /// There is no room: a write is cut short, and fails.
@@ -75,7 +75,7 @@ pub struct Turn {
     /// What its clocks show.
     pub clocks: Clocks,
     /// What it does.
-    pub what: Do,
+    pub what: NodeAction,
     /// Of what follows from it, only the first so many things are done; none for all.
     pub done: Option<u64>,
 }
@@ -93,7 +93,7 @@ pub struct Clocks {
 /// What a node can do in one turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Do {
+pub enum NodeAction {
     /// Start.
     Start,
     /// Take the next message of this node; wait for it if it has not come.

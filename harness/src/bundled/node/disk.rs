@@ -3,17 +3,16 @@
 //! What the protocol writes waits in the node's own memory until the thread is free, and then goes to disk with one
 //! fsync, however many steps it came from. So a killed node really loses what it had not fsynced.
 
-use std::io;
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use perjury_systems::context::Written;
 use perjury_systems::replica::{Lsn, Replica};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::config::{Ailment, Report, Tail};
+use super::config::{DiskCondition, Report, Tail};
 use super::crash;
 use super::storage::{self, Store};
 
@@ -37,7 +36,7 @@ pub(super) enum Piece {
 /// What the thread is told.
 pub(super) enum Job {
     Write(Vec<Piece>),
-    Ail(Ailment),
+    Ail(DiskCondition),
     Crash(Tail),
 }
 
@@ -60,14 +59,14 @@ impl Disk {
     /// Starts the thread; `tell` is called on it.
     pub fn start(
         store: Store,
-        ailment: Ailment,
+        ailment: DiskCondition,
         rng: ChaCha8Rng,
         tell: impl Fn(DiskEvent) + Send + 'static,
     ) -> io::Result<Self> {
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new()
             .name("disk".into())
-            .spawn(move || work(Ailing::new(store, ailment, rng), &inbox, &tell))?;
+            .spawn(move || work(FaultyDisk::new(store, ailment, rng), &inbox, &tell))?;
         Ok(Disk {
             jobs,
             pending: Vec::new(),
@@ -119,7 +118,7 @@ impl Disk {
     }
 
     /// This is wrong with the disk from now on.
-    pub fn ail(&mut self, ailment: Ailment) {
+    pub fn ail(&mut self, ailment: DiskCondition) {
         let _ = self.jobs.send(Job::Ail(ailment));
     }
 
@@ -131,7 +130,7 @@ impl Disk {
     }
 }
 
-fn work(mut disk: Ailing, inbox: &mpsc::Receiver<Job>, tell: &impl Fn(DiskEvent)) {
+fn work(mut disk: FaultyDisk, inbox: &mpsc::Receiver<Job>, tell: &impl Fn(DiskEvent)) {
     while let Ok(job) = inbox.recv() {
         match job {
             Job::Write(pieces) => {
@@ -150,17 +149,17 @@ fn work(mut disk: Ailing, inbox: &mpsc::Receiver<Job>, tell: &impl Fn(DiskEvent)
 }
 
 /// What is written to, and what is wrong with it.
-struct Ailing {
+struct FaultyDisk {
     store: Store,
-    ailment: Ailment,
+    ailment: DiskCondition,
     /// Whether an fsync took longer since it is slow.
     slowed: bool,
     rng: ChaCha8Rng,
 }
 
-impl Ailing {
-    fn new(store: Store, ailment: Ailment, rng: ChaCha8Rng) -> Self {
-        Ailing {
+impl FaultyDisk {
+    fn new(store: Store, ailment: DiskCondition, rng: ChaCha8Rng) -> Self {
+        FaultyDisk {
             store,
             ailment,
             slowed: false,

@@ -18,8 +18,8 @@ pub mod clock;
 pub mod config;
 mod crash;
 mod disk;
-mod in_step;
 mod kinds;
+mod lockstep;
 mod memory;
 mod peers;
 mod protocol;
@@ -29,7 +29,7 @@ pub mod storage;
 mod systems;
 mod trace;
 
-pub use config::{Ailment, Clocks, Command, Do, NodeConfig, Report, Turn};
+pub use config::{Clocks, Command, DiskCondition, NodeAction, NodeConfig, Report, Turn};
 pub use memory::Memory;
 pub use peers::{FRAME_HEADER_BYTES, FRAME_VERSION, MAX_FRAME_BYTES};
 pub use systems::{message_kinds, names, validate};

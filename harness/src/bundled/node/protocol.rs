@@ -18,7 +18,7 @@ use super::channel::{Arrival, Channel};
 use super::clock::NodeClock;
 use super::config::{Command, NodeConfig, Report};
 use super::disk::{Disk, DiskEvent};
-use super::in_step::InStep;
+use super::lockstep::InStep;
 use super::peers::{self, Frame, Peers};
 use super::server::{self, Ask};
 use super::trace::TraceFile;

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{get, post};
 use axum::serve::ListenerExt as _;
 use perjury_checker::Quorum;
-use perjury_systems::api::{Command, Failure, Reconfigure, Request, Response, Session, Wish};
+use perjury_systems::api::{Command, Failure, Reconfigure, Request, RequestOptions, Response, Session};
 use perjury_systems::replica::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -61,8 +61,8 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ask
 }
 
 /// What a client may add to a path: `?w=2&r=2`.
-fn wish(query: Option<&str>) -> Result<Wish, String> {
-    let mut wish = Wish::default();
+fn wish(query: Option<&str>) -> Result<RequestOptions, String> {
+    let mut wish = RequestOptions::default();
     for part in query
         .unwrap_or_default()
         .split('&')
@@ -379,13 +379,13 @@ mod tests {
 
     #[test]
     fn a_wish_is_understood_or_refused() {
-        let two = Wish {
+        let two = RequestOptions {
             w: Some(2),
             r: Some(3),
             seen: Some(7),
         };
         assert_eq!(wish(Some("w=2&r=3&seen=7")), Ok(two));
-        assert_eq!(wish(None), Ok(Wish::default()));
+        assert_eq!(wish(None), Ok(RequestOptions::default()));
         for nonsense in ["w", "w=", "w=x", "w=-1", "n=3", "w=70000"] {
             assert!(wish(Some(nonsense)).is_err(), "{nonsense}");
         }

@@ -7,8 +7,8 @@
 
 mod drive;
 mod faults;
-mod in_step;
 pub mod link;
+mod lockstep;
 mod members;
 mod nodes;
 mod watch;
@@ -28,8 +28,8 @@ use crate::bundled::environment::{ClusterConfig, StartError, Summary};
 use crate::bundled::http::client::Connections;
 use crate::host::guard::Guard;
 use faults::Faults;
-use in_step::InStep;
 use link::Links;
+use lockstep::InStep;
 use nodes::{Heard, Nodes};
 use watch::Watch;
 

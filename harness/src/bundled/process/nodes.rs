@@ -12,7 +12,7 @@ use mio::unix::pipe;
 use mio::{Interest, Registry, Token};
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
-use perjury_nemesis::{Bend, Node, kinds};
+use perjury_nemesis::{ClockFault, Node, kinds};
 use perjury_systems::registry;
 use perjury_systems::replica::NodeId;
 
@@ -20,7 +20,7 @@ use super::link::Links;
 use crate::bundled::environment::ClusterConfig;
 use crate::bundled::node::clock::{Bends, Strobe};
 use crate::bundled::node::rot::{self, Flip};
-use crate::bundled::node::{Ailment, Command, EXIT_CORRUPT, EXIT_DISK, NodeConfig, Report, Turn};
+use crate::bundled::node::{Command, DiskCondition, EXIT_CORRUPT, EXIT_DISK, NodeConfig, Report, Turn};
 use crate::host::guard::Guard;
 use crate::host::spawn;
 use crate::subprocess;
@@ -64,9 +64,9 @@ struct Slot {
     /// The faults because of which it is down, frozen, or its clock wrong.
     downs: BTreeSet<u32>,
     pauses: BTreeSet<u32>,
-    bends: BTreeMap<u32, Bend>,
+    bends: BTreeMap<u32, ClockFault>,
     /// What is wrong with its disk, and what with its log.
-    ailment: Ailment,
+    ailment: DiskCondition,
     flip: Option<Flip>,
     /// Its first turn, if it is led in step.
     first_turn: Option<Turn>,
@@ -102,7 +102,7 @@ impl Nodes {
                     downs: BTreeSet::new(),
                     pauses: BTreeSet::new(),
                     bends: BTreeMap::new(),
-                    ailment: Ailment::default(),
+                    ailment: DiskCondition::default(),
                     flip: None,
                     first_turn: None,
                 };
@@ -371,7 +371,7 @@ impl Nodes {
     }
 
     /// Bends a node's clock, or (none) sets right what this fault bent; false if it has no process.
-    pub fn bend(&mut self, node: Node, fault: u32, bend: Option<Bend>) -> bool {
+    pub fn bend(&mut self, node: Node, fault: u32, bend: Option<ClockFault>) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
         };
@@ -386,7 +386,7 @@ impl Nodes {
     }
 
     /// This is wrong with a node's disk from now on.
-    pub fn ail(&mut self, node: Node, ailment: Ailment) {
+    pub fn ail(&mut self, node: Node, ailment: DiskCondition) {
         let Some(slot) = self.slots.get_mut(&node) else {
             return;
         };
@@ -459,12 +459,12 @@ fn tell(running: &mut Running, command: Command) -> bool {
 }
 
 /// Several bends at once: offsets and rates add up, the last strobe counts.
-fn combined<'a>(bends: impl Iterator<Item = &'a Bend>) -> Bends {
+fn combined<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> Bends {
     bends.fold(Bends::default(), |mut all, bend| {
         match *bend {
-            Bend::Jump { offset_ms } => all.offset_ms = all.offset_ms.saturating_add(offset_ms),
-            Bend::Drift { rate_ppm } => all.rate_ppm = all.rate_ppm.saturating_add(rate_ppm),
-            Bend::Strobe { offset_ms, every_ms } => all.strobe = Some(Strobe { offset_ms, every_ms }),
+            ClockFault::Jump { offset_ms } => all.offset_ms = all.offset_ms.saturating_add(offset_ms),
+            ClockFault::Drift { rate_ppm } => all.rate_ppm = all.rate_ppm.saturating_add(rate_ppm),
+            ClockFault::Strobe { offset_ms, every_ms } => all.strobe = Some(Strobe { offset_ms, every_ms }),
         }
         all
     })

@@ -15,13 +15,12 @@ use perjury_checker::{Finding, Verdict, Witness};
 use perjury_nemesis::Node;
 use perjury_simulator::{Line as Described, Topic};
 use perjury_systems::breach::{Breach, Judge};
-use perjury_systems::registry;
 use perjury_systems::replica::{Cluster, NodeId, Replica};
-use perjury_systems::with_system;
+use perjury_systems::{registry, with_system};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use self::proof::{Step, chosen};
+use self::proof::{RecordedStep, chosen};
 
 /// The property's name in verdicts.
 pub const PROPERTY: &str = perjury_results::INVARIANTS;
@@ -159,15 +158,19 @@ fn told_of<R: Replica>(
         let lines: Vec<Described> = (0..).zip(lines).map(describe).collect();
         return tell_transaction(&lines, subject);
     }
-    let steps = lines.iter().enumerate().rev().map(|(position, line)| Step {
-        event: position as u64,
-        seconds: Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64(),
-        node: line.node.to_string(),
-        text: match &line.entry {
-            Entry::Trace(trace) => format!("{trace:?}"),
-            Entry::Lie(lie) => lie.clone(),
-        },
-    });
+    let steps = lines
+        .iter()
+        .enumerate()
+        .rev()
+        .map(|(position, line)| RecordedStep {
+            event: position as u64,
+            seconds: Duration::from_nanos(line.at).saturating_sub(began).as_secs_f64(),
+            node: line.node.to_string(),
+            text: match &line.entry {
+                Entry::Trace(trace) => format!("{trace:?}"),
+                Entry::Lie(lie) => lie.clone(),
+            },
+        });
     chosen(steps, story, sentence)
 }
 
@@ -189,7 +192,7 @@ pub fn retold(system: &str, lines: &[Described], subject: Option<&str>, sentence
         .iter()
         .rev()
         .filter(|line| line.topic == Topic::Step)
-        .map(|line| Step {
+        .map(|line| RecordedStep {
             event: line.event,
             seconds: line.at_ns as f64 / 1e9,
             node: line.node.to_string(),

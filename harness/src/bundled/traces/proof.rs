@@ -21,7 +21,7 @@ const FAR: f64 = 4.5;
 
 /// Something that a node wrote down of itself.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
+pub(super) struct RecordedStep {
     /// Steps of one event belong together.
     pub(super) event: u64,
     pub(super) seconds: f64,
@@ -30,7 +30,7 @@ pub(super) struct Step {
     pub(super) text: String,
 }
 
-impl Step {
+impl RecordedStep {
     fn name(&self) -> &str {
         self.text.split([' ', '{', '(']).next().unwrap_or(&self.text)
     }
@@ -43,7 +43,7 @@ impl Step {
     }
 
     /// A line of a story: `3.210 s  n2: became leader (term 4)`.
-    fn told(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:.3} s  {}: {}", self.seconds, self.node, spoken(&self.text))
     }
 }
@@ -52,11 +52,11 @@ impl Step {
 /// what a read should have seen, and the last ones whose names the story wants. Oldest first. `sentence` says what was
 /// broken.
 pub(super) fn chosen(
-    newest_first: impl Iterator<Item = Step>,
+    newest_first: impl Iterator<Item = RecordedStep>,
     story: &[&str],
     sentence: &str,
 ) -> Vec<String> {
-    let steps: Vec<Step> = newest_first.take(LOOKED_AT).collect();
+    let steps: Vec<RecordedStep> = newest_first.take(LOOKED_AT).collect();
     let Some(newest) = steps.first() else {
         return Vec::new();
     };
@@ -84,12 +84,16 @@ pub(super) fn chosen(
     let wanted = |place: &usize| story.contains(&steps[*place].name());
     add(&mut (breaking..steps.len()).filter(wanted), SENTENCES);
     places.sort_unstable();
-    places.iter().rev().map(|place| steps[*place].told()).collect()
+    places
+        .iter()
+        .rev()
+        .map(|place| steps[*place].describe())
+        .collect()
 }
 
 /// The lies that most likely caused the breach: the last one that the breaking node was told, and the last one whose
 /// falsified values the breaking steps name.
-fn lies(broken: &[Step], before: &[Step]) -> Vec<usize> {
+fn lies(broken: &[RecordedStep], before: &[RecordedStep]) -> Vec<usize> {
     let values: Vec<(String, String)> = broken.iter().flat_map(|step| named(&step.text)).collect();
     let lies = || {
         before
@@ -103,11 +107,11 @@ fn lies(broken: &[Step], before: &[Step]) -> Vec<usize> {
 }
 
 /// If a read broke it: when it was asked for, and the newest write that was acknowledged before.
-fn unseen(broken: &[Step], before: &[Step]) -> Vec<usize> {
+fn unseen(broken: &[RecordedStep], before: &[RecordedStep]) -> Vec<usize> {
     const PLACES: &[&str] = &["index", "slot"];
-    let own = |read: &Step| {
+    let own = |read: &RecordedStep| {
         let id = named(&read.text).into_iter().find(|(field, _)| field == "id");
-        let asked = |step: &Step| {
+        let asked = |step: &RecordedStep| {
             step.node == read.node
                 && step.name() == "ReadInvoked"
                 && id == named(&step.text).into_iter().next()
@@ -135,14 +139,14 @@ fn unseen(broken: &[Step], before: &[Step]) -> Vec<usize> {
 
 /// Steps that name what the breaking ones name, those first of which that says most: a value that few steps name says more
 /// than one that many do, and of the same node, and of the same kind, it says more than elsewhere.
-fn akin(broken: &[Step], before: &[Step], story: &[&str], sentence: &str) -> Vec<usize> {
+fn akin(broken: &[RecordedStep], before: &[RecordedStep], story: &[&str], sentence: &str) -> Vec<usize> {
     let mut sharing: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for value in broken.iter().flat_map(|step| named(&step.text)) {
         sharing.insert(value, Vec::new());
     }
     // Requests and places in a log are numbered by each node for itself, from the beginning after each start.
     sharing.retain(|(field, _), _| field != "id" && field != "at");
-    let of_broken = |step: &Step| broken.iter().any(|one| one.node == step.node);
+    let of_broken = |step: &RecordedStep| broken.iter().any(|one| one.node == step.node);
     for (place, step) in before.iter().enumerate() {
         for value in named(&step.text) {
             if let Some(places) = sharing.get_mut(&value) {
@@ -156,7 +160,7 @@ fn akin(broken: &[Step], before: &[Step], story: &[&str], sentence: &str) -> Vec
             *worth.entry(*place).or_default() += 1.0 / places.len() as f64;
         }
     }
-    let alike = |step: &Step| {
+    let alike = |step: &RecordedStep| {
         broken
             .iter()
             .any(|one| one.node == step.node && one.name() == step.name())
@@ -167,7 +171,7 @@ fn akin(broken: &[Step], before: &[Step], story: &[&str], sentence: &str) -> Vec
         .flat_map(|step| named(&step.text))
         .filter(|(field, value)| says(sentence, &format!("{field} {value}")))
         .collect();
-    let elsewhere = |step: &Step| {
+    let elsewhere = |step: &RecordedStep| {
         let named = named(&step.text);
         let other =
             |(field, value): &(String, String)| said.iter().any(|(of, is)| of == field && is != value);
@@ -215,7 +219,7 @@ mod tests {
     fn story_of(sentence: &str, steps: &[&str]) -> Vec<String> {
         let steps = steps.iter().enumerate().map(|(at, step)| {
             let (node, text) = step.split_once(": ").expect("a node and a step");
-            Step {
+            RecordedStep {
                 event: at as u64,
                 seconds: at as f64 / 1e3,
                 node: node.to_owned(),

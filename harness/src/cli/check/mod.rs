@@ -19,14 +19,14 @@ use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord};
 use perjury_runner::exit;
 
-use super::{Outcome, Trouble, ci, ran};
+use super::{Outcome, Trouble, ci, execute};
 use args::CheckArgs;
 use memory::Memory;
 use source::{Source, Unread};
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
 pub fn check(args: &CheckArgs) -> Outcome {
-    let how = How::new(args)?;
+    let how = Judging::new(args)?;
     if args.report.is_some() && args.files.len() > 1 {
         return Err(Trouble::Usage(
             "--report writes one page for one history: --store keeps a run with its report for each"
@@ -58,7 +58,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
 }
 
 /// How histories are judged.
-struct How<'a> {
+struct Judging<'a> {
     args: &'a CheckArgs,
     question: Question,
     transactions: transactions::Question,
@@ -78,7 +78,7 @@ struct Judged {
     order: Vec<String>,
 }
 
-impl<'a> How<'a> {
+impl<'a> Judging<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, Trouble> {
         fn named<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, Trouble>
         where
@@ -90,7 +90,7 @@ impl<'a> How<'a> {
         }
         let transactions = transactions::Question::new(args)?;
         let other = args.model.as_ref().filter(|_| transactions.model.is_none());
-        Ok(How {
+        Ok(Judging {
             args,
             transactions,
             question: Question {
@@ -248,7 +248,7 @@ impl<'a> How<'a> {
                     .to_owned(),
             ));
         }
-        ran::judge(record, &reading.history, options)
+        execute::judge(record, &reading.history, options)
     }
 }
 

@@ -13,12 +13,12 @@ use perjury_systems::registry;
 use serde::{Deserialize, Serialize};
 
 use super::args::{DrawArgs, HuntArgs};
+use super::execute::PreparedTest;
 use super::interrupt::{Armed, interrupted};
-use super::ran::Ready;
 use super::shards::{self, Kind, ShardWriter};
 use super::store::StoreArg;
 use super::test::record_run;
-use super::{Outcome, Trouble, cases, ci, generals, repeat, spec};
+use super::{Outcome, Trouble, ci, generals, repeat, run_file, spec};
 pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
@@ -136,7 +136,7 @@ fn report(
             tally.trouble
         );
     }
-    for (spent_on, median, most) in tally.costs.told() {
+    for (spent_on, median, most) in tally.costs.worst_medians() {
         say!("an operation took up to {median:.2} {spent_on} in the median run; it may take {most}");
     }
     // Grouping shrinks runs, which can take longer than a shard does; `merge` does it once for all.
@@ -293,9 +293,9 @@ const CHECK_LIMIT: Duration = Duration::from_secs(60);
 /// Runs a failure once more, to leave behind what every run leaves behind.
 fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
     let again = again(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
-    let case = cases::new(found.setup.clone(), !drawn.black_box);
-    let record = cases::record(&case, "hunt", again.clone());
-    let ready = Ready::Simulation(Box::new(case));
+    let case = run_file::new(found.setup.clone(), !drawn.black_box);
+    let record = run_file::record(&case, "hunt", again.clone());
+    let ready = PreparedTest::Simulation(Box::new(case));
     let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
         Ok(run) => {
             ci::tell(&run.evidence);

@@ -15,11 +15,11 @@ use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
 use super::args::{ALL_SYSTEMS, Environment, TestArgs};
+use super::execute::{PreparedTest, promise_of};
 use super::expect::ExpectArg;
 use super::feasible::NetworkArg;
 use super::interrupt::interrupted;
 use super::parse::{duration, setting};
-use super::ran::{Ready, promise_of};
 use super::store::StoreArg;
 use super::test::{StoredRun, record_run};
 use super::{Outcome, Trouble, check, foreign, repeat, spec};
@@ -205,7 +205,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
 
 fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
     let record = record(args, seed)?;
-    let ready = Ready::new(&record)?;
+    let ready = PreparedTest::new(&record)?;
     let promise = promise_of(&record);
     let StoredRun {
         folder,

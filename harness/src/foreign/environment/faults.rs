@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{Bend, Crash, Defect, Link, Node, Resolved};
-use perjury_runner::{Bite, Input};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Resolved};
+use perjury_runner::{FaultEffect, Input};
 
 use super::ForeignCluster;
 use super::ask::Purpose;
 use crate::foreign::description::PATIENCE;
 use crate::host::keeper::{Lost, Order, Report, Tail};
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 
 /// How often a program that was started again is asked whether it listens.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -35,7 +35,7 @@ struct Active {
     /// The keepers were told to undo it.
     healing: bool,
     /// What it did when it was injected.
-    bite: Bite,
+    bite: FaultEffect,
     /// The programs that have to listen again until it is healed, and until when.
     waiting: BTreeSet<usize>,
     look: Instant,
@@ -63,8 +63,8 @@ fn list(nodes: &BTreeSet<Node>) -> String {
     nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn bite(bit: bool, evidence: String) -> Bite {
-    Bite {
+fn bite(bit: bool, evidence: String) -> FaultEffect {
+    FaultEffect {
         bit,
         links: Vec::new(),
         evidence,
@@ -80,18 +80,18 @@ fn order(fault: &Resolved) -> Option<Order> {
             Crash::TornWrite => Some(Order::Crash(Tail::Torn)),
         },
         Resolved::Clock { bend, .. } => match *bend {
-            Bend::Jump { offset_ms } => Some(Order::Clock {
+            ClockFault::Jump { offset_ms } => Some(Order::Clock {
                 offset_ms,
                 flips_every_ms: None,
             }),
-            Bend::Strobe { offset_ms, every_ms } => Some(Order::Clock {
+            ClockFault::Strobe { offset_ms, every_ms } => Some(Order::Clock {
                 offset_ms,
                 flips_every_ms: Some(every_ms),
             }),
-            Bend::Drift { .. } => None,
+            ClockFault::Drift { .. } => None,
         },
         Resolved::Disk {
-            defect: Defect::Slow { fsync_ms },
+            defect: DiskFault::Slow { fsync_ms },
             ..
         } => Some(Order::SlowDisk { fsync_ms: *fsync_ms }),
         _ => None,
@@ -100,7 +100,7 @@ fn order(fault: &Resolved) -> Option<Order> {
 
 impl Active {
     /// What came of what the keepers were told.
-    fn reported(&self) -> Result<Bite, String> {
+    fn reported(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list).unwrap_or_default();
         let (mut bent, mut slowed, mut lost) = (0, 0, Lost::default());
         for report in &self.reports {
@@ -122,7 +122,7 @@ impl Active {
                 format!("{}, for {lasted:.1} s", self.bite.evidence),
             ),
             Resolved::Clock {
-                bend: Bend::Jump { offset_ms } | Bend::Strobe { offset_ms, .. },
+                bend: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
                 ..
             } => bite(
                 bent > 0,
@@ -150,7 +150,7 @@ impl ForeignCluster {
             reports: Vec::new(),
             heal_next: false,
             healing: false,
-            bite: Bite::default(),
+            bite: FaultEffect::default(),
             waiting: BTreeSet::new(),
             look: now,
             deadline: now,
@@ -169,10 +169,10 @@ impl ForeignCluster {
             }
             Resolved::Pause { nodes } => self.freeze_all(nodes),
             Resolved::Cut { links } => self
-                .mistreat(id, links, Mistreatment::Cut)
+                .mistreat(id, links, LinkFault::Cut)
                 .map(|()| bite(false, format!("cut {} links", links.len()))),
             Resolved::Packets { links, packets } => self
-                .mistreat(id, links, Mistreatment::Packets(*packets))
+                .mistreat(id, links, LinkFault::Packets(*packets))
                 .map(|()| bite(false, format!("mistreated {} links", links.len()))),
             other => match order(other) {
                 Some(order) => return self.order(id, order),
@@ -266,7 +266,7 @@ impl ForeignCluster {
             .collect()
     }
 
-    fn freeze_all(&mut self, nodes: &BTreeSet<Node>) -> Result<Bite, String> {
+    fn freeze_all(&mut self, nodes: &BTreeSet<Node>) -> Result<FaultEffect, String> {
         let mut frozen = 0;
         for place in self.places(nodes) {
             frozen += self.programs.freeze(place).map_err(|error| error.to_string())?;
@@ -277,7 +277,7 @@ impl ForeignCluster {
         ))
     }
 
-    fn mistreat(&mut self, id: u32, links: &BTreeSet<Link>, how: Mistreatment) -> Result<(), String> {
+    fn mistreat(&mut self, id: u32, links: &BTreeSet<Link>, how: LinkFault) -> Result<(), String> {
         links
             .iter()
             .try_for_each(|link| self.net.mistreat(id, *link, how))
@@ -289,7 +289,7 @@ impl ForeignCluster {
         let Some(active) = self.faults.active.get_mut(&id) else {
             self.faults.done.push(Input::Healed {
                 id,
-                result: Ok(Bite::default()),
+                result: Ok(FaultEffect::default()),
             });
             return;
         };
@@ -328,12 +328,12 @@ impl ForeignCluster {
                     .map_err(|error| error.to_string())
             }
             Resolved::Cut { links } | Resolved::Packets { links, .. } => Ok(self.mend(id, &links)),
-            _ => Ok(Bite::default()),
+            _ => Ok(FaultEffect::default()),
         };
         self.healed(id, result);
     }
 
-    fn mend(&mut self, id: u32, links: &BTreeSet<Link>) -> Bite {
+    fn mend(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
         // Those that were there before and those that nodes made when they did not reach each other otherwise.
         let leaks = self.net.leaks();
         let hits: Vec<(Link, u64)> = links
@@ -347,14 +347,14 @@ impl ForeignCluster {
             // What was cut only for some is no partition.
             evidence = format!("it was no partition: {}", leaks.join("; "));
         }
-        Bite {
+        FaultEffect {
             bit: all > 0 && leaks.is_empty(),
             links: if leaks.is_empty() { hits } else { Vec::new() },
             evidence,
         }
     }
 
-    fn healed(&mut self, id: u32, result: Result<Bite, String>) {
+    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.faults.active.remove(&id);
         self.faults.done.push(Input::Healed { id, result });
     }

@@ -20,7 +20,7 @@ use mio::{Poll, Waker};
 use perjury_nemesis::{Link, Node};
 
 use super::faults::Links;
-use super::{Address, CLIENTS, Mistreatment, Net, ports};
+use super::{Address, CLIENTS, LinkFault, Net, ports};
 use crate::host::{spawn, sys};
 use switch::{Shared, Switch};
 
@@ -116,7 +116,7 @@ impl Net for Namespaces {
         spawn::spawn_survivor(command)
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: Mistreatment) -> Result<(), String> {
+    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         self.shared.links.mistreat(fault, link, how)
     }
 
@@ -132,7 +132,7 @@ impl Net for Namespaces {
         Vec::new()
     }
 
-    fn cannot(&self, _: Mistreatment) -> Option<String> {
+    fn cannot(&self, _: LinkFault) -> Option<String> {
         None
     }
 }

@@ -11,7 +11,7 @@ use perjury_nemesis::Node;
 use rand_chacha::ChaCha8Rng;
 
 use super::owner::Caller;
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 use crate::net::fate::fate;
 use crate::net::faults::{Active, count_stopped};
 
@@ -45,7 +45,7 @@ pub(super) struct Connection {
 pub(super) type Ways<'a> = [&'a [Active]; 2];
 
 fn is_cut(faults: &[Active]) -> bool {
-    faults.iter().any(|fault| fault.how == Mistreatment::Cut)
+    faults.iter().any(|fault| fault.how == LinkFault::Cut)
 }
 
 impl Connection {

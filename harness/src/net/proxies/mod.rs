@@ -23,7 +23,7 @@ use mio::{Poll, Waker};
 use perjury_nemesis::{Link, Node};
 
 use super::faults::Links;
-use super::{Address, Mistreatment, Net, ports};
+use super::{Address, LinkFault, Net, ports};
 use crate::host::spawn;
 use owner::{Callers, Roots};
 use server::{Door, Server, Shared};
@@ -179,7 +179,7 @@ impl Net for Proxies {
         Ok(child)
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: Mistreatment) -> Result<(), String> {
+    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         if let Some(why) = self.cannot(how) {
             return Err(why);
         }
@@ -202,7 +202,7 @@ impl Net for Proxies {
         found.unwrap_or_else(|error| vec![format!("nobody knows what connections there are: {error}")])
     }
 
-    fn cannot(&self, how: Mistreatment) -> Option<String> {
+    fn cannot(&self, how: LinkFault) -> Option<String> {
         how.refusal_by_proxies()
     }
 }

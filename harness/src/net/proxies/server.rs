@@ -17,7 +17,7 @@ use rustix::net::Shutdown;
 
 use super::connection::Connection;
 use super::owner::{Caller, Callers, Roots};
-use crate::net::Mistreatment;
+use crate::net::LinkFault;
 use crate::net::faults::{Active, Links};
 
 /// The token of the control node's waker; those of doors and connections are even, and the far end of a connection has
@@ -52,7 +52,7 @@ impl Shared {
                 let to = self.links.all().filter(|(link, _)| link.to == node);
                 let cut = to.flat_map(|(_, faults)| faults.active());
                 [
-                    cut.filter(|fault| fault.how == Mistreatment::Cut).collect(),
+                    cut.filter(|fault| fault.how == LinkFault::Cut).collect(),
                     Vec::new(),
                 ]
             }

@@ -52,7 +52,7 @@ pub(crate) struct Candidate {
 
 /// A slot for which a leader has proposed and not a quorum accepted.
 #[derive(Clone, Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenSlot {
     pub(crate) value: Value,
     pub(crate) acks: BTreeSet<NodeId>,
 }
@@ -67,7 +67,7 @@ pub(crate) struct Leader {
     pub(crate) recovered_to: Slot,
     /// The next slot to propose in.
     pub(crate) next: Slot,
-    pub(crate) open: BTreeMap<Slot, Open>,
+    pub(crate) open: BTreeMap<Slot, OpenSlot>,
     /// Commands that wait for a slot.
     pub(crate) queue: VecDeque<Queued>,
     /// Proposals that are to be sent.
@@ -190,7 +190,7 @@ impl Paxos {
         let ballot = leader.ballot;
         leader.open.insert(
             slot,
-            Open {
+            OpenSlot {
                 value: value.clone(),
                 acks: BTreeSet::new(),
             },

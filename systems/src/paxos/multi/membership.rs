@@ -16,7 +16,7 @@ use crate::replica::{NodeId, RequestId};
 pub(crate) struct Change {
     /// The client that waits; none once it was told that it takes too long.
     pub(crate) id: Option<RequestId>,
-    step: Step,
+    step: ChangeStage,
     leaves: Option<NodeId>,
     joins: Option<NodeId>,
     /// The members once what is proposed is in force.
@@ -26,7 +26,7 @@ pub(crate) struct Change {
 
 /// How far a change has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum ChangeStage {
     /// The joining node learns without a vote.
     CatchingUp,
     /// A decree is proposed; it is the last one of this change.
@@ -67,9 +67,9 @@ impl Paxos {
             }
             Ok(Some(Plan { first, leaves, joins })) => {
                 let step = if joins.is_some() {
-                    Step::CatchingUp
+                    ChangeStage::CatchingUp
                 } else {
-                    Step::Proposed
+                    ChangeStage::Proposed
                 };
                 if let State::Leader(leader) = &mut self.state {
                     leader.change = Some(Change {
@@ -212,7 +212,7 @@ impl Paxos {
         if *config != change.wanted {
             let reason = "another change of the members came before it";
             self.end_change(Err(self.unavailable(reason)), cx);
-        } else if let (Step::CatchingUp, Some(node)) = (change.step, change.joins) {
+        } else if let (ChangeStage::CatchingUp, Some(node)) = (change.step, change.joins) {
             let peer = leader.peers.get(&node).copied().unwrap_or_default();
             let near = peer.executed + self.settings.catch_up_lag >= version;
             if let Some(disk) = peer.disk.filter(|_| near && config.learners.contains(&node)) {
@@ -224,7 +224,7 @@ impl Paxos {
                     next.voters.remove(&leaves);
                     next.disks.remove(&leaves);
                 }
-                change.step = Step::Proposed;
+                change.step = ChangeStage::Proposed;
                 change.wanted = next.clone();
                 self.propose_config(next, cx);
             }
@@ -286,7 +286,7 @@ impl Paxos {
             return;
         }
         let id = change.id.take();
-        let reason = if change.step == Step::CatchingUp {
+        let reason = if change.step == ChangeStage::CatchingUp {
             leader.change = None;
             "the node did not catch up; it is a learner now"
         } else {

@@ -1,12 +1,12 @@
 //! R-I2, leader append-only: "a leader never overwrites or deletes entries in its log; it only appends new entries"
 //! (paper §5.3, figure 3).
 
-use super::Step;
+use super::NodeStep;
 use crate::raft::types::Trace;
 
 pub(super) const NAME: (&str, &str) = ("R-I2", "leader append-only");
 
-pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
     let Some(before) = step.before.filter(|before| before.running) else {
         return Ok(());
     };

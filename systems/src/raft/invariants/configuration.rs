@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
-use super::{Oracle, Step};
+use super::{NodeStep, Oracle};
 use crate::node_map::NodeMap;
 use crate::raft::config::Config;
 use crate::raft::types::{Index, Trace};
@@ -34,7 +34,7 @@ impl Configuration {
         }
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>, oracle: &Oracle) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> {
         let mut relevant = false;
         for trace in step.traces {
             match trace {
@@ -58,7 +58,7 @@ impl Configuration {
         Ok(())
     }
 
-    fn note(&mut self, step: &Step<'_>, oracle: &Oracle, commit: Index) {
+    fn note(&mut self, step: &NodeStep<'_>, oracle: &Oracle, commit: Index) {
         let known = self.committed.keys().next_back().copied().unwrap_or(0);
         for (index, config) in step.raft.configs().iter() {
             let log = step.raft.log();
@@ -73,7 +73,7 @@ impl Configuration {
     }
 
     /// The one in force stands in the log, or is what the snapshot should say.
-    fn in_force(&self, step: &Step<'_>) -> Result<(), String> {
+    fn in_force(&self, step: &NodeStep<'_>) -> Result<(), String> {
         let (log, configs) = (step.raft.log(), step.raft.configs());
         let (index, config) = (configs.latest_index(), configs.latest());
         let base = log.base().index;
@@ -94,7 +94,7 @@ impl Configuration {
     }
 }
 
-fn newest_is_in_force(step: &Step<'_>, first: Index, last: Index) -> Result<(), String> {
+fn newest_is_in_force(step: &NodeStep<'_>, first: Index, last: Index) -> Result<(), String> {
     let log = step.raft.log();
     let newest = (first..=last)
         .rev()
@@ -107,7 +107,7 @@ fn newest_is_in_force(step: &Step<'_>, first: Index, last: Index) -> Result<(), 
     }
 }
 
-fn one_uncommitted(step: &Step<'_>, oracle: &Oracle) -> Result<(), String> {
+fn one_uncommitted(step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> {
     let log = step.raft.log();
     let uncommitted = |index: &Index| {
         let term = log.term_at(*index);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Oracle, Step, View};
+use super::{NodeStep, Oracle, View};
 use crate::raft::config::Config;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position};
@@ -13,7 +13,7 @@ use crate::replica::NodeId;
 
 pub(super) const NAME: (&str, &str) = ("R-I6", "durable majority");
 
-pub(super) fn check(step: &Step<'_>, oracle: &Oracle, counted_to: Option<Index>) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, counted_to: Option<Index>) -> Result<(), String> {
     let commit_before = step
         .before
         .filter(|before| before.running)
@@ -36,7 +36,7 @@ pub(super) fn check(step: &Step<'_>, oracle: &Oracle, counted_to: Option<Index>)
     Ok(())
 }
 
-fn lost_anything(step: &Step<'_>, before: &View) -> bool {
+fn lost_anything(step: &NodeStep<'_>, before: &View) -> bool {
     let log = step.raft.log();
     log.durable() < before.log.durable()
         || step.traces.iter().any(|trace| {
@@ -54,7 +54,7 @@ fn itself_holds(log: &Log, at: Position) -> bool {
     log.durable() >= at.index && (at.index <= log.base().index || log.term_at(at.index) == Some(at.term))
 }
 
-fn held_by_majority(step: &Step<'_>, oracle: &Oracle, index: Index, word: &str) -> Result<(), String> {
+fn held_by_majority(step: &NodeStep<'_>, oracle: &Oracle, index: Index, word: &str) -> Result<(), String> {
     let Some(committed) = oracle.get(index) else {
         return Ok(());
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::raft::types::{Term, Trace};
 use crate::replica::NodeId;
 
@@ -14,7 +14,7 @@ pub(super) struct ElectionSafety {
 }
 
 impl ElectionSafety {
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             if let Trace::BecameLeader { term } = trace {
                 self.elected(step.node, *term)?;

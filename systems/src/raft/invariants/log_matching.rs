@@ -8,7 +8,7 @@ use std::hash::{Hash, Hasher};
 
 use rustc_hash::FxHashMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::breach::Breach;
 use crate::digest::hash_unordered;
 use crate::raft::Raft;
@@ -31,7 +31,7 @@ impl Hash for LogMatching {
 }
 
 impl LogMatching {
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let log = step.raft.log();
         for trace in step.traces {
             match trace {

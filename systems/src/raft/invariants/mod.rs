@@ -41,7 +41,7 @@ pub use recorded::Recorded;
 use mirror::Mirror;
 
 /// One step of one node.
-pub(crate) struct Step<'a> {
+pub(crate) struct NodeStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) raft: &'a Raft,
     pub(crate) traces: &'a [Trace],
@@ -145,7 +145,7 @@ pub struct Invariants {
 
 impl breach::Invariants<Raft> for Invariants {
     fn observe(&mut self, node: NodeId, raft: &Raft, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
-        let step = Step {
+        let step = NodeStep {
             node,
             raft,
             traces,
@@ -301,7 +301,7 @@ fn kinds(traces: &[Trace]) -> u8 {
 }
 
 /// A log without its middle is no log: nothing may start from one.
-fn no_holes(step: &Step<'_>) -> Result<(), String> {
+fn no_holes(step: &NodeStep<'_>) -> Result<(), String> {
     let halted = step.traces.iter().find_map(|trace| match trace {
         Trace::Halted { reason } => Some(reason),
         _ => None,

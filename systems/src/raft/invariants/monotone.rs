@@ -1,7 +1,7 @@
 //! R-I8: commit, applied and match index never fall in one incarnation; match < next ≤ last + 1; applied ≤ commit ≤ last; a
 //! leader's commit index is at most its durable index (paper figure 2; thesis §10.2.1).
 
-use super::Step;
+use super::NodeStep;
 use crate::identity::Disk;
 use crate::node_map::NodeMap;
 use crate::raft::types::{Index, Term};
@@ -23,7 +23,7 @@ impl Monotone {
         self.matched.remove(node);
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let raft = step.raft;
         let (commit, applied) = (raft.commit(), raft.machine().applied());
         if applied > commit {

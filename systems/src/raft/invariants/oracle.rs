@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::breach::Breach;
 use crate::digest::hash_unordered;
 use crate::raft::Raft;
@@ -90,7 +90,7 @@ impl Oracle {
     }
 
     /// Notes what is committed and checks what is relied upon; says up to where this step committed by counting.
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<Option<Index>, String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<Option<Index>, String> {
         let mut counted_to = None;
         for (position, trace) in step.traces.iter().enumerate() {
             match trace {
@@ -121,7 +121,7 @@ impl Oracle {
     /// `config` is the one under which a leader counted, if it did.
     fn committed(
         &mut self,
-        step: &Step<'_>,
+        step: &NodeStep<'_>,
         index: Index,
         term: Term,
         config: Option<&Config>,
@@ -183,7 +183,7 @@ impl Oracle {
 }
 
 /// The configuration at one of a step's traces: a later one of the same step may have been appended after it.
-fn config_in_force<'a>(step: &Step<'a>, position: usize) -> &'a Config {
+fn config_in_force<'a>(step: &NodeStep<'a>, position: usize) -> &'a Config {
     let later = step.traces[position..].iter().find_map(|trace| match trace {
         Trace::ConfigAppended { index, .. } => Some(*index),
         _ => None,

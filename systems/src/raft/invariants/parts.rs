@@ -5,9 +5,9 @@
 use std::fmt;
 
 use super::{
-    Breach, Config, Mirror, Step, View, Views, append_only, completeness, configuration, durable_majority,
-    effects, election_safety, log_matching, monotone, no_holes, oracle, own_term, reads, state_hash, terms,
-    votes,
+    Breach, Config, Mirror, NodeStep, View, Views, append_only, completeness, configuration,
+    durable_majority, effects, election_safety, log_matching, monotone, no_holes, oracle, own_term, reads,
+    state_hash, terms, votes,
 };
 use crate::node_map::NodeMap;
 use crate::raft::Raft;
@@ -50,8 +50,8 @@ pub struct Observed<'a> {
 }
 
 impl<'a> Observed<'a> {
-    fn step(self, views: Views<'a>, lost: &'a NodeMap<Mirror>) -> Step<'a> {
-        Step {
+    fn step(self, views: Views<'a>, lost: &'a NodeMap<Mirror>) -> NodeStep<'a> {
+        NodeStep {
             node: self.node,
             raft: self.raft,
             traces: self.traces,

@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use rustc_hash::FxHashMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::digest::hash_unordered;
 use crate::raft::types::{Index, Trace};
 use crate::replica::{NodeId, RequestId};
@@ -29,7 +29,7 @@ impl Reads {
         self.floors.retain(|(reader, _), _| *reader != node);
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             match trace {
                 Trace::Acked { index, .. } => self.acknowledged = self.acknowledged.max(*index),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::node_map::NodeMap;
 use crate::raft::types::{Term, Trace};
 use crate::replica::NodeId;
@@ -36,13 +36,13 @@ impl Votes {
         self.durable.remove(node);
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         self.check_own(step)?;
         self.check_counted(step)
     }
 
     /// What the node itself did before is enough to judge this.
-    pub(super) fn check_own(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check_own(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let (node, term, vote) = (step.node, step.raft.term(), step.raft.vote());
         for trace in step.traces {
             match trace {
@@ -63,7 +63,7 @@ impl Votes {
     }
 
     /// Whether the votes that are counted were cast.
-    pub(super) fn check_counted(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check_counted(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             match trace {
                 Trace::Voted { term, candidate } => {

@@ -2,7 +2,7 @@
 //! committed, and again for what a node loses. And no leader makes a learner drop what an earlier epoch committed (paper
 //! §V).
 
-use super::Step;
+use super::NodeStep;
 use super::oracle::{Committed, Oracle};
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
@@ -10,7 +10,7 @@ use crate::zab::types::{Trace, Zxid};
 pub(super) const NAME: (&str, &str) = ("Z-I4", "durable quorum");
 
 /// `known` is how many were committed before this step.
-pub(super) fn check(step: &Step<'_>, oracle: &Oracle, known: usize) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Result<(), String> {
     for committed in oracle.since(known) {
         held_by_quorum(step, committed, "committed")?;
     }
@@ -38,7 +38,7 @@ pub(super) fn check(step: &Step<'_>, oracle: &Oracle, known: usize) -> Result<()
 }
 
 /// A leader has everything that earlier epochs committed, so that nobody has to drop it for a later one.
-fn keeps_committed(step: &Step<'_>, oracle: &Oracle, after: Zxid) -> Result<(), String> {
+fn keeps_committed(step: &NodeStep<'_>, oracle: &Oracle, after: Zxid) -> Result<(), String> {
     let Some(before) = step.before() else {
         return Ok(());
     };
@@ -52,7 +52,7 @@ fn keeps_committed(step: &Step<'_>, oracle: &Oracle, after: Zxid) -> Result<(), 
     }
 }
 
-fn held_by_quorum(step: &Step<'_>, committed: &Committed, word: &str) -> Result<(), String> {
+fn held_by_quorum(step: &NodeStep<'_>, committed: &Committed, word: &str) -> Result<(), String> {
     let Committed { zxid, digest, .. } = *committed;
     let log = step.zab.log();
     let itself = log.durable() >= zxid

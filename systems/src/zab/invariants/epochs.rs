@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::breach::Breach;
 use crate::replica::NodeId;
 use crate::zab::types::{Epoch, Epochs, Trace, Zxid};
@@ -14,7 +14,7 @@ pub(super) const ADOPTION: (&str, &str) = ("Z-I7", "adopted history");
 const ESTABLISHED: (&str, &str) = ("Z-I1", "one leader an epoch");
 
 /// What the node itself did before is enough to judge this.
-pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
     let Epochs { accepted, current } = step.zab.epochs();
     let last = step.zab.log().last().epoch;
     if accepted < current || accepted < last {
@@ -81,7 +81,7 @@ impl EpochLeaders {
     }
 
     /// Whether those who are counted have adopted what they should.
-    pub(super) fn check_adoptions(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check_adoptions(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             match trace {
                 Trace::Discovered { epoch, last } => {
@@ -95,7 +95,7 @@ impl EpochLeaders {
         Ok(())
     }
 
-    fn adopted(&self, step: &Step<'_>, epoch: Epoch, from: NodeId) -> Result<(), String> {
+    fn adopted(&self, step: &NodeStep<'_>, epoch: Epoch, from: NodeId) -> Result<(), String> {
         let Some((last, digest)) = self.initial.get(&(epoch, step.node)) else {
             return Ok(());
         };

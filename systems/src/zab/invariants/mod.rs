@@ -29,7 +29,7 @@ pub use recorded::Recorded;
 use mirror::Mirror;
 
 /// One step of one node.
-pub(crate) struct Step<'a> {
+pub(crate) struct NodeStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) zab: &'a Zab,
     pub(crate) traces: &'a [Trace],
@@ -37,7 +37,7 @@ pub(crate) struct Step<'a> {
     pub(crate) views: &'a NodeMap<View>,
 }
 
-impl Step<'_> {
+impl NodeStep<'_> {
     pub(crate) fn before(&self) -> Option<&View> {
         self.views.get(self.node)
     }
@@ -75,7 +75,7 @@ pub struct Invariants {
 
 impl breach::Invariants<Zab> for Invariants {
     fn observe(&mut self, node: NodeId, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
-        let step = Step {
+        let step = NodeStep {
             node,
             zab,
             traces,

@@ -7,7 +7,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::Step;
+use super::NodeStep;
 use crate::replica::NodeId;
 use crate::zab::Zab;
 use crate::zab::types::{Epoch, Trace, Zxid};
@@ -68,7 +68,7 @@ impl Oracle {
     }
 
     /// No two proposals have the same identifier.
-    pub(super) fn note_proposals(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn note_proposals(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             if let Trace::Proposed { zxid, digest } = trace {
                 self.proposal(step.node, *zxid, *digest)?;
@@ -89,7 +89,7 @@ impl Oracle {
         }
     }
 
-    pub(super) fn check_established(&self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check_established(&self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             let Trace::Established { epoch } = trace else {
                 continue;
@@ -109,7 +109,7 @@ impl Oracle {
     }
 
     /// Notes what is committed, and checks what is relied upon.
-    pub(super) fn check_commits(&mut self, step: &Step<'_>) -> Result<(), String> {
+    pub(super) fn check_commits(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let log = step.zab.log();
         // Where it was before this step; a state that came from a leader is committed as it is.
         let mut from = step.earlier().map_or(log.base(), |before| before.committed);

@@ -1,7 +1,7 @@
 //! Mistakes about how a learner comes to have the leader's history.
 
 use super::super::rules::synchronisation::{Moment, Place, how};
-use super::super::types::How;
+use super::super::types::SyncMode;
 use crate::rules::Gate;
 
 crate::rules::planted_bugs! { "zab":
@@ -37,7 +37,7 @@ crate::rules::planted_bugs! { "zab":
         test: "register" under "partition-leader" at "truncate",
         finding: "other transactions than are committed (Z-I2, Z-I8)",
         mistake: HowTo(|behind| match how(behind) {
-            How::Trunc(_) => How::Diff,
+            SyncMode::Trunc(_) => SyncMode::Diff,
             right => right,
         });
     Z23 core Medium "trunc-one-too-many": "drops the last transaction to be kept, too",
@@ -51,7 +51,7 @@ crate::rules::planted_bugs! { "zab":
         test: "register" under "partition-leader,partition-flapping" at "lead",
         finding: "other transactions than are committed (Z-I2, Z-I8)",
         mistake: HowTo(|behind| match (how(behind), behind.common) {
-            (How::Snap, Some(common)) if common >= behind.their_base => How::Trunc(common),
+            (SyncMode::Snap, Some(common)) if common >= behind.their_base => SyncMode::Trunc(common),
             (right, _) => right,
         });
     Z26 core Medium "partial-snap-then-diff":

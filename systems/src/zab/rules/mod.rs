@@ -7,9 +7,8 @@
 //! "Medeiros" is ZooKeeper's atomic broadcast protocol: Theory and practice (2012), which describes the elections and
 //! the epochs as ZooKeeper has them.
 
-use super::types::{Epoch, Vote, Zxid};
-use crate::rules::Gate;
-use crate::rules::rules;
+use super::types::{Epoch, SyncMode, Vote, Zxid};
+use crate::rules::{Gate, rules};
 
 pub mod broadcast;
 pub mod clients;
@@ -17,7 +16,6 @@ pub mod discovery;
 pub mod election;
 pub mod synchronisation;
 
-use super::types::How;
 use clients::Stage;
 use discovery::Progress;
 use synchronisation::{Behind, Moment, Place};
@@ -38,7 +36,7 @@ rules! {
     discovery::must_abort = MustAbort(theirs: (Epoch, Zxid), mine: (Epoch, Zxid)) -> bool;
     discovery::may_serve = MayServe(progress: Progress) -> bool;
 
-    synchronisation::how = HowTo(behind: Behind) -> How;
+    synchronisation::how = HowTo(behind: Behind) -> SyncMode;
     synchronisation::kept = Kept(last: Zxid, before: Zxid) -> Zxid;
     synchronisation::adopts_at = AdoptsAt(moment: Moment) -> bool;
     synchronisation::new_leader_gate = NewLeaderGate() -> Gate;

@@ -1,6 +1,6 @@
 //! How a learner comes to have the leader's history (paper, phase 2; ZooKeeper's `LearnerHandler` and `Learner`).
 
-use super::super::types::{How, Zxid};
+use super::super::types::{SyncMode, Zxid};
 use crate::rules::Gate;
 
 /// What a leader knows of a learner that is to be synchronised.
@@ -38,13 +38,13 @@ pub enum Place {
 /// leader has earlier ones of the same epoch, the learner has those too, and drops what came after. A transaction of
 /// another epoch need not be in its log, even if it is earlier: then, and where the log does not reach, it gets the
 /// whole state (`LearnerHandler.syncFollower`: "we cannot send TRUNC that cross epoch boundary").
-pub fn how(behind: Behind) -> How {
+pub fn how(behind: Behind) -> SyncMode {
     match behind.common {
-        Some(common) if common == behind.theirs => How::Diff,
+        Some(common) if common == behind.theirs => SyncMode::Diff,
         Some(common) if common.epoch == behind.theirs.epoch && common >= behind.their_base => {
-            How::Trunc(common)
+            SyncMode::Trunc(common)
         }
-        _ => How::Snap,
+        _ => SyncMode::Snap,
     }
 }
 

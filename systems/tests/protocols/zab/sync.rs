@@ -1,7 +1,7 @@
 //! Every way to synchronise a learner.
 
 use perjury_systems::zab::rules::synchronisation::{Behind, how};
-use perjury_systems::zab::types::How;
+use perjury_systems::zab::types::SyncMode;
 use perjury_systems::zab::{Trace, Zxid};
 
 use super::Bed;
@@ -23,33 +23,33 @@ fn how_a_learner_is_synchronised_depends_on_what_both_have() {
     let none = z(0, 0);
     assert_eq!(
         behind(z(1, 3), Some(z(1, 3)), none),
-        How::Diff,
+        SyncMode::Diff,
         "it lacks the rest"
     );
-    assert_eq!(behind(none, Some(none), none), How::Diff, "it has nothing");
+    assert_eq!(behind(none, Some(none), none), SyncMode::Diff, "it has nothing");
     assert_eq!(
         behind(z(1, 5), Some(z(1, 3)), none),
-        How::Trunc(z(1, 3)),
+        SyncMode::Trunc(z(1, 3)),
         "it has too much"
     );
     assert_eq!(
         behind(z(2, 1), Some(z(1, 3)), none),
-        How::Snap,
+        SyncMode::Snap,
         "never across epochs"
     );
     assert_eq!(
         behind(z(1, 5), Some(z(1, 3)), z(1, 4)),
-        How::Snap,
+        SyncMode::Snap,
         "what is to stay is trimmed there"
     );
     assert_eq!(
         behind(z(1, 5), None, none),
-        How::Snap,
+        SyncMode::Snap,
         "the leader's log does not reach back"
     );
 }
 
-fn synced(bed: &Bed, how: impl Fn(&How) -> bool) -> usize {
+fn synced(bed: &Bed, how: impl Fn(&SyncMode) -> bool) -> usize {
     let syncs = |trace: &Trace| matches!(trace, Trace::SyncBegun { how: one, .. } if how(one));
     (1..=5).map(|node| bed.count_traces(node, syncs)).sum()
 }
@@ -62,10 +62,10 @@ fn a_learner_that_lacks_a_little_gets_that() {
     for value in 0..5 {
         bed.complete(2, write("x", value));
     }
-    let before = synced(&bed, |how| *how == How::Diff);
+    let before = synced(&bed, |how| *how == SyncMode::Diff);
     bed.start(1);
     bed.run(300);
-    assert_eq!(synced(&bed, |how| *how == How::Diff), before + 1);
+    assert_eq!(synced(&bed, |how| *how == SyncMode::Diff), before + 1);
     assert_eq!(bed.replica(1).log().last(), z(1, 5));
     bed.assert_sound();
 }
@@ -83,7 +83,7 @@ fn what_a_cut_off_leader_proposed_in_vain_is_dropped() {
     assert_eq!(bed.replica(3).log().last(), z(1, 4));
     bed.heal();
     bed.run(1_500);
-    assert_eq!(synced(&bed, |how| *how == How::Trunc(z(1, 1))), 1);
+    assert_eq!(synced(&bed, |how| *how == SyncMode::Trunc(z(1, 1))), 1);
     assert_eq!(bed.replica(3).log().last(), z(1, 1));
     bed.assert_sound();
 }
@@ -108,7 +108,7 @@ fn what_is_of_another_epoch_is_replaced_as_a_whole() {
     bed.run(300);
     assert!(bed.answer(id).is_some_and(Result::is_ok));
     assert!(
-        synced(&bed, |how| *how == How::Snap) >= 1,
+        synced(&bed, |how| *how == SyncMode::Snap) >= 1,
         "the log of epoch 2 cannot be truncated"
     );
     bed.assert_sound();
@@ -129,7 +129,7 @@ fn a_learner_that_lacks_more_than_the_log_holds_gets_the_state() {
     }
     bed.start(1);
     bed.run(500);
-    assert_eq!(synced(&bed, |how| *how == How::Snap), 1);
+    assert_eq!(synced(&bed, |how| *how == SyncMode::Snap), 1);
     assert_eq!(bed.complete(1, read("x")), perjury_systems::Value::Int(9));
     // It starts again from that state.
     bed.crash(1);

@@ -17,9 +17,9 @@ use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use crate::common::{self, Values, percent};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::parts::{self, Values, percent};
 use crate::workload::{Call, Minimum, Workload};
 
 /// The function that appends a message.
@@ -207,6 +207,6 @@ impl Workload for Kafka {
     }
 
     fn minimum(&self) -> Minimum {
-        parts::minimum(&[(SEND.into(), 10), (POLL.into(), 10)])
+        common::minimum(&[(SEND.into(), 10), (POLL.into(), 10)])
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use perjury_nemesis::{Crash, Defect, Node};
-use perjury_runner::Bite;
+use perjury_nemesis::{Crash, DiskFault, Node};
+use perjury_runner::FaultEffect;
 
 use super::{Active, CRASH_LIMIT, RESTART_LIMIT, Stage, bite, list, stopped_bite};
-use crate::bundled::node::Ailment;
+use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
 impl ProcessEnvironment {
@@ -17,19 +17,19 @@ impl ProcessEnvironment {
         active: &mut Active,
         id: u32,
         nodes: BTreeSet<Node>,
-        defect: Defect,
-    ) -> Option<Bite> {
+        defect: DiskFault,
+    ) -> Option<FaultEffect> {
         let (slow_ms, word) = match defect {
-            Defect::Slow { fsync_ms } => (fsync_ms, "slowed down"),
-            Defect::Full => (0, "filled"),
-            Defect::FlippedBit => {
+            DiskFault::Slow { fsync_ms } => (fsync_ms, "slowed down"),
+            DiskFault::Full => (0, "filled"),
+            DiskFault::FlippedBit => {
                 self.begin_kill(active, id, nodes, Crash::Kill);
                 return None;
             }
         };
-        let full = defect == Defect::Full;
+        let full = defect == DiskFault::Full;
         for &node in &nodes {
-            self.nodes.ail(node, Ailment { slow_ms, full });
+            self.nodes.ail(node, DiskCondition { slow_ms, full });
         }
         let told = format!("{word} the disks of {}", list(&nodes));
         active.hit = nodes;
@@ -68,11 +68,11 @@ impl ProcessEnvironment {
     }
 
     /// Repairs disks, and starts again the nodes that stopped for them.
-    pub(super) fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: Defect, now: Instant) {
+    pub(super) fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault, now: Instant) {
         for &node in &nodes {
             match defect {
-                Defect::Slow { .. } | Defect::Full => self.nodes.ail(node, Ailment::default()),
-                Defect::FlippedBit => {
+                DiskFault::Slow { .. } | DiskFault::Full => self.nodes.ail(node, DiskCondition::default()),
+                DiskFault::FlippedBit => {
                     if let Err(error) = self.nodes.flip_back(node) {
                         let problem = format!("cannot repair the log of {node}: {error}");
                         self.faults.healed(id, Err(problem));
@@ -85,11 +85,11 @@ impl ProcessEnvironment {
             return;
         };
         match defect {
-            Defect::Slow { .. } => {
+            DiskFault::Slow { .. } => {
                 let result = stopped_bite(active);
                 self.faults.healed(id, Ok(result));
             }
-            Defect::Full => {
+            DiskFault::Full => {
                 // One that had nothing to write may be about to stop all the same.
                 let waiting: BTreeSet<Node> = self
                     .nodes
@@ -106,21 +106,21 @@ impl ProcessEnvironment {
                 }
                 self.tick(now);
             }
-            Defect::FlippedBit => self.restart(id, nodes, now),
+            DiskFault::FlippedBit => self.restart(id, nodes, now),
         }
     }
 }
 
 /// What a broken disk did.
-pub(super) fn bite_of(active: &Active, defect: Defect) -> Bite {
+pub(super) fn bite_of(active: &Active, defect: DiskFault) -> FaultEffect {
     let who = list(&active.felt);
     let evidence = match defect {
-        Defect::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),
-        Defect::Full => format!("{who} stopped, since the disk was full"),
-        Defect::FlippedBit if active.felt.is_empty() => {
+        DiskFault::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),
+        DiskFault::Full => format!("{who} stopped, since the disk was full"),
+        DiskFault::FlippedBit if active.felt.is_empty() => {
             format!("{} had no record that could be damaged", list(&active.hit))
         }
-        Defect::FlippedBit => format!(
+        DiskFault::FlippedBit => format!(
             "a bit flipped in the log of {who}; {} refused to start from it",
             list(&active.refused)
         ),

@@ -5,11 +5,11 @@ mod disks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{Bend, Crash, Link, Node, Resolved, kinds};
-use perjury_runner::{Bite, Input};
+use perjury_nemesis::{ClockFault, Crash, Link, Node, Resolved, kinds};
+use perjury_runner::{FaultEffect, Input};
 
 use super::ProcessEnvironment;
-use super::link::{Hits, Mistreatment};
+use super::link::{Hits, LinkFault};
 use super::members::{Change, Progress, Repair};
 use super::nodes::Heard;
 use crate::bundled::http::client::End;
@@ -114,11 +114,11 @@ impl Faults {
         }
     }
 
-    fn injected(&mut self, id: u32, result: Result<Bite, String>) {
+    fn injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.done.push(Input::Injected { id, result });
     }
 
-    fn healed(&mut self, id: u32, result: Result<Bite, String>) {
+    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.active.remove(&id);
         self.done.push(Input::Healed { id, result });
     }
@@ -131,8 +131,8 @@ fn list(nodes: &BTreeSet<Node>) -> String {
     nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn bite(bit: bool, evidence: String) -> Bite {
-    Bite {
+fn bite(bit: bool, evidence: String) -> FaultEffect {
+    FaultEffect {
         bit,
         links: Vec::new(),
         evidence,
@@ -157,10 +157,10 @@ impl ProcessEnvironment {
         let mut result = None;
         match fault {
             Resolved::Cut { links } => {
-                result = Some(self.mistreat(id, &links, Mistreatment::Cut, "cut"));
+                result = Some(self.mistreat(id, &links, LinkFault::Cut, "cut"));
             }
             Resolved::Packets { links, packets } => {
-                result = Some(self.mistreat(id, &links, Mistreatment::Packets(packets), "mistreated"));
+                result = Some(self.mistreat(id, &links, LinkFault::Packets(packets), "mistreated"));
             }
             Resolved::Pause { nodes } => {
                 active.hit = nodes
@@ -215,7 +215,7 @@ impl ProcessEnvironment {
         };
     }
 
-    fn mistreat(&self, id: u32, links: &BTreeSet<Link>, how: Mistreatment, word: &str) -> Bite {
+    fn mistreat(&self, id: u32, links: &BTreeSet<Link>, how: LinkFault, word: &str) -> FaultEffect {
         for &link in links {
             self.links.mistreat(id, link, how);
         }
@@ -315,13 +315,13 @@ impl ProcessEnvironment {
     }
 
     /// Says how far the clocks were seen to be off.
-    fn clock_bite(&self, hit: &BTreeSet<Node>, bend: Bend) -> Bite {
+    fn clock_bite(&self, hit: &BTreeSet<Node>, bend: ClockFault) -> FaultEffect {
         let ahead: Vec<(Node, i64)> = hit
             .iter()
             .map(|node| (*node, self.watch.wall_ahead_ms(*node)))
             .collect();
         // A drift of a few parts per million may not show in milliseconds; the node was told all the same.
-        let subtle = matches!(bend, Bend::Drift { rate_ppm } if rate_ppm.abs() < 10_000);
+        let subtle = matches!(bend, ClockFault::Drift { rate_ppm } if rate_ppm.abs() < 10_000);
         let bit = ahead.iter().any(|(_, ahead)| ahead.abs() > 1) || (subtle && !hit.is_empty());
         let words = ahead
             .iter()
@@ -468,7 +468,7 @@ impl ProcessEnvironment {
     }
 }
 
-fn packets_bite(hits: &[(Link, Hits)]) -> Bite {
+fn packets_bite(hits: &[(Link, Hits)]) -> FaultEffect {
     let links: Vec<(Link, u64)> = hits
         .iter()
         .map(|(link, hits)| (*link, hits.total()))
@@ -496,7 +496,7 @@ fn packets_bite(hits: &[(Link, Hits)]) -> Bite {
             hits.len()
         )
     };
-    Bite {
+    FaultEffect {
         bit: !links.is_empty(),
         links,
         evidence,
@@ -504,11 +504,11 @@ fn packets_bite(hits: &[(Link, Hits)]) -> Bite {
 }
 
 /// What a fault did that kills nodes or breaks their disks.
-fn stopped_bite(active: &Active) -> Bite {
+fn stopped_bite(active: &Active) -> FaultEffect {
     let crash = match &active.fault {
         Resolved::Kill { crash, .. } => crash,
         Resolved::Disk { defect, .. } => return disks::bite_of(active, *defect),
-        _ => return Bite::default(),
+        _ => return FaultEffect::default(),
     };
     let who = list(&active.hit);
     let (lost, torn) = (active.lost_records, active.torn_bytes);

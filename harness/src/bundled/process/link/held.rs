@@ -16,18 +16,18 @@ pub type Arrivals = BTreeMap<Nth, Vec<Instant>>;
 
 /// What all links are told that hold messages back.
 #[derive(Debug)]
-pub struct Holding {
+pub struct HoldSchedule {
     /// What arrives on each link.
     pub arrivals: BTreeMap<Link, Arrivals>,
     /// What time it is.
     now: Mutex<Instant>,
 }
 
-impl Holding {
+impl HoldSchedule {
     /// Links on which this arrives, at the time `now`.
     pub fn new(arrivals: BTreeMap<Link, Arrivals>, now: Instant) -> Arc<Self> {
         let now = Mutex::new(now);
-        Arc::new(Holding { arrivals, now })
+        Arc::new(HoldSchedule { arrivals, now })
     }
 
     /// It is later.
@@ -39,7 +39,7 @@ impl Holding {
 /// One link's end of it.
 #[derive(Debug)]
 pub(super) struct Held {
-    holding: Arc<Holding>,
+    holding: Arc<HoldSchedule>,
     link: Link,
     /// How many messages of each kind were sent.
     sent: BTreeMap<usize, u32>,
@@ -48,7 +48,7 @@ pub(super) struct Held {
 }
 
 impl Held {
-    pub fn new(holding: &Arc<Holding>, link: Link) -> Self {
+    pub fn new(holding: &Arc<HoldSchedule>, link: Link) -> Self {
         Held {
             holding: Arc::clone(holding),
             link,

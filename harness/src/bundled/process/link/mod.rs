@@ -28,9 +28,9 @@ use held::Held;
 use messages::Log;
 use state::{Control, LinkState};
 
-pub use crate::net::Mistreatment;
+pub use crate::net::LinkFault;
 pub use crate::net::faults::Hits;
-pub use held::{Arrivals, Holding, Nth};
+pub use held::{Arrivals, HoldSchedule, Nth};
 
 /// All links of a cluster, and the thread that serves them. Dropping it stops the thread.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Links {
         nodes: &[Node],
         seed: u64,
         kinds: Option<&[&str]>,
-        holding: Option<&Arc<Holding>>,
+        holding: Option<&Arc<HoldSchedule>>,
     ) -> io::Result<Self> {
         let log = kinds.map(|kinds| Arc::new(Log::new(kinds)));
         let poll = Poll::new()?;
@@ -123,7 +123,7 @@ impl Links {
 
     /// Mistreats packets of a link until [`Links::heal`]; takes hold with the next packet. A link that does not
     /// exist has no packets to mistreat.
-    pub fn mistreat(&self, id: u32, link: Link, how: Mistreatment) {
+    pub fn mistreat(&self, id: u32, link: Link, how: LinkFault) {
         if let Some(state) = self.links.get(&link) {
             state.faults.add(id, how);
         }

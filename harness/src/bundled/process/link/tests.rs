@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use perjury_nemesis::{Link, Node, Packets};
 
-use super::{Hits, Links, Mistreatment};
+use super::{Hits, LinkFault, Links};
 use crate::bundled::node::FRAME_VERSION;
 
 const LINK: Link = Link {
@@ -126,7 +126,7 @@ fn a_cut_drops_and_counts_every_packet_and_the_connection_survives_it() {
     let mut wire = wire();
     wire.send(0..10);
     assert_eq!(wire.receive(10).len(), 10);
-    wire.links.mistreat(1, LINK, Mistreatment::Cut);
+    wire.links.mistreat(1, LINK, LinkFault::Cut);
     wire.send(10..110);
     wire.wait_until_arrived(110);
     assert_eq!(
@@ -143,8 +143,8 @@ fn a_cut_drops_and_counts_every_packet_and_the_connection_survives_it() {
 #[test]
 fn of_two_cuts_the_second_holds_when_the_first_is_healed() {
     let mut wire = wire();
-    wire.links.mistreat(1, LINK, Mistreatment::Cut);
-    wire.links.mistreat(2, LINK, Mistreatment::Cut);
+    wire.links.mistreat(1, LINK, LinkFault::Cut);
+    wire.links.mistreat(2, LINK, LinkFault::Cut);
     wire.send(0..10);
     wire.wait_until_arrived(10);
     assert_eq!(wire.links.heal(1, LINK).dropped, 10);
@@ -163,7 +163,7 @@ fn what_is_lost_and_doubled_is_exactly_what_was_counted() {
         duplicate_percent: 20,
         ..Packets::default()
     };
-    wire.links.mistreat(1, LINK, Mistreatment::Packets(packets));
+    wire.links.mistreat(1, LINK, LinkFault::Packets(packets));
     wire.send(0..2000);
     wire.wait_until_arrived(2000);
     let hits = wire.links.heal(1, LINK);
@@ -183,7 +183,7 @@ fn delay_keeps_the_order_and_reordering_does_not() {
             reorder_percent,
             ..Packets::default()
         };
-        wire.links.mistreat(1, LINK, Mistreatment::Packets(packets));
+        wire.links.mistreat(1, LINK, LinkFault::Packets(packets));
         wire.send(0..500);
         let received = wire.receive(500);
         assert_eq!(received.is_sorted(), sorted);

@@ -11,7 +11,7 @@ use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
-use super::config::{Clocks, Command, Do, Report, Turn};
+use super::config::{Clocks, Command, NodeAction, Report, Turn};
 use super::disk::{Disk, DiskEvent};
 use super::peers::Peers;
 use super::protocol::{Mail, status_page};
@@ -116,13 +116,13 @@ impl<R: Replica> InStep<R> {
         Ok(None)
     }
 
-    fn can_take(&self, what: Do) -> bool {
+    fn can_take(&self, what: NodeAction) -> bool {
         match what {
-            Do::Message { from } => self
+            NodeAction::Message { from } => self
                 .messages
                 .get(&from)
                 .is_some_and(|waiting| !waiting.is_empty()),
-            Do::Request => !self.requests.is_empty(),
+            NodeAction::Request => !self.requests.is_empty(),
             _ => true,
         }
     }
@@ -131,13 +131,13 @@ impl<R: Replica> InStep<R> {
         let Clocks { monotonic, wall } = turn.clocks;
         let clocks = (monotonic, wall);
         match turn.what {
-            Do::Start => {}
-            Do::Message { from } => {
+            NodeAction::Start => {}
+            NodeAction::Message { from } => {
                 if let Some(message) = self.messages.get_mut(&from).and_then(VecDeque::pop_front) {
                     self.step(Event::Message { from, message }, clocks);
                 }
             }
-            Do::Request => {
+            NodeAction::Request => {
                 if let Some((request, answer)) = self.requests.pop_front() {
                     let id = RequestId(self.next_request);
                     self.next_request += 1;
@@ -145,13 +145,13 @@ impl<R: Replica> InStep<R> {
                     self.step(Event::Request { id, request }, clocks);
                 }
             }
-            Do::Timers => self.driver.fire(clocks, &mut self.out),
-            Do::Disconnected { peer } => self.driver.disconnected(peer, clocks, &mut self.out),
-            Do::Durable { lsn } => {
+            NodeAction::Timers => self.driver.fire(clocks, &mut self.out),
+            NodeAction::Disconnected { peer } => self.driver.disconnected(peer, clocks, &mut self.out),
+            NodeAction::Durable { lsn } => {
                 self.sync(lsn, inbox).await?;
                 self.driver.durable(lsn, clocks, &mut self.out);
             }
-            Do::Keep { writes } => {
+            NodeAction::Keep { writes } => {
                 let written = self.unsynced.iter().filter_map(|output| match output {
                     Output::Write { lsn, .. } => Some(*lsn),
                     _ => None,

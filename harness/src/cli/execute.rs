@@ -9,14 +9,14 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
 use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
 use perjury_runner::{Finished, Notice, Options, Runner};
-use perjury_simulator::{Case, Comparison, Expected, Lockstep, Setup, Violation, Wanted, Weather, Work};
+use perjury_simulator::{Case, Comparison, Expected, Lockstep, RunOptions, Setup, Violation, Weather, Work};
 use perjury_systems::replica::{ConfigError, NodeId};
 use perjury_workloads::Workload;
 
-use super::executed::{INTERRUPTED, Ran, drive};
+use super::executed::{ExecutedTest, INTERRUPTED, drive};
 use super::interrupt::Armed;
-use super::{Trouble, cases, foreign, maelstrom, quorums};
-use crate::bundled::environment::{ClusterConfig, Led};
+use super::{Trouble, foreign, maelstrom, quorums, run_file};
+use crate::bundled::environment::{ClusterConfig, LockstepResult};
 use crate::bundled::process::ProcessEnvironment;
 use crate::bundled::traces;
 use crate::foreign::environment::ForeignConfig;
@@ -27,7 +27,7 @@ use crate::progress::Progress;
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
 
 /// A test that is ready to run: everything that can be wrong with its options was found out.
-pub enum Ready {
+pub enum PreparedTest {
     /// On real processes.
     Processes(Box<(Runner, ClusterConfig)>),
     /// In one thread.
@@ -38,7 +38,7 @@ pub enum Ready {
     Maelstrom(Box<(Runner, MaelstromConfig)>),
 }
 
-impl Ready {
+impl PreparedTest {
     /// Checks a test before anything is started or written.
     pub fn new(record: &TestRecord) -> Result<Self, Trouble> {
         let usage = |problem: String| Trouble::Usage(problem);
@@ -59,13 +59,13 @@ impl Ready {
             let runner = Runner::new(options, workload_of(record)?, record.plan.clone())
                 .map_err(|error| usage(error.to_string()))?;
             let config = foreign::config(description, record);
-            return Ok(Ready::Foreign(Box::new((runner, config))));
+            return Ok(PreparedTest::Foreign(Box::new((runner, config))));
         }
         if record.maelstrom {
             let config = maelstrom::config(record)?;
             let runner = Runner::new(options, workload_of(record)?, record.plan.clone())
                 .map_err(|error| usage(error.to_string()))?;
-            return Ok(Ready::Maelstrom(Box::new((runner, config))));
+            return Ok(PreparedTest::Maelstrom(Box::new((runner, config))));
         }
         let mut config = config_of(record);
         if record.environment == "sim" {
@@ -78,7 +78,7 @@ impl Ready {
             setup.weather = Weather::FAIR;
             setup.max_events *= u64::from(record.nodes.div_ceil(super::args::MAX_NODES));
             perjury_simulator::validate(&setup).map_err(|error| usage(error.to_string()))?;
-            return Ok(Ready::Simulation(Box::new(cases::new(setup, true))));
+            return Ok(PreparedTest::Simulation(Box::new(run_file::new(setup, true))));
         }
         config.traces = true;
         config.messages = true;
@@ -86,17 +86,17 @@ impl Ready {
         let workload = workload_of(record)?;
         let runner =
             Runner::new(options, workload, record.plan.clone()).map_err(|error| usage(error.to_string()))?;
-        Ok(Ready::Processes(Box::new((runner, config))))
+        Ok(PreparedTest::Processes(Box::new((runner, config))))
     }
 
     /// A run that was read from a file, where its record says. Processes are led through it in step, unless something
     /// happens in it that they cannot do: then they follow its faults with times.
     pub fn of(case: &Case, record: &TestRecord) -> Result<Self, Trouble> {
         if record.environment == "sim" {
-            return Ok(Ready::Simulation(Box::new(case.clone())));
+            return Ok(PreparedTest::Simulation(Box::new(case.clone())));
         }
         let mut ready = Self::new(record)?;
-        if let Ready::Processes(parts) = &mut ready {
+        if let PreparedTest::Processes(parts) = &mut ready {
             let usage = |error: ConfigError| Trouble::Usage(error.to_string());
             let (runner, config) = &mut **parts;
             config.members = case.setup.members;
@@ -119,13 +119,13 @@ impl Ready {
     }
 
     /// What the run is judged by, if that is not simply linearizability.
-    pub fn told(&self, record: &TestRecord) -> Option<String> {
+    pub fn describe_promise(&self, record: &TestRecord) -> Option<String> {
         match self {
-            _ if record.expected.is_some() => foreign::told(record),
-            Ready::Processes(parts) => quorums::told(record, &parts.1.cluster()),
-            Ready::Simulation(case) => quorums::told(record, &case.setup.as_asked()),
-            Ready::Foreign(_) => foreign::told(record),
-            Ready::Maelstrom(_) => Some(format!(
+            _ if record.expected.is_some() => foreign::describe_promise(record),
+            PreparedTest::Processes(parts) => quorums::describe_promise(record, &parts.1.cluster()),
+            PreparedTest::Simulation(case) => quorums::describe_promise(record, &case.setup.as_asked()),
+            PreparedTest::Foreign(_) => foreign::describe_promise(record),
+            PreparedTest::Maelstrom(_) => Some(format!(
                 "n{} is called n0 in messages and logs, as Maelstrom counts from 0",
                 record.nodes
             )),
@@ -133,7 +133,12 @@ impl Ready {
     }
 
     /// Runs it. What goes wrong with the harness itself is in what comes back.
-    pub fn run(self, record: &TestRecord, writer: &mut RunWriter, quiet: bool) -> Result<Ran, Trouble> {
+    pub fn run(
+        self,
+        record: &TestRecord,
+        writer: &mut RunWriter,
+        quiet: bool,
+    ) -> Result<ExecutedTest, Trouble> {
         let folder = writer.folder().path().join("nodes");
         let mut recorder = Recorder::new(writer);
         let mut progress = Progress::new(Duration::from_millis(record.time_limit_ms), quiet);
@@ -142,13 +147,13 @@ impl Ready {
             progress.notice(notice);
         };
         let mut ran = match self {
-            Ready::Processes(ready) => on_processes(*ready, &folder, &mut listener)?,
-            Ready::Simulation(case) => in_simulation(*case, &mut listener)?,
-            Ready::Foreign(ready) => {
+            PreparedTest::Processes(ready) => on_processes(*ready, &folder, &mut listener)?,
+            PreparedTest::Simulation(case) => in_simulation(*case, &mut listener)?,
+            PreparedTest::Foreign(ready) => {
                 let (runner, config) = *ready;
                 foreign::run(runner, config, record, &folder, &mut listener)?
             }
-            Ready::Maelstrom(ready) => {
+            PreparedTest::Maelstrom(ready) => {
                 let (runner, config) = *ready;
                 maelstrom::run(runner, config, &folder, &mut listener)?
             }
@@ -237,13 +242,13 @@ fn on_processes(
     (runner, mut config): (Runner, ClusterConfig),
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<Ran, Trouble> {
+) -> Result<ExecutedTest, Trouble> {
     folder.clone_into(&mut config.folder);
     let lockstep = config.lockstep.clone();
     let (system, cluster, mutant) = (config.system.clone(), config.cluster(), config.mutant.is_some());
     let environment = match ProcessEnvironment::start(config) {
         Ok(environment) => environment,
-        Err(error) => return Ok(Ran::not_started(runner, &error)),
+        Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = environment.interrupter();
     let began = environment.began().unwrap_or_else(|| {
@@ -277,7 +282,7 @@ fn on_processes(
         reached: summary.mutant_reached,
         differed: summary.mutant_differed,
     });
-    Ok(Ran {
+    Ok(ExecutedTest {
         finished,
         more,
         mutant,
@@ -288,7 +293,7 @@ fn on_processes(
 }
 
 /// What is to be said of a run that processes were led through, besides what they left behind.
-fn in_step(lockstep: &Lockstep, led: &Led, finished: &mut Finished, more: &mut Vec<Finding>) {
+fn in_step(lockstep: &Lockstep, led: &LockstepResult, finished: &mut Finished, more: &mut Vec<Finding>) {
     if let Some(why) = &led.stopped {
         finished.trouble.push(format!(
             "the processes could not follow the run to its end: {why}"
@@ -321,9 +326,9 @@ fn in_step(lockstep: &Lockstep, led: &Led, finished: &mut Finished, more: &mut V
 /// Events before the breach of an invariant that are described in its story.
 const DESCRIBED: u64 = 50_000;
 
-fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ran, Trouble> {
+fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<ExecutedTest, Trouble> {
     let usage = |error: ConfigError| Trouble::Usage(error.to_string());
-    let wanted = Wanted {
+    let wanted = RunOptions {
         notices: true,
         messages: true,
         ..case.wanted()
@@ -384,7 +389,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ra
         } else {
             at.saturating_sub(DESCRIBED)
         };
-        let wanted = Wanted {
+        let wanted = RunOptions {
             invariants: false,
             transcript: Some((from, at + 1)),
             ..wanted
@@ -433,7 +438,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ra
         reached: outcome.mutant.reached,
         differed: outcome.mutant.differed,
     });
-    Ok(Ran {
+    Ok(ExecutedTest {
         finished: outcome.finished,
         more,
         mutant,

@@ -9,16 +9,16 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use mio::Events;
 use perjury_nemesis::{Link, Node};
 use perjury_runner::{Action, Answer, Attempt, Input, Notice};
-use perjury_simulator::lockstep::{Cue, Lockstep, Turn as Simulated, What};
+use perjury_simulator::lockstep::{Lockstep, LockstepEvent, Turn as Simulated, TurnKind};
 use perjury_systems::replica::NodeId;
 
-use super::link::{Arrivals, Holding};
+use super::link::{Arrivals, HoldSchedule};
 use super::nodes::Heard;
 use super::{ProcessEnvironment, Tag};
-use crate::bundled::environment::{Led, Summary};
+use crate::bundled::environment::{LockstepResult, Summary};
 use crate::bundled::http::client::{End, Outgoing};
 use crate::bundled::http::{answer, request};
-use crate::bundled::node::{Clocks, Do, Turn};
+use crate::bundled::node::{Clocks, NodeAction, Turn};
 use crate::event_loop::Step;
 
 /// How long a turn may take.
@@ -31,7 +31,7 @@ const LOOK_EVERY: Duration = Duration::from_micros(50);
 #[derive(Debug)]
 pub(super) struct InStep {
     lockstep: Arc<Lockstep>,
-    pub holding: Arc<Holding>,
+    pub holding: Arc<HoldSchedule>,
     /// The names of the system's messages by their numbers.
     kinds: &'static [&'static str],
     pub begin: Instant,
@@ -44,9 +44,9 @@ impl InStep {
         let begin = Instant::now();
         let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
         for (at, cue) in &lockstep.log.cues {
-            if let Cue::Turn(Simulated {
+            if let LockstepEvent::Turn(Simulated {
                 node,
-                what: What::Message { from, name, nth },
+                what: TurnKind::Message { from, name, nth },
                 ..
             }) = cue
                 && let Some(kind) = kinds.iter().position(|kind| kind == name)
@@ -61,7 +61,7 @@ impl InStep {
         }
         InStep {
             lockstep,
-            holding: Holding::new(arrivals, begin),
+            holding: HoldSchedule::new(arrivals, begin),
             kinds,
             begin,
             began: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
@@ -96,7 +96,7 @@ impl Count {
 /// Why it goes on no more: in one sentence.
 type Stopped = String;
 
-struct Conductor<'a> {
+struct LockstepReplay<'a> {
     environment: ProcessEnvironment,
     in_step: InStep,
     step: Step<'a>,
@@ -119,7 +119,7 @@ struct Conductor<'a> {
     /// How those died that died by themselves.
     died: BTreeMap<Node, String>,
     finished: bool,
-    led: Led,
+    led: LockstepResult,
 }
 
 impl ProcessEnvironment {
@@ -132,7 +132,7 @@ impl ProcessEnvironment {
     ) -> Summary {
         let begin = in_step.begin;
         let lockstep = Arc::clone(&in_step.lockstep);
-        let mut conductor = Conductor {
+        let mut conductor = LockstepReplay {
             environment: self,
             in_step,
             step,
@@ -148,7 +148,7 @@ impl ProcessEnvironment {
             exited: None,
             died: BTreeMap::new(),
             finished: false,
-            led: Led::default(),
+            led: LockstepResult::default(),
         };
         for (number, (at, cue)) in lockstep.log.cues.iter().enumerate() {
             if conductor.finished {
@@ -165,7 +165,7 @@ impl ProcessEnvironment {
                 break;
             }
         }
-        let Conductor { environment, led, .. } = conductor;
+        let LockstepReplay { environment, led, .. } = conductor;
         Summary {
             led: Some(led),
             ..environment.stop_since(begin)
@@ -173,23 +173,23 @@ impl ProcessEnvironment {
     }
 }
 
-impl Conductor<'_> {
-    fn follow(&mut self, number: usize, at: u64, cue: &Cue) -> Result<(), Stopped> {
+impl LockstepReplay<'_> {
+    fn follow(&mut self, number: usize, at: u64, cue: &LockstepEvent) -> Result<(), Stopped> {
         let since = Duration::from_nanos(at);
         self.in_step.holding.set_now(self.in_step.begin + since);
         match cue {
-            Cue::Turn(simulated) => self.take_turn(number, since, simulated),
-            Cue::Kill { node, keeps } => self.kill(number, since, *node, *keeps),
-            Cue::Wipe { node } => self
+            LockstepEvent::Turn(simulated) => self.take_turn(number, since, simulated),
+            LockstepEvent::Kill { node, keeps } => self.kill(number, since, *node, *keeps),
+            LockstepEvent::Wipe { node } => self
                 .environment
                 .nodes
                 .wipe(*node)
                 .map_err(|error| format!("the disk of {node} cannot be emptied: {error}")),
-            Cue::Input { input, replied } => self.tell(at, input, *replied),
+            LockstepEvent::Input { input, replied } => self.tell(at, input, *replied),
         }
     }
 
-    fn turn(&self, number: usize, since: Duration, what: Do, simulated: Option<&Simulated>) -> Turn {
+    fn turn(&self, number: usize, since: Duration, what: NodeAction, simulated: Option<&Simulated>) -> Turn {
         let (monotonic, wall) = simulated.map_or_else(Default::default, |simulated| simulated.clocks);
         Turn {
             // Traces of several nodes are put in order by it.
@@ -203,11 +203,11 @@ impl Conductor<'_> {
     fn take_turn(&mut self, number: usize, since: Duration, simulated: &Simulated) -> Result<(), Stopped> {
         let node = simulated.node;
         let what = match &simulated.what {
-            What::Boot => Do::Start,
-            What::Timers => Do::Timers,
-            What::Durable { lsn } => Do::Durable { lsn: *lsn },
-            What::Disconnected { peer } => Do::Disconnected { peer: *peer },
-            What::Message { from, name, nth } => {
+            TurnKind::Boot => NodeAction::Start,
+            TurnKind::Timers => NodeAction::Timers,
+            TurnKind::Durable { lsn } => NodeAction::Durable { lsn: *lsn },
+            TurnKind::Disconnected { peer } => NodeAction::Disconnected { peer: *peer },
+            TurnKind::Message { from, name, nth } => {
                 let kind = self.in_step.kinds.iter().position(|kind| kind == name);
                 let kind = kind.ok_or_else(|| format!("there is no message {name}"))?;
                 let link = Link {
@@ -215,9 +215,9 @@ impl Conductor<'_> {
                     to: node,
                 };
                 self.environment.links.let_through(link, (kind, *nth));
-                Do::Message { from: NodeId(from.0) }
+                NodeAction::Message { from: NodeId(from.0) }
             }
-            What::Request { ticket, request } => {
+            TurnKind::Request { ticket, request } => {
                 let attempt = self.attempts.remove(ticket);
                 let (bytes, tag) = match attempt {
                     Some(Attempt {
@@ -237,11 +237,11 @@ impl Conductor<'_> {
                 };
                 let bytes = bytes.map_err(|why| format!("{node} cannot be asked: {why}"))?;
                 self.ask(node, bytes, tag)?;
-                Do::Request
+                NodeAction::Request
             }
         };
         let turn = self.turn(number, since, what, Some(simulated));
-        if what == Do::Start {
+        if what == NodeAction::Start {
             self.environment.nodes.starts_in_step(node, turn);
             self.environment
                 .start_node(node)
@@ -271,7 +271,7 @@ impl Conductor<'_> {
             return Ok(());
         }
         if keeps > 0 {
-            let turn = self.turn(number, since, Do::Keep { writes: keeps }, None);
+            let turn = self.turn(number, since, NodeAction::Keep { writes: keeps }, None);
             self.environment.nodes.take_turn(node, turn);
             self.await_turn(node, "Keep")?;
         }

@@ -20,7 +20,7 @@ pub const PLAN: &str = "plan.json";
 const TRIALS: u64 = 20_000;
 
 /// Something that a user wants to run again.
-pub enum Wanted {
+pub enum RunSource {
     /// A run in simulation, with the file that it was read from.
     Case(Box<Case>, PathBuf),
     /// A run on real processes.
@@ -30,46 +30,46 @@ pub enum Wanted {
 }
 
 /// Finds what the user named: a run, a file with a run, or a seed.
-pub fn find(store: &StoreArg, name: &str) -> Result<Wanted, Trouble> {
+pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, Trouble> {
     let path = Path::new(name);
     if path.is_file() && !RunFolder::is_archive(path) {
         let text = text(path)?;
         if is_case(&text) {
-            return Ok(Wanted::Case(Box::new(parse(path, &text)?), path.to_owned()));
+            return Ok(RunSource::Case(Box::new(parse(path, &text)?), path.to_owned()));
         }
     }
     if let Ok(seed) = name.parse() {
         let folders = Store::at(&store.dir).folders()?;
         let named = |folder: &RunFolder| folder.time_and_id().is_some_and(|(_, id)| id == name);
         if !folders.iter().any(named) {
-            return Ok(Wanted::Seed(seed));
+            return Ok(RunSource::Seed(seed));
         }
     }
     let folder = super::runs::find(store, name)?;
     let plan = folder.path().join(PLAN);
     if plan.is_file() {
         let case = parse(&plan, &text(&plan)?)?;
-        return Ok(Wanted::Case(Box::new(case), plan));
+        return Ok(RunSource::Case(Box::new(case), plan));
     }
-    Ok(Wanted::Run(folder))
+    Ok(RunSource::Run(folder))
 }
 
 /// The same, where only a run in simulation will do.
 pub fn simulated(store: &StoreArg, name: &str) -> Result<(Case, PathBuf), Trouble> {
     match find(store, name)? {
-        Wanted::Case(case, path) => Ok((*case, path)),
-        Wanted::Run(folder) if folder.test().is_ok_and(|test| test.environment == "sim") => {
+        RunSource::Case(case, path) => Ok((*case, path)),
+        RunSource::Run(folder) if folder.test().is_ok_and(|test| test.environment == "sim") => {
             Err(Trouble::Usage(format!(
                 "{} is missing, and what was simulated is in it: `perjury replay {name}` makes the run again",
                 folder.path().join(PLAN).display()
             )))
         }
-        Wanted::Run(folder) => Err(Trouble::Usage(format!(
+        RunSource::Run(folder) => Err(Trouble::Usage(format!(
             "{} was run on real processes, and only what was simulated can be taken apart: find the failure with \
              `perjury hunt` or `perjury test --env sim`",
             folder.path().display()
         ))),
-        Wanted::Seed(_) => Err(Trouble::Usage(format!(
+        RunSource::Seed(_) => Err(Trouble::Usage(format!(
             "there is no run {name:?}; `perjury list runs` shows what there is, and `perjury replay {name} …` makes a \
              run of a seed"
         ))),

@@ -9,8 +9,8 @@ use perjury_workloads::Call;
 use crate::clients::Next;
 use crate::options::RETRIED_TIMEOUTS;
 use crate::record::End;
+use crate::runner::{MS, Runner};
 use crate::step::{Action, Answer, Attempt, Phase};
-use crate::test::{MS, Runner};
 use crate::timers::Timer;
 
 /// Pause before final calls are tried again after one failed.
@@ -97,7 +97,8 @@ impl Runner {
 
     /// The pause before another attempt is over.
     pub(crate) fn retry(&mut self, client: usize, operation: usize, out: &mut Vec<Action>) {
-        let waits = |open: &crate::clients::Open| open.operation == operation && open.attempt.is_none();
+        let waits =
+            |open: &crate::clients::OpenOperation| open.operation == operation && open.attempt.is_none();
         if self.clients[client].open.as_ref().is_some_and(waits) {
             self.send(client, out);
         }
