@@ -301,6 +301,14 @@ impl<'h> Counter<'h> {
                 bound.low,
                 read.value,
             )
+        } else if !needed.is_empty() {
+            format!(
+                "Decrements acknowledged {} add up to {total}; {counted} the counter was at most {}, not {}: decrements \
+                 are lost, or an increment was applied twice.",
+                if bound.since.is_some() { "in between" } else { "before it" },
+                bound.high,
+                read.value,
+            )
         } else {
             format!(
                 "Counting every increment that was asked for by then, {counted}, the counter was at most {}, not \

@@ -200,3 +200,13 @@ fn a_counter_that_begins_with_no_integer_is_not_judged() {
         }
     }
 }
+
+#[test]
+fn a_counter_that_misses_a_decrement_is_told_so() {
+    let history = told(&[
+        (0, "increment", Value::Int(-2), Value::Nil),
+        (0, "read", Value::Nil, Value::Int(0)),
+    ]);
+    let sentence = judged(Counter, &history, NilRead::Absent).sentence;
+    assert!(sentence.contains("decrements are lost"), "{sentence}");
+}
