@@ -22,7 +22,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Make the archive and the wheel
         run: .ci/package ${{ matrix.target }}
       - name: Run a test with them
@@ -31,7 +31,7 @@ jobs:
           "$RUNNER_TEMP/empty/bin/pip" install --no-index --find-links dist perjury
           cd "$RUNNER_TEMP"
           empty/bin/perjury test --nemesis partition --time-limit 10s
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}
           path: dist
@@ -44,7 +44,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           path: dist
           merge-multiple: true
