@@ -352,7 +352,8 @@ impl Raft {
         progress.active = true;
         let counted = progress.counts;
         progress.answers_with(disk, votes);
-        if round <= leader.round {
+        // A refusal has the follower's term, but the round of the earlier term whose message it refuses.
+        if round <= leader.round && !matches!(outcome, Appended::Stale) {
             progress.answered_at = cx.now;
             progress.confirmed = progress
                 .confirmed

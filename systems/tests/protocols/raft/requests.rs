@@ -120,3 +120,41 @@ fn an_append_that_no_leader_can_have_sent_changes_nothing() {
     }
     assert_eq!(s.breach, None);
 }
+
+#[test]
+fn a_refused_message_of_an_earlier_term_confirms_no_read() {
+    let (term, round, start) = (1, 3, Position::default());
+    for late in [
+        Message::Append {
+            term,
+            round,
+            prev: start,
+            entries: Vec::new(),
+            commit: 0,
+        },
+        Message::Snapshot {
+            term,
+            round,
+            last: start,
+            offset: 0,
+            data: Vec::new(),
+            done: false,
+        },
+    ] {
+        let mut s = Bed::new(3, 0, BARE, None);
+        s.elect(1, &[2, 3]);
+        s.restart(1);
+        s.elect(1, &[2, 3]);
+        s.beat(1, &[2, 3]);
+        // The refusal has term 2, whose third round has not begun yet.
+        s.hand(1, 2, late);
+        let refusal = s.take(2, 1).remove(0);
+        s.elect(3, &[2]);
+        let write = s.write(3, "x", 1);
+        s.beat(3, &[2]);
+        assert!(s.answers[&write].result.is_ok());
+        let read = s.read(1, "x");
+        s.hand(2, 1, refusal);
+        assert_eq!(s.answer(read), None);
+    }
+}
