@@ -16,6 +16,8 @@ pub struct Recorded {
     counted: BTreeMap<(NodeId, Term), NodeId>,
     cast: Cast,
     terms: BTreeMap<NodeId, Term>,
+    /// For a node that came back empty, the last term that it had voted in. It may have lost its disk, which is no breach.
+    lost_terms: BTreeMap<NodeId, Term>,
     state_hash: state_hash::StateHash,
     effects: effects::Effects,
 }
@@ -44,9 +46,13 @@ impl Judge<Trace> for Recorded {
                     return Err(breach(oracle::NAME)(what));
                 }
             }
-            Trace::Recovered { term, .. } => {
+            Trace::Recovered { term, last, .. } => {
                 self.terms.remove(&node);
-                for term in self.cast.forgotten(node, *term) {
+                let lost = self.lost_terms.entry(node).or_default();
+                if (*term, last.index) == (0, 0) {
+                    *lost = self.cast.last_term(node);
+                }
+                for term in self.cast.forgotten(node, (*term).max(*lost)) {
                     self.seen(node, term).map_err(breach(votes::NAME))?;
                 }
             }
@@ -128,6 +134,11 @@ impl Cast {
             .entry(term)
             .or_default()
             .push(Some(candidate));
+    }
+
+    fn last_term(&self, voter: NodeId) -> Term {
+        let last = self.0.get(&voter).and_then(BTreeMap::last_key_value);
+        last.map_or(0, |(term, _)| *term)
     }
 
     /// Marks the terms that a node came back without, and names them.
