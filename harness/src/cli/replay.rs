@@ -1,5 +1,7 @@
 //! `perjury replay`: the same run again.
 
+use std::time::Duration;
+
 use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Case, Comparison, Expected};
 
@@ -10,7 +12,6 @@ use super::run_file::{self, RunSource};
 use super::store::StoreArg;
 use super::test::{RunContext, run_once};
 use super::{Outcome, Trouble, hunt};
-use std::time::Duration;
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]

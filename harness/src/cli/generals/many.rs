@@ -9,10 +9,10 @@ use perjury_nemesis::menu::TRAITORS;
 use perjury_runner::exit;
 
 use super::{AGREEMENTS, Protocol, run_once};
-use crate::cli::args::{HuntArgs, MatrixArgs};
+use crate::cli::args::{HuntArgs, MatrixArgs, TestArgs};
 use crate::cli::interrupt::{Armed, interrupted};
 use crate::cli::table::{markdown, markdown_head, write_page};
-use crate::cli::{Outcome, Trouble, repeat};
+use crate::cli::{Outcome, Trouble, parse, repeat};
 
 /// Agreements of a hunt, where no limit is given.
 const HUNTED: u64 = 100_000;
@@ -27,7 +27,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     };
     let otherwise = args.limit.map_or(HUNTED, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
-    let mut test: crate::cli::args::TestArgs = crate::cli::parse::options("")?;
+    let mut test: TestArgs = parse::options("")?;
     test.system = protocol.name.to_owned();
     test.nemesis = vec![nemesis];
     test.nodes = drawn.nodes;

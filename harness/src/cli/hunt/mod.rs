@@ -136,6 +136,9 @@ fn report(
             tally.trouble
         );
     }
+    if tally.undecided > 0 {
+        say!("in {} runs a property stayed unknown", tally.undecided);
+    }
     for (spent_on, median, most) in tally.costs.worst_medians() {
         say!("an operation took up to {median:.2} {spent_on} in the median run; it may take {most}");
     }
@@ -365,6 +368,7 @@ fn json(tally: &Tally, kinds: &[Distinct], kept: &[Kept]) -> serde_json::Value {
     serde_json::json!({
         "runs": tally.runs,
         "failed": tally.failed,
+        "undecided": tally.undecided,
         "overspent": tally.costs.overspent,
         "events": tally.events,
         "operations": tally.operations,
