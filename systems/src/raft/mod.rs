@@ -274,6 +274,11 @@ impl Raft {
         match message {
             Message::PreVote { term, last, disk } => self.on_pre_vote(from, (term, last), disk, cx),
             Message::PreVoteReply { term, granted } => self.on_pre_vote_reply(from, term, granted, cx),
+            Message::Vote {
+                term,
+                transfer: false,
+                ..
+            } if term == self.term && self.backs_earlier_lease(cx.now) => {}
             Message::Vote { term, last, disk, .. } => self.on_vote(from, (term, last), disk, cx),
             Message::VoteReply { term, granted } => self.on_vote_reply(from, term, granted, cx),
             Message::Append {

@@ -266,6 +266,13 @@ impl Raft {
         self.answer(id, result, cx);
     }
 
+    /// Whether the lease of an earlier term's leader may still rest on this node not voting. Learning of a later term, from a
+    /// refused pre-vote for instance, does not end that promise.
+    pub(super) fn backs_earlier_lease(&self, now: Duration) -> bool {
+        let undecided = self.leader.is_none() && self.vote.is_none();
+        self.settings.reads == ReadMode::Lease && undecided && self.hears_a_leader(now)
+    }
+
     /// Whether a leader's lease lasts: no other can have been elected yet (thesis §6.4.1).
     fn lease_holds(&self, now: Duration) -> bool {
         let State::Leader(leader) = &self.state else {

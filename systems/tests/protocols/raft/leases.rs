@@ -1,7 +1,7 @@
 //! Leases, on clocks that the test turns.
 
 use perjury_systems::api::Command;
-use perjury_systems::raft::Timer;
+use perjury_systems::raft::{Message, Timer};
 
 use super::Bed;
 
@@ -96,4 +96,30 @@ fn a_lease_is_void_once_another_node_was_told_to_campaign() {
         s.read(1, "x");
         s
     });
+}
+
+#[test]
+fn a_voter_keeps_its_promise_after_learning_of_a_later_term() {
+    let mut s = leader_with_lease(None);
+    // A late grant makes node 2 a candidate, and its refusal of a late pre-vote tells node 3 of the new term.
+    s.fire(2, Timer::Election);
+    s.hand(
+        3,
+        2,
+        Message::PreVoteReply {
+            term: 2,
+            granted: true,
+        },
+    );
+    s.hand(
+        2,
+        3,
+        Message::PreVoteReply {
+            term: 2,
+            granted: false,
+        },
+    );
+    assert_eq!((s.replica(2).term(), s.replica(3).term()), (2, 2));
+    s.settle(&[2, 3]);
+    assert!(!s.leads(2));
 }
