@@ -18,20 +18,34 @@ pub(crate) const OVERSPENT: &str = "costs-too-much";
 /// A run with fewer operations than this says nothing of what one costs.
 const OPERATIONS: u64 = 20;
 
+/// Fewer steps than this may all be without effect by chance.
+const STEPS: u64 = 20;
+
 impl Cost {
-    fn of(self, outcome: &Outcome) -> u64 {
+    /// The amount that a run spent, if the run says anything about it.
+    fn measure(self, outcome: &Outcome) -> Option<u64> {
+        let count = |name| outcome.marks.get(name).copied().unwrap_or(0);
         match self {
-            Cost::Messages => outcome.packets.0,
-            Cost::Fsyncs => outcome.fsyncs,
-            Cost::Steps(name) => outcome.marks.get(name).copied().unwrap_or(0),
+            Cost::Messages => Some(outcome.packets.0),
+            Cost::Fsyncs => Some(outcome.fsyncs),
+            Cost::Steps(name) => Some(count(name)),
+            Cost::Leaderless => Some(outcome.leaderless_ms).filter(|ms| *ms > 0),
+            Cost::Futile(step, _) if count(step) < STEPS => None,
+            Cost::Futile(step, effect) => Some(if count(effect) == 0 { count(step) } else { 0 }),
         }
     }
 
-    fn name(self) -> String {
+    fn is_per_operation(self) -> bool {
+        matches!(self, Cost::Messages | Cost::Fsyncs | Cost::Steps(_))
+    }
+
+    fn unit(self) -> String {
         match self {
-            Cost::Messages => "messages".to_owned(),
-            Cost::Fsyncs => "fsyncs".to_owned(),
-            Cost::Steps(name) => format!("steps `{name}`"),
+            Cost::Messages => "messages per operation".to_owned(),
+            Cost::Fsyncs => "fsyncs per operation".to_owned(),
+            Cost::Steps(name) => format!("steps `{name}` per operation"),
+            Cost::Leaderless => "ms without a leader after the heal".to_owned(),
+            Cost::Futile(name, _) => format!("steps `{name}` of which none had an effect"),
         }
     }
 }
@@ -71,21 +85,22 @@ impl Costs {
     }
 
     /// Measures what a run spent on each budget.
-    pub(crate) fn measure(&self, outcome: &Outcome) -> Vec<u64> {
+    pub(crate) fn measure(&self, outcome: &Outcome) -> Vec<Option<u64>> {
         self.budgets
             .iter()
-            .map(|budget| budget.spent_on.of(outcome))
+            .map(|(cost, _)| cost.measure(outcome))
             .collect()
     }
 
     /// Counts a run by its operations and what [`Self::measure`] returned.
-    pub(crate) fn count(&mut self, operations: u64, amounts: &[u64]) {
+    pub(crate) fn count(&mut self, operations: u64, amounts: &[Option<u64>]) {
         if operations < OPERATIONS {
             return;
         }
-        for (place, (budget, amount)) in self.budgets.iter().zip(amounts).enumerate() {
+        for (place, (&(cost, limit), amount)) in self.budgets.iter().zip(amounts).enumerate() {
+            let per = if cost.is_per_operation() { operations } else { 1 };
             let spent = &mut self.spent[place];
-            spent.push(*amount as f64 / operations as f64);
+            spent.extend(amount.map(|amount| amount as f64 / per as f64));
             if spent.len() < RUNS {
                 continue;
             }
@@ -94,19 +109,18 @@ impl Costs {
             spent.clear();
             let worst = self.medians[place];
             self.medians[place] = worst.max(median);
-            if median > budget.most && worst <= budget.most {
+            if median > limit && worst <= limit {
+                let unit = cost.unit();
                 self.overspent.push(format!(
-                    "an operation took {median:.1} {} in the median of {RUNS} runs, and should take {} at most",
-                    budget.spent_on.name(),
-                    budget.most
+                    "{median:.1} {unit} in the median of {RUNS} runs; the budget is {limit}"
                 ));
             }
         }
     }
 
-    /// What an operation took of each, in the worst median, and what it may take.
+    /// The unit, the worst median and the limit of each budget.
     pub fn worst_medians(&self) -> impl Iterator<Item = (String, f64, f64)> {
         let medians = self.budgets.iter().zip(&self.medians);
-        medians.map(|(budget, median)| (budget.spent_on.name(), *median, budget.most))
+        medians.map(|((cost, limit), median)| (cost.unit(), *median, *limit))
     }
 }

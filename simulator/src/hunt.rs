@@ -93,7 +93,7 @@ pub struct RunSummary {
     faults: BTreeMap<String, u64>,
     struck: u64,
     mutant: MutantCounts,
-    costs: Vec<u64>,
+    costs: Vec<Option<u64>>,
     undecided: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<String>,

@@ -20,7 +20,7 @@ use crate::environment::{End, Environment};
 use crate::setup::{Branch, Setup};
 use crate::systems::{self, Simulated, agrees_within_ms_as, promise_of};
 use crate::world::turns::TurnLog;
-use crate::world::{Invariants, Line, Played, Post, Recording, Transcript, Unwatched};
+use crate::world::{Invariants, Line, MILLISECOND, Played, Post, Recording, Transcript, Unwatched};
 
 /// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
 /// breach ends the run) and `branch`.
@@ -200,6 +200,8 @@ pub struct Outcome {
     pub delivered: u64,
     /// How many fsyncs were begun.
     pub fsyncs: u64,
+    /// Time without a leader after everything was healed, as if the run were not slowed down.
+    pub leaderless_ms: u64,
     /// When the noise was drawn anew, if it was, in nanoseconds.
     pub branched_ns: Option<u64>,
     /// What of the script took effect, if there was one.
@@ -382,7 +384,7 @@ pub fn run_watched<R: Simulated>(
         mut world,
         runner,
         marks,
-        two_leaders,
+        leadership,
         struck,
         notices,
         asked,
@@ -391,7 +393,7 @@ pub fn run_watched<R: Simulated>(
     } = environment;
     let steps = marks.into_iter().map(|(_, name, count)| (name, count));
     let mut marks: BTreeMap<&'static str, u64> = steps.collect();
-    marks.extend(two_leaders.then_some((TWO_LEADERS.name, 1)));
+    marks.extend(leadership.was_contested.then_some((TWO_LEADERS.name, 1)));
     let declared = declared_marks(R::NAME);
     marks.extend(world.marks().of(declared).map(|mark| (mark.name, 1)));
     let mut finished = runner.finish();
@@ -469,6 +471,7 @@ pub fn run_watched<R: Simulated>(
         packets: (traffic.sent, traffic.lost),
         delivered: world.delivered,
         fsyncs: world.fsyncs,
+        leaderless_ms: leadership.vacant_ns / setup.weather.slowed(MILLISECOND).max(1),
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),
         recording: world.recording.zip(asked),

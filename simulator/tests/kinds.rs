@@ -43,3 +43,16 @@ fn a_system_may_be_correct_and_wasteful() {
 fn a_cluster_that_never_serves_has_failed() {
     found(["raft/silence-taken-for-a-leader", "raft/vote-never-counts"], 400);
 }
+
+#[test]
+fn time_without_a_leader_and_futile_repairs_exceed_their_budgets() {
+    for (bug, cost) in [
+        ("raft/election-backoff-never-resets", "without a leader"),
+        ("nwr/repair-sends-stale-answer", "none had an effect"),
+    ] {
+        let mut campaign = campaigns::campaign_against(bug, 120);
+        campaign.keep_going = true;
+        let overspent = campaigns::hunt(&campaign).costs.overspent;
+        assert!(overspent.concat().contains(cost), "{bug}: {overspent:?}");
+    }
+}

@@ -3,6 +3,7 @@
 mod admin;
 pub(crate) mod calls;
 mod faults;
+mod leadership;
 mod patience;
 mod rest;
 mod scripted;
@@ -27,6 +28,7 @@ use crate::setup::{Branch, Setup};
 use crate::world::{Happened, Invariants, MILLISECOND, Note, Weather, World, exponential, variant};
 use admin::Admins;
 use faults::Active;
+use leadership::Leadership;
 use patience::Patience;
 use trial::{TRIAL_TICKET, Trial};
 use wake::{Came, Wake};
@@ -122,8 +124,7 @@ pub(crate) struct Environment<R: Replica> {
     notes: Vec<Note>,
     inputs: VecDeque<Input>,
     actions: Vec<Action>,
-    /// Whether two nodes claimed to lead at once, in different terms or not.
-    pub(crate) two_leaders: bool,
+    pub(crate) leadership: Leadership,
     /// Which kinds of steps were recorded, by their names, and how often.
     pub(crate) marks: Vec<(Discriminant<R::Trace>, &'static str, u64)>,
     /// Which triggers struck whom, and when.
@@ -198,7 +199,7 @@ impl<R: Replica> Environment<R> {
             notes: Vec::new(),
             inputs: VecDeque::new(),
             actions: Vec::new(),
-            two_leaders: false,
+            leadership: Leadership::default(),
             marks: Vec::new(),
             struck: Vec::new(),
             notices: Vec::new(),
@@ -296,9 +297,9 @@ impl<R: Replica> Environment<R> {
                     .filter(|node| self.world.is_up(*node))
                     .collect();
                 let leader = self.world.leader();
-                if self.world.claimants().len() > 1 {
-                    self.two_leaders = true;
-                }
+                let claimants = self.world.claimants().len();
+                self.leadership
+                    .observe(self.world.now(), leader.is_some(), claimants);
                 self.inputs.push_back(Input::View(View { leader, up }));
             }
             let Some(input) = self.inputs.pop_front() else {
@@ -501,6 +502,7 @@ impl<R: Replica> Environment<R> {
                         self.transfer();
                     }
                     Phase::Heal => {
+                        self.leadership.healed_at = Some(self.world.now());
                         self.world.calm();
                         self.calm = true;
                         if self.has_trial {

@@ -35,18 +35,9 @@ impl Drawn for BasicPaxos {
     };
     // Several times what the median of twenty runs of the correct system came to.
     const BUDGETS: &'static [Budget] = &[
-        Budget {
-            spent_on: Cost::Messages,
-            most: 20.0,
-        },
-        Budget {
-            spent_on: Cost::Fsyncs,
-            most: 9.0,
-        },
-        Budget {
-            spent_on: Cost::Steps("Began"),
-            most: 2.0,
-        },
+        (Cost::Messages, 20.0),
+        (Cost::Fsyncs, 9.0),
+        (Cost::Steps("Began"), 2.0),
     ];
 }
 

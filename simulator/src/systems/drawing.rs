@@ -77,22 +77,20 @@ pub(crate) struct Moment {
 /// One strike on the heels of the other.
 pub(crate) const OFTEN: &[u64] = &[60, 150, 400];
 
-/// What may be spent on an operation.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Budget {
-    /// On what.
-    pub spent_on: Cost,
-    /// How much of it an operation may take, in the median run.
-    pub most: f64,
-}
+/// A cost, and its limit in the median run.
+pub type Budget = (Cost, f64);
 
-/// What operations cost.
+/// A measure of the work or time that a run spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// Messages between nodes.
+    /// Messages between nodes, per operation.
     Messages,
-    /// Fsyncs.
+    /// Fsyncs per operation.
     Fsyncs,
-    /// Steps that nodes record under this name.
+    /// Recorded steps of this name, per operation.
     Steps(&'static str),
+    /// Milliseconds without a leader after everything was healed, in runs that had to elect one.
+    Leaderless,
+    /// Recorded steps of the first name, if the run never reached the mark that shows their effect.
+    Futile(&'static str, &'static str),
 }

@@ -56,18 +56,10 @@ impl Drawn for Nwr {
     };
     // Several times what the median of twenty runs of the correct system came to.
     const BUDGETS: &'static [Budget] = &[
-        Budget {
-            spent_on: Cost::Messages,
-            most: 60.0,
-        },
-        Budget {
-            spent_on: Cost::Fsyncs,
-            most: 7.0,
-        },
-        Budget {
-            spent_on: Cost::Steps("Repaired"),
-            most: 0.5,
-        },
+        (Cost::Messages, 60.0),
+        (Cost::Fsyncs, 7.0),
+        (Cost::Steps("Repaired"), 0.5),
+        (Cost::Futile("Repaired", "repair-taken"), 0.0),
     ];
 }
 

@@ -40,18 +40,10 @@ impl Drawn for Paxos {
     };
     // Several times what the median of twenty runs of the correct system came to.
     const BUDGETS: &'static [Budget] = &[
-        Budget {
-            spent_on: Cost::Messages,
-            most: 45.0,
-        },
-        Budget {
-            spent_on: Cost::Fsyncs,
-            most: 12.0,
-        },
-        Budget {
-            spent_on: Cost::Steps("Prepared"),
-            most: 0.5,
-        },
+        (Cost::Messages, 45.0),
+        (Cost::Fsyncs, 12.0),
+        (Cost::Steps("Prepared"), 0.5),
+        (Cost::Leaderless, 1_200.0),
     ];
 }
 

@@ -44,18 +44,10 @@ impl Drawn for Raft {
     };
     // Several times what the median of twenty runs of the correct system came to.
     const BUDGETS: &'static [Budget] = &[
-        Budget {
-            spent_on: Cost::Messages,
-            most: 30.0,
-        },
-        Budget {
-            spent_on: Cost::Fsyncs,
-            most: 11.0,
-        },
-        Budget {
-            spent_on: Cost::Steps("Campaigned"),
-            most: 0.5,
-        },
+        (Cost::Messages, 30.0),
+        (Cost::Fsyncs, 11.0),
+        (Cost::Steps("Campaigned"), 0.5),
+        (Cost::Leaderless, 1_200.0),
     ];
 }
 

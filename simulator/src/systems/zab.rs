@@ -47,18 +47,10 @@ impl Drawn for Zab {
     };
     // Several times what the median of twenty runs of the correct system came to.
     const BUDGETS: &'static [Budget] = &[
-        Budget {
-            spent_on: Cost::Messages,
-            most: 55.0,
-        },
-        Budget {
-            spent_on: Cost::Fsyncs,
-            most: 10.0,
-        },
-        Budget {
-            spent_on: Cost::Steps("Elected"),
-            most: 1.5,
-        },
+        (Cost::Messages, 55.0),
+        (Cost::Fsyncs, 10.0),
+        (Cost::Steps("Elected"), 1.5),
+        (Cost::Leaderless, 1_200.0),
     ];
 }
 

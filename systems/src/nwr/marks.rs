@@ -5,7 +5,7 @@ use crate::marks::marks;
 marks! {
     OlderIgnored = "older-ignored": "a replica held something newer than what it was told to store",
     AnswerRepeated = "answer-repeated": "a replica answered twice, and counted once",
-    ReadRepaired = "read-repaired": "a reader brought a replica up to date",
+    ReadRepaired = "read-repaired": "a reader sent a repair to a replica that lagged",
     WrittenBack = "written-back": "a reader stored what it found before it returned it",
     PartialWrite = "partial-write": "a write was given up with an unknown outcome",
     Hinted = "hinted": "something was kept for a replica that was silent",
@@ -26,4 +26,5 @@ marks! {
     Forgotten = "forgotten": "a removed key was forgotten",
     AskedAnew = "asked-anew": "a reader asked again, since a removal may have been forgotten between two answers",
     Doubted = "doubted": "a replica was told to hold what may be older than a removal that it forgot",
+    RepairTaken = "repair-taken": "a reader's repair brought a replica up to date",
 }

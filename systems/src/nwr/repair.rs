@@ -70,7 +70,12 @@ impl Nwr {
             return;
         }
         self.rules.reach(Place::ReadRepaired as u8);
-        let (key, mut cell) = (Arc::clone(&operation.key), operation.cell.clone());
+        let sent = if self.rules.repairs_with_result() {
+            &operation.cell
+        } else {
+            held
+        };
+        let (key, mut cell) = (Arc::clone(&operation.key), sent.to_vec());
         for version in &mut cell {
             let fresh = Tag {
                 counter: version.tag.counter + 1,

@@ -98,7 +98,12 @@ impl Nwr {
         } else if self.is_doubtful(&key, &cell, chosen) {
             return self.ask_whether(&key, &cell, cx);
         } else {
+            let written = cx.written();
             self.apply(&key, cell, cx);
+            // Only repairs come without a ticket.
+            if ticket == 0 && cx.written() > written {
+                self.rules.reach(Place::RepairTaken as u8);
+            }
             newest(&self.held(&key))
         };
         if ticket == 0 {

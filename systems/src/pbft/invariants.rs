@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::Pbft;
 use super::crypto::Digest;
 use super::types::{Seq, Timestamp, Trace, Vote};
-use super::{Pbft, quorum_of};
 use crate::breach::{Breach, Invariants, Judge};
 use crate::node_map::NodeMap;
 use crate::replica::{Cluster, Lsn, NodeId};
@@ -56,9 +56,14 @@ pub struct Watch {
 impl Watch {
     /// Watches a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
+        // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
+        let nodes = cluster.nodes.len();
+        let quorum = (1..nodes)
+            .find(|size| 2 * size > nodes + (nodes - 1) / 3)
+            .unwrap_or(nodes);
         Watch {
             traitors: cluster.traitors.keys().copied().collect(),
-            needed: quorum_of(cluster.nodes.len()).saturating_sub(cluster.traitors.len()),
+            needed: quorum.saturating_sub(cluster.traitors.len()),
             ..Watch::default()
         }
     }

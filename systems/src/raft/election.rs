@@ -59,7 +59,10 @@ impl Raft {
 
     /// Draws the next election timeout anew, so that split votes do not repeat (paper §5.2).
     pub(super) fn arm_election(&mut self, cx: &mut Cx) {
-        let shortest = self.settings.election_timeout.as_nanos() as u64;
+        let shortest = self
+            .rules
+            .shortest_timeout(self.settings.election_timeout, self.term)
+            .as_nanos() as u64;
         let timeout = cx.rng.random_range(shortest..2 * shortest);
         cx.arm(Timer::Election, Duration::from_nanos(timeout));
     }

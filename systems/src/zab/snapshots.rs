@@ -145,7 +145,7 @@ impl Zab {
             .log
             .first_lsn()
             .map_or(rewritten, |first| first.min(rewritten));
-        cx.release(before, cx.written());
+        cx.release(before, self.rules.release_after(cx.written()));
     }
 
     /// Sends a learner the state, as it is applied, a piece at a time.

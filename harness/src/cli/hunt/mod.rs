@@ -139,8 +139,8 @@ fn report(
     if tally.undecided > 0 {
         say!("in {} runs a property stayed unknown", tally.undecided);
     }
-    for (spent_on, median, most) in tally.costs.worst_medians() {
-        say!("an operation took up to {median:.2} {spent_on} in the median run; it may take {most}");
+    for (unit, median, limit) in tally.costs.worst_medians() {
+        say!("up to {median:.2} {unit} in the median run; the budget is {limit}");
     }
     // Grouping shrinks runs, which can take longer than a shard does; `merge` does it once for all.
     let kinds = if options.keep_going && shard == Shard::WHOLE {

@@ -181,10 +181,11 @@ impl Facts {
         else {
             return Ok(());
         };
-        let sloppy = self.settings.sloppy;
+        // In a sloppy write any node counts, but only once.
+let sloppy = self.settings.sloppy && *kind != Kind::Read;
         let counted: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
-        for set in [of, before].into_iter().filter(|set| !set.is_empty() && !sloppy) {
-            let among = counted.iter().filter(|node| set.contains(node)).count();
+        for set in [of, before].into_iter().filter(|set| !set.is_empty()) {
+            let among = counted.iter().filter(|node| sloppy || set.contains(node)).count();
             if among < usize::from(*need) {
                 return Err(format!(
                     "an operation on {key} was done with {among} of {} where {need} are needed",

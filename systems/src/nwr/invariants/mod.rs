@@ -52,7 +52,7 @@ impl breach::Invariants<Nwr> for Invariants {
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.restarts
-                .check(node, nwr, trace)
+                .check(node, nwr, trace, &self.siblings)
                 .map_err(breach(facts::MONOTONE))?;
             self.durability
                 .check(node, trace)
@@ -85,7 +85,7 @@ impl breach::Invariants<Nwr> for Invariants {
     }
 
     fn at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
-        self.rest.check(nodes)
+        self.rest.check(nodes, &self.siblings)
     }
 }
 

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::settings::Versions;
 use super::super::types::{Trace, is_removed, newest};
 use super::super::{Nwr, Settings};
 use super::facts::told;
+use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::breach::Breach;
 use crate::replica::{Lsn, NodeId};
@@ -109,7 +109,7 @@ impl Rest {
         }
     }
 
-    pub(super) fn check(&self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
+    pub(super) fn check(&self, nodes: &BTreeMap<NodeId, &Nwr>, siblings: &Siblings) -> Result<(), Breach> {
         // One that left, and heard of no view since, holds what it held: nobody asks it.
         let newest_epoch = nodes.values().map(|node| node.view().epoch).max();
         let current = |node: &&&Nwr| Some(node.view().epoch) == newest_epoch;
@@ -134,9 +134,6 @@ impl Rest {
                 }
             }
         }
-        if self.settings.versions == Versions::Vector {
-            return Ok(());
-        }
         for (keeper, kept) in self
             .kept
             .iter()
@@ -146,13 +143,14 @@ impl Rest {
                 continue;
             };
             let forgotten = self.forgotten.get(&(kept.replica, Arc::clone(&kept.key)));
-            let holds = newest(&replica.held(&kept.key)).max(forgotten.copied());
-            if replica.replicas(&kept.key).contains(&kept.replica) && holds < Some(kept.tag) {
+            let held = replica.held(&kept.key);
+            let is_missing = forgotten < Some(&kept.tag) && siblings.lacks(&kept.key, &held, kept.tag);
+            if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
                 let what = format!(
                     "{keeper} kept {} of {} for it, and it holds {}",
                     told(kept.tag),
                     kept.key,
-                    version(holds)
+                    version(newest(&held))
                 );
                 return Err(Breach::new(NAME, kept.replica, what));
             }

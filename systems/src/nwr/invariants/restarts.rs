@@ -7,21 +7,24 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::super::settings::Versions;
 use super::super::types::{Trace, newest};
 use super::super::{Nwr, Settings};
 use super::facts::told;
 use super::placement::Places;
+use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
+
+/// The versions of a key at a replica: one, or siblings.
+type Tags = Vec<Tag>;
 
 /// What each node has to find when it starts.
 #[derive(Clone, Debug)]
 pub(super) struct Restarts {
     settings: Settings,
     /// What was written and is not known to be durable, in order.
-    written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tag)>>,
-    durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
+    written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tags)>>,
+    durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tags>>,
 }
 
 impl Restarts {
@@ -44,23 +47,26 @@ impl Restarts {
             return;
         };
         while written.front().is_some_and(|(at, ..)| *at <= durable)
-            && let Some((_, key, tag)) = written.pop_front()
+            && let Some((_, key, tags)) = written.pop_front()
         {
-            self.durable.entry(node).or_default().insert(key, tag);
+            self.durable.entry(node).or_default().insert(key, tags);
         }
     }
 
     /// Looks at a node when its step recorded this.
-    pub(super) fn check(&mut self, node: NodeId, nwr: &Nwr, trace: &Trace) -> Result<(), String> {
-        // Siblings are in no order: which of them may go is Q-I6.
-        if self.settings.versions == Versions::Vector {
-            return Ok(());
-        }
+    pub(super) fn check(
+        &mut self,
+        node: NodeId,
+        nwr: &Nwr,
+        trace: &Trace,
+        siblings: &Siblings,
+    ) -> Result<(), String> {
         match trace {
             Trace::Wrote { at, key, versions } => {
-                if let Some(tag) = versions.iter().map(|(tag, _)| *tag).max() {
+                if !versions.is_empty() {
+                    let tags = versions.iter().map(|(tag, _)| *tag).collect();
                     let written = self.written.entry(node).or_default();
-                    written.push_back((*at, Arc::clone(key), tag));
+                    written.push_back((*at, Arc::clone(key), tags));
                 }
             }
             Trace::Forgot { key, .. } => self.let_go(node, |other| other == key),
@@ -73,27 +79,27 @@ impl Restarts {
                 self.let_go(node, |key| !places.of(key, n).contains(&node));
                 // Who answers keeps what it has.
                 if nwr.is_ready() {
-                    self.holds(node, nwr, "when the members changed")?;
+                    self.holds(node, nwr, siblings, "when the members changed")?;
                 }
             }
             Trace::Recovered { .. } => {
                 self.written.remove(&node);
-                self.holds(node, nwr, "when it started")?;
+                self.holds(node, nwr, siblings, "when it started")?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn holds(&self, node: NodeId, nwr: &Nwr, when: &str) -> Result<(), String> {
+    fn holds(&self, node: NodeId, nwr: &Nwr, siblings: &Siblings, when: &str) -> Result<(), String> {
         let durable = self.durable.get(&node).into_iter().flatten();
-        for (key, tag) in durable.filter(|(key, _)| nwr.replicas(key).contains(&node)) {
-            let held = newest(&nwr.held(key));
-            if held < Some(*tag) {
+        for (key, tags) in durable.filter(|(key, _)| nwr.replicas(key).contains(&node)) {
+            let held = nwr.held(key);
+            if let Some(tag) = tags.iter().find(|tag| siblings.lacks(key, &held, **tag)) {
                 return Err(format!(
                     "{when} its version of {key} had fallen from {} to {}",
                     told(*tag),
-                    held.map_or("nothing".to_owned(), told)
+                    newest(&held).map_or("nothing".to_owned(), told)
                 ));
             }
         }

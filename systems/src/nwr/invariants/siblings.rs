@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::Settings;
 use super::super::settings::Versions;
-use super::super::types::{Kind, Trace};
+use super::super::types::{Kind, Trace, Version};
 use super::facts::{keep_own, told};
 use crate::api::Tag;
 use crate::replica::NodeId;
@@ -130,6 +130,17 @@ impl Siblings {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether a replica holds neither a version nor one that takes its place: a greater one, or a sibling that knew of it.
+    /// Of a sibling that was never acknowledged nothing is promised.
+    pub(super) fn lacks(&self, key: &Arc<str>, held: &[Version], wanted: Tag) -> bool {
+        let mut tags = held.iter().map(|version| version.tag);
+        if !self.judged {
+            return tags.all(|tag| tag < wanted);
+        }
+        self.acknowledged.contains(&(Arc::clone(key), wanted))
+            && !self.knows(key, &Vec::from_iter(tags), wanted)
     }
 
     /// Whether one of these versions is this one, or took its place by way of others.

@@ -42,4 +42,9 @@ crate::rules::planted_bugs! { "nwr":
         test: "register" under "none" with "read-repair=on",
         finding: "many more repairs than there should be",
         mistake: IsRepaired(|_| true);
+    Q46 more Medium "repair-sends-stale-answer": "repairs a replica with the replica's own answer",
+        source: "two variables mixed up; Dynamo §5",
+        test: "register" under "partition,kill" with "read-repair=on",
+        finding: "read repairs that repair nothing",
+        mistake: RepairsWithResult(|| false);
 }

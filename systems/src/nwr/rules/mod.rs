@@ -57,6 +57,7 @@ rules! {
     repair::writes_back = WritesBack(atomic: bool) -> bool;
     repair::awaits_write_back = AwaitsWriteBack() -> bool;
     repair::is_repaired = IsRepaired(behind: bool) -> bool;
+    repair::repairs_with_result = RepairsWithResult() -> bool;
     repair::repair_tag = RepairTag(read: Tag, fresh: Tag) -> Tag;
     repair::hint_is_durable = HintIsDurable() -> bool;
     repair::replays = Replays(record: u64, snapshot: u64) -> bool;

@@ -44,3 +44,8 @@ pub fn checks_records() -> bool {
 pub fn takes_from_peer(theirs: Tag, mine: Option<Tag>) -> bool {
     mine.is_none_or(|mine| theirs > mine)
 }
+
+/// Is a replica that lags sent the result of the read, and not its own answer? Yes (Dynamo §5).
+pub fn repairs_with_result() -> bool {
+    true
+}

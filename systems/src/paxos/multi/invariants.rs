@@ -16,7 +16,9 @@ use super::types::{Slot, Trace};
 use crate::api::Session;
 use crate::breach::{self, Breach, Judge};
 use crate::paxos::Ballot;
-use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY};
+use crate::paxos::ledger::{
+    ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority,
+};
 use crate::replica::{Cluster, Lsn, NodeId, RequestId};
 
 /// P-I6 for whole replicas: a gap-free prefix of the same decrees, and so equal states (PMMC §2).
@@ -195,8 +197,9 @@ impl Invariants {
             if let Some((slot, value)) = vote {
                 word.votes.insert(slot, ballot);
                 let config = self.configs.of(slot);
-                self.ledger
-                    .voted((node, &slot), (ballot, value), |some| config.agrees(some))?;
+                self.ledger.voted((node, &slot), (ballot, value), |some| {
+                    is_majority(some, &config.voters)
+                })?;
             }
         }
         Ok(())
@@ -264,7 +267,9 @@ impl Invariants {
                 let promises = self.promises();
                 let config = self.configs.of(*slot);
                 self.ledger
-                    .shows_safe(slot, (*ballot, *value), &promises, |some| config.agrees(some))
+                    .shows_safe(slot, (*ballot, *value), &promises, |some| {
+                        is_majority(some, &config.voters)
+                    })
             }
             Trace::Learned { slot, value } => self.ledger.learned(slot, *value),
             // The first that executes it says who decides the slots from α later on; the rule is stated once more here.
@@ -319,10 +324,12 @@ impl Invariants {
     /// Whether those who decide from now on have promised a ballot. Whoever knows only former members may begin to lead by
     /// their promises, and gets nothing chosen until it has those of the present ones.
     fn is_in_force(&self, ballot: Ballot) -> bool {
-        let promises = self.promises();
-        let promised = |node| promises.get(&node).is_some_and(|promised| *promised >= ballot);
+        let promises = self.promises().into_iter();
+        let promised = promises
+            .filter_map(|(node, promised)| (promised >= ballot).then_some(node))
+            .collect();
         let mut configs = self.configs.from(self.acknowledged + 1);
-        configs.all(|config| config.agrees_by(promised))
+        configs.all(|config| is_majority(&promised, &config.voters))
     }
 
     fn served(

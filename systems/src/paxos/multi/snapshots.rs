@@ -83,7 +83,7 @@ impl Paxos {
         let after = cx.append(Record::Promised(self.promised));
         let first = self.accepted.values().map(|vote| vote.at).min();
         let before: Lsn = first.map_or(rewritten, |first| first.min(rewritten));
-        cx.release(before, after);
+        cx.release(before, self.rules.release_after(after));
     }
 
     /// Replaces the state by another node's snapshot.

@@ -104,6 +104,10 @@ impl Oracle {
                     self.committed(step, *index, *term, counted.then_some(config))?;
                 }
                 Trace::Applied { at, digest, .. } => self.relied_on("it applied", *at, Some(*digest))?,
+                // The other invariants take what a snapshot covers for held, so it has to end with a committed entry.
+                Trace::SnapshotTaken { last, .. } | Trace::SnapshotInstalled { last, .. } => {
+                    self.relied_on("its snapshot ends with", *last, None)?;
+                }
                 Trace::Proposed { id, at } => {
                     self.proposed.insert((step.node, *id), *at);
                 }

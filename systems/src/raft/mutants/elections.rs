@@ -120,4 +120,9 @@ crate::rules::planted_bugs! { "raft":
         test: "register" under "none",
         finding: "nobody is ever elected",
         mistake: MayUseVote(|_| false);
+    R97 more Medium "election-backoff-never-resets": "waits longer before it campaigns in every term, up to 25 times as long",
+        source: "a back-off that success does not reset",
+        test: "register" under "kill,partition",
+        finding: "seconds without a leader after everything is healed",
+        mistake: ShortestTimeout(|configured, term| configured * 5u32.pow(term.min(2) as u32));
 }

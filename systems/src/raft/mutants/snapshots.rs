@@ -24,7 +24,7 @@ crate::rules::planted_bugs! { "raft":
     R57 more Medium "snapshot-last-term-lost": "labels snapshots with term 0",
         source: "JDRaftKeeper #4; hashicorp/raft #84",
         test: "register" under "partition-one,kill" with "snapshot-every=20", "snapshot-keep=0",
-        finding: "a follower refuses every append after a snapshot (recovery time-out)",
+        finding: "a snapshot of an entry that is not committed (R-I5), a follower that refuses every append",
         mistake: SnapshotLabelTerm(|_| 0);
     R58 core Medium "snapshot-labelled-with-commit-index":
         "labels a snapshot with the commit index, though less is applied",

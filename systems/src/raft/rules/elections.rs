@@ -1,5 +1,7 @@
 //! Who may become leader.
 
+use std::time::Duration;
+
 use super::super::types::{Position, Term};
 use crate::replica::NodeId;
 
@@ -91,4 +93,9 @@ pub fn must_step_down(heard_from_majority: bool) -> bool {
 /// was to be "updated on stable storage before responding" (figure 2) is gone with the disk that held it.
 pub fn may_use_vote(disk_is_known: bool) -> bool {
     disk_is_known
+}
+
+/// The shortest election timeout: the configured one in every term, since chance alone resolves split votes (paper §5.2).
+pub fn shortest_timeout(configured: Duration, _term: Term) -> Duration {
+    configured
 }

@@ -40,6 +40,7 @@ rules! {
     elections::answers_candidates = AnswersCandidates(voter: bool) -> bool;
     elections::may_campaign = MayCampaign(voter: bool) -> bool;
     elections::must_step_down = MustStepDown(heard_from_majority: bool) -> bool;
+    elections::shortest_timeout = ShortestTimeout(configured: Duration, term: Term) -> Duration;
     elections::may_use_vote = MayUseVote(disk_is_known: bool) -> bool;
 
     replication::may_commit = MayCommit(term: Term, entry_term: Term, oldest: Term) -> bool;

@@ -28,12 +28,10 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Resul
     let Some(before) = step.before().filter(|_| step.traces.iter().any(loses)) else {
         return Ok(());
     };
-    let mut had = before.log.durable_txns().peekable();
-    let Some(first) = had.peek().copied() else {
-        return Ok(());
-    };
     let until = before.log.durable();
-    let mut lost = oracle.after(first).iter().take_while(|txn| txn.zxid <= until);
+    // From where either log begins: a snapshot can be lost too.
+    let base = before.log.base().min(step.zab.log().base());
+    let mut lost = oracle.after(base).iter().take_while(|txn| txn.zxid <= until);
     lost.try_for_each(|committed| held_by_quorum(step, committed, "still committed"))
 }
 

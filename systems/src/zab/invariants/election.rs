@@ -8,7 +8,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::breach::Breach;
 use crate::replica::NodeId;
-use crate::zab::rules::election::beats;
 use crate::zab::types::{Trace, Vote};
 
 const NAME: (&str, &str) = ("Z-I9", "elections");
@@ -79,6 +78,12 @@ impl Elections {
         }
         Ok(())
     }
+}
+
+/// The order of votes, stated apart from the rule that it judges.
+fn beats(one: Vote, other: Vote) -> bool {
+    let rank = |vote: Vote| (vote.epoch, vote.zxid.epoch, vote.zxid.counter, vote.leader.0);
+    rank(one) > rank(other)
 }
 
 fn ordered(offered: Vote, had: Vote, taken: bool) -> Result<(), String> {

@@ -86,13 +86,8 @@ impl Mirror {
         self.txns.range(from..).copied()
     }
 
-    /// The transactions that are durable, in order.
-    pub(super) fn durable_txns(&self) -> impl Iterator<Item = Zxid> {
-        let durable = self.durable;
-        self.txns
-            .iter()
-            .map(|(zxid, _)| *zxid)
-            .take_while(move |zxid| *zxid <= durable)
+    pub(super) fn base(&self) -> Zxid {
+        self.base
     }
 
     pub(super) fn durable(&self) -> Zxid {

@@ -51,4 +51,9 @@ crate::rules::planted_bugs! { "zab":
         test: "txn-append" under "none",
         finding: "lost updates; a state that is no replay (Z-I10)",
         mistake: PreparesAhead(|| false);
+    Z50 more Medium "log-dropped-before-snapshot-durable": "deletes its log before the snapshot that covers it is durable",
+        source: "Pillai et al., All file systems are not created equal, OSDI 2014",
+        test: "append" under "kill,disk-crash" at "snapshot" with "snapshot-every=5", "snapshot-keep=0",
+        finding: "a committed transaction is lost (Z-I4)",
+        mistake: ReleaseAfter(|_| crate::replica::Lsn(0));
 }

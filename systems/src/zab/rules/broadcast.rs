@@ -1,6 +1,7 @@
 //! How transactions are broadcast (paper, phase 3).
 
 use super::super::types::{Epoch, Zxid};
+use crate::replica::Lsn;
 use crate::rules::Gate;
 
 /// When may a follower acknowledge a transaction? When it is durable (paper, step f.3.1: "f appends … and sends").
@@ -54,4 +55,9 @@ pub fn proposes(changes: usize) -> usize {
 /// already when it is applied again (Hunt et al., ZooKeeper, ATC 2010, §4.1 and §4.3).
 pub fn logs_operation() -> bool {
     false
+}
+
+/// When may the log that a snapshot covers be deleted? Once everything up to the snapshot is durable (Hunt et al. §4.3).
+pub fn release_after(written: Lsn) -> Lsn {
+    written
 }

@@ -8,6 +8,7 @@
 //! the epochs as ZooKeeper has them.
 
 use super::types::{Epoch, SyncMode, Vote, Zxid};
+use crate::replica::Lsn;
 use crate::rules::{Gate, rules};
 
 pub mod broadcast;
@@ -55,6 +56,7 @@ rules! {
     broadcast::must_give_up = MustGiveUp(heard_from_quorum: bool) -> bool;
     broadcast::logs_operation = LogsOperation() -> bool;
     broadcast::prepares_ahead = PreparesAhead() -> bool;
+    broadcast::release_after = ReleaseAfter(written: Lsn) -> Lsn;
     broadcast::proposes = Proposes(changes: usize) -> usize;
 
     clients::sync_waits = SyncWaits() -> bool;

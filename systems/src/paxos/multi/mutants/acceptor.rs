@@ -29,4 +29,9 @@ crate::rules::planted_bugs! { "paxos":
         test: "set" under "partition,packets" at "wipe",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
         mistake: MayUseVote(|_| true);
+    P46 more Medium "log-dropped-before-snapshot-durable": "deletes its log before the snapshot that covers it is durable",
+        source: "Pillai et al., All file systems are not created equal, OSDI 2014",
+        test: "append" under "kill,disk-crash" at "snapshot" with "snapshot-every=5", "snapshot-keep=0",
+        finding: "an acceptor comes back without its votes (P-I4)",
+        mistake: ReleaseAfter(|_| crate::replica::Lsn(0));
 }

@@ -2,6 +2,7 @@
 
 use super::super::types::Slot;
 use crate::paxos::Ballot;
+use crate::replica::Lsn;
 
 /// May it promise this ballot? If it promised none that is higher; the same one again is the same promise (Paxos Made
 /// Simple §2.2, phase 1b).
@@ -35,4 +36,9 @@ pub fn lease_refuses(leased: bool) -> bool {
 /// §5.1).
 pub fn may_use_vote(disk_is_known: bool) -> bool {
     disk_is_known
+}
+
+/// When may the log that a snapshot covers be deleted? Once everything up to the snapshot is durable (Paxos Made Live §5.5).
+pub fn release_after(written: Lsn) -> Lsn {
+    written
 }

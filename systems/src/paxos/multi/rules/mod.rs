@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::types::Slot;
 use crate::atomicity::Atomicity;
 use crate::paxos::Ballot;
+use crate::replica::Lsn;
 use crate::rules::rules;
 
 pub mod acceptor;
@@ -31,6 +32,7 @@ rules! {
     acceptor::promise_for_new_slot = PromiseForNewSlot(promised: Ballot) -> Ballot;
     acceptor::reported_trim = ReportedTrim(trimmed: Slot) -> Slot;
     acceptor::lease_refuses = LeaseRefuses(leased: bool) -> bool;
+    acceptor::release_after = ReleaseAfter(written: Lsn) -> Lsn;
     acceptor::may_use_vote = MayUseVote(disk_is_known: bool) -> bool;
 
     learner::own_vote_is_chosen = OwnVoteIsChosen(voted: Ballot, notice: Ballot) -> bool;
