@@ -85,17 +85,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
             (Verdict::Valid, sentence)
         }
     };
-    Finding {
-        property: "convergence".to_owned(),
-        verdict,
-        sentence,
-        method: "last reads".to_owned(),
-        operations: judged,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("convergence", verdict, sentence, "last reads").with_evidence(judged, witnesses)
 }
 
 /// What is wrong with what is read of a key in the end.

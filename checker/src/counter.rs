@@ -73,17 +73,8 @@ pub fn check(history: &History, initial: i64) -> Finding {
             format!("{violations} of {reads} reads cannot be explained. {first}")
         }
     };
-    Finding {
-        property: "counter".to_owned(),
-        verdict,
-        sentence,
-        method: format!("bounds ({})", keys.len()),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("counter", verdict, sentence, format!("bounds ({})", keys.len()))
+        .with_evidence(history.operations.len() as u64, witnesses)
 }
 
 struct Increment<'h> {

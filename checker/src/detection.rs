@@ -190,19 +190,11 @@ fn finding(sentence: String, lists: usize, wrong: Option<&Operation>) -> Finding
         story: vec![words::did(list), sentence.clone()],
         orders: Vec::new(),
     });
-    Finding {
-        property: "failure detection".to_owned(),
-        verdict: if wrong.is_some() {
-            Verdict::Invalid
-        } else {
-            Verdict::Valid
-        },
-        sentence,
-        method: "members' lists".to_owned(),
-        operations: lists as u64,
-        states: 0,
-        witnesses: Vec::from_iter(witness),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    let verdict = if wrong.is_some() {
+        Verdict::Invalid
+    } else {
+        Verdict::Valid
+    };
+    Finding::new("failure detection", verdict, sentence, "members' lists")
+        .with_evidence(lists as u64, Vec::from_iter(witness))
 }

@@ -71,17 +71,8 @@ pub fn check(history: &History) -> Finding {
             )
         }
     };
-    Finding {
-        property: "lease".to_owned(),
-        verdict,
-        sentence,
-        method: format!("intervals ({})", keys.len()),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("lease", verdict, sentence, format!("intervals ({})", keys.len()))
+        .with_evidence(history.operations.len() as u64, witnesses)
 }
 
 /// A stretch of time, in nanoseconds, in which a process holds a lease for certain.

@@ -167,6 +167,7 @@ pub mod judging;
 pub mod leases;
 pub mod levels;
 pub mod linearizability;
+pub mod mentions;
 pub mod models;
 pub mod quorum;
 pub mod sets;

@@ -73,15 +73,8 @@ pub fn check(history: &History) -> Finding {
             orders: Vec::new(),
         }
     };
-    Finding {
-        property: "unique ids".to_owned(),
-        verdict,
-        sentence,
-        method: "all of them".to_owned(),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses: doubled.iter().take(WITNESSES).map(explain).collect(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("unique ids", verdict, sentence, "all of them").with_evidence(
+        history.operations.len() as u64,
+        doubled.iter().take(WITNESSES).map(explain).collect(),
+    )
 }

@@ -55,6 +55,33 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// A finding without evidence, of a method that does not search.
+    pub fn new(
+        property: impl Into<String>,
+        verdict: Verdict,
+        sentence: String,
+        method: impl Into<String>,
+    ) -> Self {
+        Self {
+            property: property.into(),
+            verdict,
+            sentence,
+            method: method.into(),
+            operations: 0,
+            states: 0,
+            witnesses: Vec::new(),
+            linearizations: Vec::new(),
+            levels: Vec::new(),
+        }
+    }
+
+    /// Sets the number of operations that were considered, and the witnesses.
+    #[must_use]
+    pub fn with_evidence(mut self, operations: u64, witnesses: Vec<Witness>) -> Self {
+        (self.operations, self.witnesses) = (operations, witnesses);
+        self
+    }
+
     /// How bad a violation is: `Not linearizable; still: regular, monotonic reads.` None where nothing was asked.
     pub fn still(&self) -> Option<String> {
         let held = match strongest(&self.levels) {
@@ -98,6 +125,25 @@ pub struct Witness {
 }
 
 impl Witness {
+    /// A witness that shows no operations.
+    pub fn from_story(story: Vec<String>) -> Self {
+        Self {
+            key: None,
+            operations: Vec::new(),
+            culprit: None,
+            story,
+            orders: Vec::new(),
+        }
+    }
+
+    /// The sentences of its story that say more than what one of its operations did.
+    pub fn argument(&self) -> impl Iterator<Item = &String> {
+        let accounts: Vec<String> = self.operations.iter().map(words::did).collect();
+        self.story
+            .iter()
+            .filter(move |sentence| !accounts.contains(sentence))
+    }
+
     /// The longest legal orders in words, a line each: what took effect, and why nothing can be next.
     pub fn orders_in_words(&self) -> Vec<String> {
         let name = |id: usize| {

@@ -314,9 +314,11 @@ fn what_was_written_while_the_disk_was_busy_does_not_wait_for_something_else_to_
     let given_up_after = Duration::from_secs(4);
     let given_up_ms = given_up_after.as_millis().to_string();
     config
+        .setup
         .settings
         .insert("ballot-timeout-ms".to_owned(), given_up_ms);
     config
+        .setup
         .settings
         .insert("request-timeout-ms".to_owned(), "60000".to_owned());
     let options = Options {

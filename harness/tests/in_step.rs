@@ -34,11 +34,7 @@ fn lead(
 ) -> (LockstepResult, Finished) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut config = ClusterConfig {
-        settings: setup.settings.clone(),
-        members: setup.members,
-        mutant: setup.mutant.clone(),
-        traitors: setup.traitors.clone(),
-        seed: setup.noise(),
+        setup: setup.clone(),
         lockstep: Some(Arc::new(lockstep)),
         ..config(&setup.system, setup.options.nodes, folder.path())
     };

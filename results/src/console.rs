@@ -8,8 +8,8 @@ use perjury_checker::{Finding, Verdict, Witness};
 use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Standing};
-use crate::record::{RunOutcome, VerdictRecord};
-use crate::{told, words};
+use crate::record::{RunOutcome, TestRecord, VerdictRecord};
+use crate::{names, words};
 
 /// The verdict, the story behind it, what was covered, and how to run it again. Understandable without
 /// `colour`; whether there may be any (a terminal, no `NO_COLOR`) is the caller's to know.
@@ -94,7 +94,13 @@ fn write_summary(
             )?;
         }
         for finding in &verdict.findings {
-            write_finding(out, finding, headline::is_above(finding, verdict), paint)?;
+            write_finding(
+                out,
+                finding,
+                &evidence.test,
+                headline::is_above(finding, verdict),
+                paint,
+            )?;
         }
         write_system(out, verdict, paint)?;
         write_coverage(out, verdict, paint)?;
@@ -154,7 +160,13 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Paint) -> std::f
 }
 
 /// A property. Of one whose sentence stands `above` already, only what it rests on.
-fn write_finding(out: &mut String, finding: &Finding, above: bool, paint: Paint) -> std::fmt::Result {
+fn write_finding(
+    out: &mut String,
+    finding: &Finding,
+    test: &TestRecord,
+    above: bool,
+    paint: Paint,
+) -> std::fmt::Result {
     let sentence = match (above, finding.verdict) {
         (false, _) => format!(": {}", words::tame(&finding.sentence, 1_000)),
         (true, Verdict::Invalid) => format!(": {}", headline::proof(finding)),
@@ -177,7 +189,7 @@ fn write_finding(out: &mut String, finding: &Finding, above: bool, paint: Paint)
     if finding.verdict == Verdict::Invalid
         && let Some(witness) = finding.witnesses.first()
     {
-        write_story(out, finding, witness, paint)?;
+        write_story(out, &names::story_lines(finding, test), witness, paint)?;
         if let Some(more) = headline::more_witnesses(finding) {
             writeln!(out, "      {}", paint.dim(&format!("… {more} kept")))?;
         }
@@ -185,8 +197,8 @@ fn write_finding(out: &mut String, finding: &Finding, above: bool, paint: Paint)
     Ok(())
 }
 
-fn write_story(out: &mut String, finding: &Finding, witness: &Witness, paint: Paint) -> std::fmt::Result {
-    for sentence in told::beyond(finding, witness).take(20) {
+fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Paint) -> std::fmt::Result {
+    for sentence in story.iter().take(20) {
         writeln!(out, "      {}", words::tame(sentence, 1_000))?;
     }
     if let Some(order) = witness

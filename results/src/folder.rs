@@ -105,7 +105,7 @@ impl RunFolder {
     /// # Errors
     /// If it is there, but damaged or of a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
-        self.read_optional(VERDICT)
+        Ok(self.read_optional(VERDICT)?.map(crate::migration::add_breach))
     }
 
     fn gossip(&self) -> Result<Option<GossipRecord>, StoreError> {
@@ -164,7 +164,10 @@ impl RunFolder {
     pub fn evidence_with(&self, history: perjury_checker::History) -> Result<Evidence, StoreError> {
         let test = self.test()?;
         let verdict = self.verdict()?;
-        let (notices, told) = self.notices()?;
+        let (mut notices, told) = self.notices()?;
+        if let Some(verdict) = &verdict {
+            crate::elections::backdate_leaders(&mut notices, &verdict.elections);
+        }
         let faults = match read_json(&self.path.join(FAULTS)) {
             Ok(faults) => faults,
             Err(error) if error.is_not_found() => told,

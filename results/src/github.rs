@@ -6,7 +6,7 @@ use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
 use crate::headline::{self, Standing};
-use crate::{told, words};
+use crate::{names, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const LONGEST: usize = 500;
@@ -110,17 +110,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         writeln!(out)?;
         let told: Vec<_> = verdict
             .violation()
-            .and_then(|finding| {
-                Some(
-                    told::beyond(finding, finding.witnesses.first()?)
-                        .take(20)
-                        .collect(),
-                )
-            })
+            .map(|finding| names::story_lines(finding, &evidence.test))
             .unwrap_or_default();
         if !told.is_empty() {
             writeln!(out, "<details><summary>The story</summary>\n")?;
-            for sentence in told {
+            for sentence in told.iter().take(20) {
                 writeln!(out, "- {}", quoted(&words::tame(sentence, LONGEST)))?;
             }
             writeln!(out, "\n</details>\n")?;

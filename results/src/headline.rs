@@ -2,10 +2,10 @@
 
 use perjury_checker::{Finding, Verdict, Witness};
 
+use crate::breach::INVARIANTS;
 use crate::evidence::Evidence;
 use crate::record::{RunOutcome, VerdictRecord};
-use crate::told::INVARIANTS;
-use crate::witness::culprit;
+use crate::witness::{breach_of, culprit};
 use crate::words;
 
 /// Characters of a headline.
@@ -258,10 +258,7 @@ fn ended(mut sentence: String) -> String {
 
 /// The same for a witness that accuses no operation, but says when: who led, and what was broken.
 fn surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
-    if !witness.operations.is_empty() {
-        return None;
-    }
-    let (_, at) = crate::told::span(witness)?;
+    let at = breach_of(witness, evidence.verdict.as_ref())?.at;
     let led = match evidence.leader_at(at) {
         Some((leader, term)) => format!("{leader} was the leader of term {term} at that time"),
         None => "No node was known to lead at that time".to_owned(),

@@ -10,9 +10,8 @@ use perjury_checker::{Finding, Verdict};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::evidence::Evidence;
-use crate::headline;
-use crate::record::VerdictRecord;
-use crate::{told, words};
+use crate::record::{TestRecord, VerdictRecord};
+use crate::{headline, names, words};
 
 /// Characters of a description at most.
 const DESCRIPTION: usize = 8_000;
@@ -49,7 +48,7 @@ pub fn render(evidence: &Evidence) -> String {
             suite.set_time(Duration::from_nanos(verdict.ran_ns + verdict.checked_ns));
             for finding in &verdict.findings {
                 let name = words::tame(&finding.property, 100);
-                suite.add_test_case(cases.case(&name, judged(finding)));
+                suite.add_test_case(cases.case(&name, judged(finding, &evidence.test)));
             }
             if verdict.findings.is_empty() {
                 let mut status = TestCaseStatus::skipped();
@@ -129,21 +128,17 @@ impl Cases {
     }
 }
 
-fn judged(finding: &Finding) -> Option<Trouble> {
+fn judged(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
     let (kind, what) = match finding.verdict {
         Verdict::Valid => return None,
         Verdict::Unknown => (NonSuccessKind::Error, "unknown"),
         Verdict::Invalid => (NonSuccessKind::Failure, "violation"),
     };
-    let story = finding
-        .witnesses
-        .first()
-        .map(|witness| told::beyond(finding, witness).collect::<Vec<_>>().join("\n"));
     Some(Trouble {
         kind,
         what,
         message: finding.sentence.clone(),
-        details: story.unwrap_or_default(),
+        details: names::story_lines(finding, test).join("\n"),
     })
 }
 

@@ -9,7 +9,9 @@
 
 mod agreement;
 mod archive;
+mod breach;
 pub mod console;
+mod elections;
 mod error;
 mod evidence;
 mod files;
@@ -22,6 +24,7 @@ pub mod junit;
 mod layout;
 mod likelihood;
 mod messages;
+mod migration;
 mod names;
 mod outputs;
 mod prune;
@@ -29,12 +32,13 @@ mod record;
 pub mod report;
 mod run;
 mod store;
-mod told;
 pub mod trace;
 mod witness;
 mod words;
 
 pub use agreement::{AgreementRecord, TriedRecord};
+pub use breach::{BreachRecord, INVARIANTS, TracedStep};
+pub use elections::Election;
 pub use error::StoreError;
 pub use evidence::{Evidence, NodeLog};
 pub use folder::{RunFolder, RunState};
@@ -50,4 +54,3 @@ pub use record::{
 };
 pub use run::RunWriter;
 pub use store::{LATEST, Listed, Store};
-pub use told::INVARIANTS;

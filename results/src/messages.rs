@@ -59,7 +59,7 @@ pub(crate) fn centres(verdict: Option<&VerdictRecord>) -> Vec<u64> {
     findings
         .flat_map(|finding| &finding.witnesses)
         .take(CENTRES)
-        .map(focus)
+        .map(|witness| focus(witness, verdict))
         .collect()
 }
 

@@ -4,6 +4,7 @@
 //! The process of a client gets a new number after an unknown outcome (`process + concurrency`), and checkers speak of
 //! processes and of positions among the operations, since they know nothing else.
 
+use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::{Finding, Witness};
 
 use crate::evidence::Evidence;
@@ -49,10 +50,6 @@ fn name_witness(witness: &mut Witness, test: &TestRecord) {
     witness.culprit.iter_mut().for_each(index);
     for operation in &mut witness.operations {
         index(&mut operation.id);
-        operation.process = client(operation.process, test);
-    }
-    for line in &mut witness.story {
-        *line = clients(line, test);
     }
     for order in &mut witness.orders {
         order.steps.iter_mut().for_each(|step| index(&mut step.operation));
@@ -63,45 +60,44 @@ fn name_witness(witness: &mut Witness, test: &TestRecord) {
     }
 }
 
-/// Speaks of clients where a checker speaks of processes: `processes 12 and 3` become `clients 2 and 3`.
-pub(crate) fn clients(text: &str, test: &TestRecord) -> String {
-    let mut named = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(at) = rest.find("rocess") {
-        let (before, after) = rest.split_at(at);
-        let after = &after["rocess".len()..];
-        let (ending, numbers) = match after.strip_prefix("es ") {
-            Some(numbers) => ("s ", Some(numbers)),
-            None => (" ", after.strip_prefix(' ')),
-        };
-        let word = match before.chars().next_back() {
-            Some('p') => "client",
-            Some('P') => "Client",
-            _ => "",
-        };
-        let first = numbers.and_then(number).filter(|_| !word.is_empty());
-        let Some((process, mut behind)) = first else {
-            named.push_str(&rest[..at + "rocess".len()]);
-            rest = after;
-            continue;
-        };
-        named.push_str(&before[..at - 1]);
-        named.push_str(&format!("{word}{ending}{}", client(process, test)));
-        if let Some((process, further)) = behind.strip_prefix(" and ").and_then(number)
-            && ending == "s "
-        {
-            named.push_str(&format!(" and {}", client(process, test)));
-            behind = further;
+/// A piece of a checker's sentence, with a client in the place of a process.
+pub(crate) fn render_span(span: Span<'_>, test: &TestRecord) -> String {
+    match span {
+        Span::Text(text) => text.to_owned(),
+        Span::Process { number, capital } => {
+            format!(
+                "{} {}",
+                if capital { "Client" } else { "client" },
+                client(number, test)
+            )
         }
-        rest = behind;
     }
-    named + rest
 }
 
-/// The number at the head of a text, and what follows it.
-fn number(text: &str) -> Option<(u64, &str)> {
-    let end = text
-        .find(|letter: char| !letter.is_ascii_digit())
-        .unwrap_or(text.len());
-    Some((text[..end].parse().ok()?, &text[end..]))
+/// Speaks of clients where a checker speaks of processes.
+pub(crate) fn clients(sentence: &str, test: &TestRecord) -> String {
+    split_at_processes(sentence)
+        .into_iter()
+        .map(|span| render_span(span, test))
+        .collect()
+}
+
+/// The story of a finding's first witness, for the terminal, JUnit and GitHub, without what the finding's own sentence says.
+pub(crate) fn story_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
+    let lines = finding
+        .witnesses
+        .iter()
+        .take(1)
+        .flat_map(|witness| &witness.story);
+    let named = lines.map(|line| clients(line, test));
+    named.filter(|line| !finding.sentence.contains(line)).collect()
+}
+
+/// A witness whose operations have their clients in the place of their processes.
+pub(crate) fn with_clients(witness: &Witness, test: &TestRecord) -> Witness {
+    let mut witness = witness.clone();
+    for operation in &mut witness.operations {
+        operation.process = client(operation.process, test);
+    }
+    witness
 }

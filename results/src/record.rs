@@ -9,12 +9,15 @@ use perjury_nemesis::{Node, Plan};
 use perjury_workloads::Coverage;
 use serde::{Deserialize, Serialize};
 
+use crate::breach::BreachRecord;
+use crate::elections::Election;
+
 /// The newest schema of `test.json` and `verdict.json` that this version reads and writes. A field that is
 /// added with a default needs no new number; one whose meaning changes does.
 pub const SCHEMA: u32 = 1;
 
 /// Everything that is needed to run a test again.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TestRecord {
     /// The schema of this record: [`SCHEMA`].
     pub schema: u32,
@@ -308,6 +311,12 @@ pub struct VerdictRecord {
     /// the network, for a write that no other overlaps and without faults.
     #[serde(default)]
     pub predicted_visibility: Vec<Visibility>,
+    /// The time and the steps of a violation that was seen inside the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub breach: Option<BreachRecord>,
+    /// When nodes took up their terms, by their own traces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elections: Vec<Election>,
 }
 
 impl VerdictRecord {

@@ -3,6 +3,9 @@
 use perjury_checker::verdict::Order;
 use perjury_checker::{Moment, Operation, Witness};
 
+use crate::breach::BreachRecord;
+use crate::record::VerdictRecord;
+
 /// The operation that lied, if the witness names it.
 pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
     let culprit = witness.culprit?;
@@ -18,10 +21,29 @@ pub(crate) fn says_something(order: &Order, witness: &Witness) -> bool {
     !order.steps.is_empty() || witness.operations.len() == 1
 }
 
+/// The evidence from inside the nodes, if this witness tells it.
+pub(crate) fn breach_of<'v>(
+    witness: &Witness,
+    verdict: Option<&'v VerdictRecord>,
+) -> Option<&'v BreachRecord> {
+    let breach = verdict?.breach.as_ref()?;
+    let finding = verdict?
+        .findings
+        .iter()
+        .find(|finding| finding.property == breach.property)?;
+    finding.witnesses.contains(witness).then_some(breach)
+}
+
 /// When the witness begins and ends, in nanoseconds.
-pub(crate) fn span(witness: &Witness) -> (u64, u64) {
-    if witness.operations.is_empty() {
-        return crate::told::span(witness).unwrap_or((0, 0));
+pub(crate) fn span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (u64, u64) {
+    if let Some(breach) = breach_of(witness, verdict) {
+        return (
+            breach
+                .steps
+                .first()
+                .map_or(breach.at, |step| step.at.min(breach.at)),
+            breach.at,
+        );
     }
     let from = witness
         .operations
@@ -39,8 +61,8 @@ pub(crate) fn span(witness: &Witness) -> (u64, u64) {
 }
 
 /// The time that matters most: when the operation that lied was invoked.
-pub(crate) fn focus(witness: &Witness) -> u64 {
-    culprit(witness).map_or_else(|| span(witness).1, |operation| operation.invoked.time)
+pub(crate) fn focus(witness: &Witness, verdict: Option<&VerdictRecord>) -> u64 {
+    culprit(witness).map_or_else(|| span(witness, verdict).1, |operation| operation.invoked.time)
 }
 
 /// When the operation surely ended; none while it may still take effect.

@@ -3,7 +3,9 @@
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 
 pub mod budgets;
+pub mod calls;
 pub mod case;
+pub mod datum;
 pub mod detection;
 pub mod determinism;
 pub mod directed;
@@ -19,7 +21,6 @@ pub mod script;
 pub mod setup;
 mod shard;
 pub mod shrink;
-pub mod spoken;
 pub mod story;
 pub mod swarm;
 pub mod systems;
@@ -30,7 +31,6 @@ pub use budgets::Costs;
 pub use case::{Case, Comparison, Expected};
 pub use directed::{Played, SCHEDULES, Schedule, ScheduleError};
 pub use distinct::{Distinct, distinct};
-pub use environment::calls::evidence;
 pub use explore::{Exploration, explore};
 pub use hunt::{Campaign, Found, RunSummary, Tally, hunt, hunt_shard};
 pub use likelihood::{Estimate, Likelihood, Moment, likelihood};
@@ -42,7 +42,6 @@ pub use setup::Branch;
 pub use setup::{Setup, Work};
 pub use shard::Shard;
 pub use shrink::{Effort, Shrunk, Size, shrink};
-pub use spoken::spoken;
 pub use story::{Sentence, story};
 pub use swarm::{Hint, Swarm, draw_traitors};
 pub use systems::Draws;

@@ -117,10 +117,10 @@ impl Violation {
         }
     }
 
-    /// The transaction that it is about, if an invariant names one.
-    pub fn subject(&self) -> Option<&str> {
+    /// The breach, if it is one of an invariant.
+    pub fn breach(&self) -> Option<&Breach> {
         match self {
-            Violation::Invariant(breach) => breach.subject.as_deref(),
+            Violation::Invariant(breach) => Some(breach),
             _ => None,
         }
     }
@@ -416,7 +416,7 @@ pub fn run_watched<R: Simulated>(
                 }
             }
             // Who did not start keeps the others from serving, and not they it.
-            nodes.sort_by_key(|(_, why)| !why.starts_with("it did not start"));
+            nodes.sort_by_key(|(node, _)| world.is_up(*node));
         }
     }
     let summary = if wanted.judge {

@@ -29,7 +29,11 @@ fn is_reported(bug: &str, settings: &[&str], report: &[&str]) -> bool {
 fn every_exemption_has_a_planted_bug_that_is_seen_despite_it() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/invariants.md");
     let page = std::fs::read_to_string(page).expect("the page");
-    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with('|')).skip(2).collect();
+    let rows: Vec<&str> = page
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .skip(2)
+        .collect();
     assert!(rows.len() > 30);
     let mut unseen = Vec::new();
     for row in rows {

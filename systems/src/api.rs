@@ -58,6 +58,23 @@ pub enum MicroOp {
 }
 
 impl MicroOp {
+    /// Reads `["append", key, value]` and its like. A read may have `null` in the place of what it will see, as in histories.
+    pub fn from_value(part: &Value) -> Option<Self> {
+        let Value::List(words) = part else { return None };
+        let [Value::Text(name), Value::Text(key), rest @ ..] = &words[..] else {
+            return None;
+        };
+        let key = Arc::clone(key);
+        match (&**name, rest.first().cloned()) {
+            _ if rest.len() > 1 => None,
+            ("read" | "r", None | Some(Value::Nil)) => Some(MicroOp::Read { key }),
+            ("write" | "w", Some(value)) => Some(MicroOp::Write { key, value }),
+            ("append", Some(value)) => Some(MicroOp::Append { key, value }),
+            ("add", Some(Value::Int(amount))) => Some(MicroOp::Add { key, amount }),
+            _ => None,
+        }
+    }
+
     /// The key that it is about.
     pub fn key(&self) -> &Arc<str> {
         match self {

@@ -3,15 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::commit::{self, Scheme};
-use crate::gossip;
 use crate::marks::Mark;
-use crate::nwr;
-use crate::paxos;
-use crate::pbft;
-use crate::raft;
 use crate::replica::{MutantInfo, Replica};
 use crate::settings::Setting;
-use crate::zab;
+use crate::{gossip, nwr, paxos, pbft, raft, zab};
 
 /// A bundled system.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +29,7 @@ pub struct System {
     /// nothing rests on clocks.
     pub drift_limit_ppm: fn(&BTreeMap<String, String>) -> Option<u32>,
     /// The steps, as their traces are called, that belong in a story of what went wrong.
-    pub story: &'static [&'static str],
+    pub milestones: &'static [&'static str],
     /// Its options.
     pub settings: &'static [Setting],
     /// Its planted bugs.
@@ -91,7 +86,7 @@ const RAFT: System = System {
     leaderless: raft::Raft::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: raft::settings::drift_limit_ppm,
-    story: &[
+    milestones: &[
         "Recovered",
         "Campaigned",
         "Voted",
@@ -116,7 +111,7 @@ const BASIC_PAXOS: System = System {
     leaderless: paxos::BasicPaxos::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: |_| None,
-    story: &[
+    milestones: &[
         "Recovered",
         "Began",
         "Promised",
@@ -140,7 +135,7 @@ const PAXOS: System = System {
     leaderless: paxos::Paxos::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: paxos::multi::settings::drift_limit_ppm,
-    story: &[
+    milestones: &[
         "Recovered",
         "Prepared",
         "Promised",
@@ -165,7 +160,7 @@ const ZAB: System = System {
     leaderless: zab::Zab::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: |_| None,
-    story: &[
+    milestones: &[
         "Recovered",
         "Elected",
         "EpochAckCounted",
@@ -189,7 +184,7 @@ const NWR: System = System {
     leaderless: nwr::Nwr::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: |_| None,
-    story: &[
+    milestones: &[
         "Recovered",
         "Amnesiac",
         "Adopted",
@@ -263,7 +258,7 @@ const fn committing(scheme: Scheme, about: &'static str, promise: &'static str) 
         leaderless: false,
         bears: |_| 0,
         drift_limit_ppm: |_| None,
-        story: commit::STORY,
+        milestones: commit::MILESTONES,
         settings: scheme.settings(),
         mutants: scheme.mutants(),
         marks: &[],
@@ -302,7 +297,7 @@ const GOSSIP: System = System {
     leaderless: gossip::Gossip::LEADERLESS,
     bears: |_| 0,
     drift_limit_ppm: |_| None,
-    story: &[
+    milestones: &[
         "Recovered",
         "Held",
         "Forgot",
@@ -328,7 +323,7 @@ const PBFT: System = System {
     leaderless: pbft::Pbft::LEADERLESS,
     bears: pbft::max_traitors,
     drift_limit_ppm: |_| None,
-    story: &[
+    milestones: &[
         "Recovered",
         "LeftView",
         "EnteredView",

@@ -29,7 +29,6 @@ use crate::traitor::{Forger, Lie};
 
 /// A node of the cluster, counted from 1; shown as `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
 pub struct NodeId(pub u16);
 
 impl fmt::Display for NodeId {
@@ -330,6 +329,11 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     /// whose reads may be old promises no time, or if its reads are never old.
     fn agrees_within(cluster: &Cluster) -> Option<Duration> {
         let _ = cluster;
+        None
+    }
+
+    /// The term, as [`Status`] counts it, that a node takes up with this step: if it leads that term, then from this step on.
+    fn term_taken_up(_trace: &Self::Trace) -> Option<u64> {
         None
     }
 

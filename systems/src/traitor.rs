@@ -94,7 +94,7 @@ impl FromStr for Lie {
 pub type Forger<M> = fn(&M) -> Option<M>;
 
 /// A false message, for the story of a run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Lied<M> {
     /// Its receiver.
     pub to: NodeId,

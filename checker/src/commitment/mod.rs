@@ -173,15 +173,6 @@ fn finding(
     sentence: String,
     witnesses: Vec<Witness>,
 ) -> Finding {
-    Finding {
-        property: property.to_owned(),
-        verdict,
-        sentence,
-        method: "effects".to_owned(),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new(property, verdict, sentence, "effects")
+        .with_evidence(history.operations.len() as u64, witnesses)
 }

@@ -203,19 +203,10 @@ impl ModelName {
             Value::Int(sum) => sum,
             Value::Nil => 0,
             ref other if matches!(self, ModelName::Counter | ModelName::LinearizableCounter) => {
-                return Finding {
-                    property: "counter".to_owned(),
-                    verdict: Verdict::Unknown,
-                    sentence: words::undecided(&[format!(
-                        "a counter cannot begin with {other}, which is no integer"
-                    )]),
-                    method: String::new(),
-                    operations: 0,
-                    states: 0,
-                    witnesses: Vec::new(),
-                    linearizations: Vec::new(),
-                    levels: Vec::new(),
-                };
+                let sentence = words::undecided(&[format!(
+                    "a counter cannot begin with {other}, which is no integer"
+                )]);
+                return Finding::new("counter", Verdict::Unknown, sentence, String::new());
             }
             _ => 0,
         };

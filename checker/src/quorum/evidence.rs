@@ -61,17 +61,10 @@ pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
         Some(why) if broken == 2 => format!("{why} 1 other operation is as wrong."),
         Some(why) => format!("{why} {} other operations are as wrong.", broken - 1),
     };
-    Some(Finding {
-        property: "quorum evidence".to_owned(),
-        verdict,
-        sentence,
-        method: "replicas named in answers".to_owned(),
-        operations: told,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    })
+    Some(
+        Finding::new("quorum evidence", verdict, sentence, "replicas named in answers")
+            .with_evidence(told, witnesses),
+    )
 }
 
 fn quorum(operation: &Operation) -> Option<&Quorum> {

@@ -6,10 +6,9 @@ use super::WITNESSES;
 use super::keys::{by_key, is_read};
 use super::staleness::staleness;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
-use crate::levels;
 use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
-use crate::words;
+use crate::{levels, words};
 
 /// Whether every read returned the last write completed before it, or one that overlaps it (Lamport, 1986; with several
 /// writers Shao et al., 2011). O(n log n).
@@ -196,16 +195,7 @@ impl Found {
     }
 
     fn finding(self, verdict: Verdict, sentence: String) -> Finding {
-        Finding {
-            property: self.property.to_owned(),
-            verdict,
-            sentence,
-            method: "intervals of writes".to_owned(),
-            operations: self.operations,
-            states: 0,
-            witnesses: self.witnesses,
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        }
+        Finding::new(self.property.to_owned(), verdict, sentence, "intervals of writes")
+            .with_evidence(self.operations, self.witnesses)
     }
 }

@@ -62,17 +62,8 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
             (Verdict::Valid, sentence)
         }
     };
-    Finding {
-        property: "sequential consistency".to_owned(),
-        verdict,
-        sentence,
-        method: "orders of writes".to_owned(),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("sequential consistency", verdict, sentence, "orders of writes")
+        .with_evidence(history.operations.len() as u64, witnesses)
 }
 
 /// As few operations as still prove it. What is proven remains so when the time is up: then these are more.

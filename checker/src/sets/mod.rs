@@ -84,17 +84,8 @@ fn judge(history: &History, every_read: bool) -> Finding {
         Verdict::Invalid => found.sentence(),
     };
     found.witnesses.truncate(WITNESSES);
-    Finding {
-        property: "set".to_owned(),
-        verdict,
-        sentence,
-        method: format!("bounds ({})", keys.len()),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses: found.witnesses,
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("set", verdict, sentence, format!("bounds ({})", keys.len()))
+        .with_evidence(history.operations.len() as u64, found.witnesses)
 }
 
 #[derive(Default)]

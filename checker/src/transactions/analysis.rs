@@ -455,21 +455,18 @@ impl Analysis<'_> {
         } else {
             Vec::new()
         };
-        Finding {
-            property: level.name().to_owned(),
+        let witnesses = evidence
+            .iter()
+            .take(WITNESSES)
+            .map(|evidence| self.witness(evidence))
+            .collect();
+        Finding::new(
+            level.name().to_owned(),
             verdict,
             sentence,
-            method: "the graph of dependencies".to_owned(),
-            operations: self.transactions.len() as u64,
-            states: 0,
-            witnesses: evidence
-                .iter()
-                .take(WITNESSES)
-                .map(|evidence| self.witness(evidence))
-                .collect(),
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        }
+            "the graph of dependencies",
+        )
+        .with_evidence(self.transactions.len() as u64, witnesses)
     }
 
     /// All transactions in an order that shows the strongest kind of serializability that holds, a line each; none if none does.

@@ -68,17 +68,13 @@ impl Bank {
 
     /// Checks every read of all accounts: `{account balance, …}` as Jepsen's tests have it, or a transaction of reads.
     pub fn check(&self, history: &History) -> Finding {
-        let mut finding = Finding {
-            property: "bank".to_owned(),
-            verdict: Verdict::Unknown,
-            sentence: "No read of the accounts succeeded.".to_owned(),
-            method: "sums".to_owned(),
-            operations: history.operations.len() as u64,
-            states: 0,
-            witnesses: Vec::new(),
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        };
+        let mut finding = Finding::new(
+            "bank",
+            Verdict::Unknown,
+            "No read of the accounts succeeded.".to_owned(),
+            "sums",
+        )
+        .with_evidence(history.operations.len() as u64, Vec::new());
         let mut known = None;
         let mut first: Option<&Operation> = None;
         let mut other = None;

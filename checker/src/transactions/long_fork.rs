@@ -42,17 +42,13 @@ pub fn check(transactions: &Transactions) -> Finding {
         let there = seen.iter().filter(|one| one.1 > 0).map(|one| one.0).collect();
         groups.entry(keys).or_default().entry(there).or_insert(number);
     }
-    let mut finding = Finding {
-        property: "long-fork".to_owned(),
-        verdict: Verdict::Valid,
-        sentence: "All reads of the same keys saw their writes in one order.".to_owned(),
-        method: "reads in the order of what they saw".to_owned(),
-        operations: transactions.len() as u64,
-        states: 0,
-        witnesses: Vec::new(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    };
+    let mut finding = Finding::new(
+        "long-fork",
+        Verdict::Valid,
+        "All reads of the same keys saw their writes in one order.".to_owned(),
+        "reads in the order of what they saw",
+    )
+    .with_evidence(transactions.len() as u64, Vec::new());
     if reads == 0 {
         finding.verdict = Verdict::Unknown;
         finding.sentence = "No transaction read several keys and nothing else.".to_owned();

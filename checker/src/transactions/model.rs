@@ -65,17 +65,13 @@ impl TransactionModel {
         }
         match Transactions::of(history) {
             Ok(transactions) => self.judge(&transactions, level),
-            Err(problem) => Finding {
-                property: self.name().to_owned(),
-                verdict: Verdict::Unknown,
-                sentence: format!("Not decided: {problem}."),
-                method: String::new(),
-                operations: history.operations.len() as u64,
-                states: 0,
-                witnesses: Vec::new(),
-                linearizations: Vec::new(),
-                levels: Vec::new(),
-            },
+            Err(problem) => Finding::new(
+                self.name().to_owned(),
+                Verdict::Unknown,
+                format!("Not decided: {problem}."),
+                String::new(),
+            )
+            .with_evidence(history.operations.len() as u64, Vec::new()),
         }
     }
 

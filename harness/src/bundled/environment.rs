@@ -6,30 +6,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use perjury_nemesis::{Link, Node};
-use perjury_runner::Messages;
-use perjury_simulator::Lockstep;
-use perjury_systems::registry;
-use perjury_systems::replica::{Cluster, ConfigError, MutantCounts, NodeId};
-use perjury_systems::traitor::Lie;
+use perjury_runner::{Messages, Options};
+use perjury_simulator::{Lockstep, Setup};
+use perjury_systems::replica::{ConfigError, MutantCounts};
 use serde::{Deserialize, Serialize};
 
 /// A cluster to run as real processes.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// The system's name: `raft`.
-    pub system: String,
-    /// How many nodes there are, called 1 to `nodes`.
-    pub nodes: u16,
-    /// How many of them are members from the start (the first ones); none for all.
-    pub members: Option<u16>,
-    /// The system's own options.
-    pub settings: BTreeMap<String, String>,
-    /// The planted bug, without the system's name.
-    pub mutant: Option<String>,
-    /// The nodes that lie, and how.
-    pub traitors: BTreeMap<NodeId, Lie>,
-    /// The test's seed: nodes and links draw from it.
-    pub seed: u64,
+    /// The test: its system, settings and nodes, and the seed that nodes and links draw from.
+    pub setup: Setup,
     /// Where the nodes' logs (`n1.log`) and traces (`n1.trace.jsonl`) go: the run's `nodes` folder; created if it is
     /// missing.
     pub folder: PathBuf,
@@ -50,14 +36,18 @@ pub struct ClusterConfig {
 impl ClusterConfig {
     /// A cluster of `nodes` nodes with default settings, whose logs go to `folder`.
     pub fn new(system: &str, nodes: u16, folder: PathBuf) -> Self {
-        ClusterConfig {
-            system: system.to_owned(),
+        let options = Options {
             nodes,
-            members: None,
-            settings: BTreeMap::new(),
-            mutant: None,
-            traitors: BTreeMap::new(),
             seed: 0,
+            ..Options::default()
+        };
+        Self::for_test(Setup::new(system, "", options), folder)
+    }
+
+    /// The cluster of a test.
+    pub fn for_test(setup: Setup, folder: PathBuf) -> Self {
+        ClusterConfig {
+            setup,
             folder,
             traces: false,
             messages: false,
@@ -68,40 +58,27 @@ impl ClusterConfig {
         }
     }
 
-    /// What every node is told of the cluster.
-    pub fn cluster(&self) -> Cluster {
-        let nodes: Vec<NodeId> = (1..=self.nodes).map(NodeId).collect();
-        let members = usize::from(self.members.unwrap_or(self.nodes)).min(nodes.len());
-        Cluster {
-            members: nodes[..members].to_vec(),
-            nodes,
-            settings: registry::settings_of(&self.system, &self.settings),
-            mutant: self.mutant.clone(),
-            traitors: self.traitors.clone(),
-        }
-    }
-
     /// Checks everything that can be checked before a process is started.
     ///
     /// # Errors
     /// What is wrong, with what would be right: wrong usage, not a failure of the harness.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        if self.nodes == 0 || self.nodes > MAX_NODES {
+        let nodes = self.setup.options.nodes;
+        if nodes == 0 || nodes > MAX_NODES {
             return Err(ConfigError(format!(
-                "a cluster has 1 to {MAX_NODES} nodes, not {}",
-                self.nodes
+                "a cluster has 1 to {MAX_NODES} nodes, not {nodes}"
             )));
         }
         if self
+            .setup
             .members
-            .is_some_and(|members| members == 0 || members > self.nodes)
+            .is_some_and(|members| members == 0 || members > nodes)
         {
             return Err(ConfigError(format!(
-                "of {} nodes, 1 to {0} can be members",
-                self.nodes
+                "of {nodes} nodes, 1 to {nodes} can be members"
             )));
         }
-        crate::bundled::node::validate(&self.system, &self.cluster())
+        crate::bundled::node::validate(&self.setup.system, &self.setup.cluster())
     }
 }
 

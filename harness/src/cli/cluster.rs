@@ -43,9 +43,9 @@ pub fn cluster(args: &ClusterArgs) -> Outcome {
     let nodes = args.nodes.unwrap_or(NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
     let (mutant, settings) = super::spec::planted(&args.system, args.mutant.as_deref(), &args.settings)?;
-    config.settings = settings;
-    config.mutant = mutant.and_then(|name| Some(name.split_once('/')?.1.to_owned()));
-    config.seed = super::repeat::draw_seed();
+    config.setup.settings = settings;
+    config.setup.mutant = mutant.and_then(|name| Some(name.split_once('/')?.1.to_owned()));
+    config.setup.options.seed = super::repeat::draw_seed();
     config
         .validate()
         .map_err(|error| Trouble::Usage(error.to_string()))?;

@@ -7,14 +7,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
-use perjury_results::{MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
-use perjury_runner::{Finished, Notice, Options, Runner};
-use perjury_simulator::{Case, Comparison, Expected, Lockstep, RunOptions, Setup, Violation, Weather, Work};
-use perjury_systems::replica::{ConfigError, NodeId};
+use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
+use perjury_runner::{Finished, Notice, Runner};
+use perjury_simulator::{Case, Comparison, Expected, Lockstep, RunOptions, Setup, Violation};
+use perjury_systems::breach::Breach;
+use perjury_systems::replica::ConfigError;
 use perjury_workloads::Workload;
 
 use super::executed::{ExecutedTest, INTERRUPTED, drive};
 use super::interrupt::Armed;
+use super::test_record::to_setup;
 use super::{Trouble, foreign, maelstrom, quorums, run_file};
 use crate::bundled::environment::{ClusterConfig, LockstepResult};
 use crate::bundled::process::ProcessEnvironment;
@@ -41,52 +43,33 @@ pub enum PreparedTest {
 impl PreparedTest {
     /// Checks a test before anything is started or written.
     pub fn new(record: &TestRecord) -> Result<Self, Trouble> {
-        let usage = |problem: String| Trouble::Usage(problem);
-        let options = Options {
-            nodes: record.nodes,
-            concurrency: record.concurrency,
-            rate: record.rate,
-            time_limit_ms: record.time_limit_ms,
-            request_timeout_ms: record.request_timeout_ms,
-            recovery_limit_ms: record.recovery_limit_ms,
-            stop_on_violation: record.stop_on_violation,
-            seed: record.seed,
-            once: record.description.is_some() || record.maelstrom,
-            has_traitors: !record.traitors.is_empty(),
-            ..Options::default()
+        let usage = |error: &dyn std::fmt::Display| Trouble::Usage(error.to_string());
+        let mut setup = to_setup(record);
+        let runner = |setup: &Setup| {
+            Runner::new(setup.options.clone(), workload_of(record)?, setup.plan.clone())
+                .map_err(|error| usage(&error))
         };
         if let Some(description) = foreign::recorded(record)? {
-            let runner = Runner::new(options, workload_of(record)?, record.plan.clone())
-                .map_err(|error| usage(error.to_string()))?;
             let config = foreign::config(description, record);
-            return Ok(PreparedTest::Foreign(Box::new((runner, config))));
+            return Ok(PreparedTest::Foreign(Box::new((runner(&setup)?, config))));
         }
         if record.maelstrom {
             let config = maelstrom::config(record)?;
-            let runner = Runner::new(options, workload_of(record)?, record.plan.clone())
-                .map_err(|error| usage(error.to_string()))?;
-            return Ok(PreparedTest::Maelstrom(Box::new((runner, config))));
+            return Ok(PreparedTest::Maelstrom(Box::new((runner(&setup)?, config))));
         }
-        let mut config = config_of(record);
         if record.environment == "sim" {
-            let mut setup = Setup::new(&record.system, &record.workload, options);
-            setup.workload = work_of(record);
-            setup.settings = record.settings.clone();
-            setup.mutant = config.mutant;
-            setup.traitors = config.traitors;
-            setup.plan = record.plan.clone();
-            setup.weather = Weather::FAIR;
             setup.max_events *= u64::from(record.nodes.div_ceil(super::args::MAX_NODES));
-            perjury_simulator::validate(&setup).map_err(|error| usage(error.to_string()))?;
+            perjury_simulator::validate(&setup).map_err(|error| usage(&error))?;
             return Ok(PreparedTest::Simulation(Box::new(run_file::new(setup, true))));
         }
+        let mut config = ClusterConfig::for_test(setup, PathBuf::new());
         config.traces = true;
         config.messages = true;
-        config.validate().map_err(|error| usage(error.to_string()))?;
-        let workload = workload_of(record)?;
-        let runner =
-            Runner::new(options, workload, record.plan.clone()).map_err(|error| usage(error.to_string()))?;
-        Ok(PreparedTest::Processes(Box::new((runner, config))))
+        config.validate().map_err(|error| usage(&error))?;
+        Ok(PreparedTest::Processes(Box::new((
+            runner(&config.setup)?,
+            config,
+        ))))
     }
 
     /// A run that was read from a file, where its record says. Processes are led through it in step, unless something
@@ -99,7 +82,7 @@ impl PreparedTest {
         if let PreparedTest::Processes(parts) = &mut ready {
             let usage = |error: ConfigError| Trouble::Usage(error.to_string());
             let (runner, config) = &mut **parts;
-            config.members = case.setup.members;
+            config.setup.members = case.setup.members;
             say!("simulating the run first, to know each node's steps; a long run takes a while");
             let (lockstep, as_simulated) =
                 perjury_simulator::record_lockstep(&case.setup, case.invariants).map_err(usage)?;
@@ -110,7 +93,7 @@ impl PreparedTest {
                 );
             } else {
                 *runner = as_simulated;
-                config.seed = case.setup.noise();
+                config.setup.noise = Some(case.setup.noise());
                 config.lockstep = Some(Arc::new(lockstep));
             }
             config.validate().map_err(usage)?;
@@ -122,7 +105,7 @@ impl PreparedTest {
     pub fn describe_promise(&self, record: &TestRecord) -> Option<String> {
         match self {
             _ if record.expected.is_some() => foreign::describe_promise(record),
-            PreparedTest::Processes(parts) => quorums::describe_promise(record, &parts.1.cluster()),
+            PreparedTest::Processes(parts) => quorums::describe_promise(record, &parts.1.setup.cluster()),
             PreparedTest::Simulation(case) => quorums::describe_promise(record, &case.setup.as_asked()),
             PreparedTest::Foreign(_) => foreign::describe_promise(record),
             PreparedTest::Maelstrom(_) => Some(format!(
@@ -169,25 +152,11 @@ impl PreparedTest {
     }
 }
 
-/// What the record of a test says of its cluster.
-fn config_of(record: &TestRecord) -> ClusterConfig {
-    let mut config = ClusterConfig::new(&record.system, record.nodes, PathBuf::new());
-    config.settings = record.settings.clone();
-    let mutant = record.mutant.as_deref().and_then(|name| name.split_once('/'));
-    config.mutant = mutant.map(|(_, name)| name.to_owned());
-    config.seed = record.seed;
-    let traitors = record.traitors.iter();
-    config.traitors = traitors
-        .filter_map(|(node, lie)| Some((NodeId(node.0), lie.parse().ok()?)))
-        .collect();
-    config
-}
-
 /// What its system promises of registers.
 fn promised(record: &TestRecord) -> Promise {
     match &record.description {
         Some(description) => description.promise.unwrap_or_default(),
-        None => perjury_simulator::promised(&record.system, &config_of(record).cluster()),
+        None => perjury_simulator::promised(&record.system, &to_setup(record).cluster()),
     }
 }
 
@@ -218,24 +187,14 @@ pub fn promise_of(record: &TestRecord) -> Promise {
 
 /// What its clients do, which judges what its system promises them.
 pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, Trouble> {
-    let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &config_of(record).cluster());
-    let mut options = work_of(record).options(promise_of(record), agrees_within_ms);
+    let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &to_setup(record).cluster());
+    let mut options = to_setup(record)
+        .workload
+        .options(promise_of(record), agrees_within_ms);
     if record.maelstrom {
         maelstrom::apply_settings(record, &mut options)?;
     }
     perjury_workloads::build(&record.workload, &options).map_err(|error| Trouble::Usage(error.to_string()))
-}
-
-/// What it says of its workload.
-fn work_of(record: &TestRecord) -> Work {
-    Work {
-        name: record.workload.clone(),
-        keys: Some(record.keys).filter(|keys| *keys > 0),
-        values: record.values.map(|values| values.min(u64::from(u32::MAX)) as u32),
-        ops_per_key: None,
-        txn_length: record.txn_length,
-        reads: record.reads,
-    }
 }
 
 fn on_processes(
@@ -245,7 +204,7 @@ fn on_processes(
 ) -> Result<ExecutedTest, Trouble> {
     folder.clone_into(&mut config.folder);
     let lockstep = config.lockstep.clone();
-    let (system, cluster, mutant) = (config.system.clone(), config.cluster(), config.mutant.is_some());
+    let setup = config.setup.clone();
     let environment = match ProcessEnvironment::start(config) {
         Ok(environment) => environment,
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
@@ -261,24 +220,24 @@ fn on_processes(
         move || interrupter.interrupt(),
         |step| environment.run(step, listener),
     )?;
-    let mut observed = Vec::new();
-    let mut more: Vec<Finding> = match traces::judge(&system, &cluster, folder, began, &mut observed) {
-        Ok(finding) => finding.into_iter().collect(),
-        Err(error) => {
-            finished
-                .trouble
-                .push(format!("cannot read the nodes' traces: {error}"));
-            Vec::new()
-        }
-    };
+    let traced = traces::judge(&setup, folder, began).unwrap_or_else(|error| {
+        finished
+            .trouble
+            .push(format!("cannot read the nodes' traces: {error}"));
+        traces::Judgement::default()
+    });
+    let mut more = Vec::from_iter(traced.finding);
+    let (breach, evidence) = traced.breach.unzip();
     if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
-        in_step(&lockstep, led, &mut finished, &mut more);
+        in_step(&lockstep, led, breach, &mut finished, &mut more);
     } else {
         more.extend(perjury_simulator::detection::judge_processes(
-            &system, &cluster, &finished,
+            &setup.system,
+            &setup.cluster(),
+            &finished,
         ));
     }
-    let mutant = mutant.then_some(MutantSeen {
+    let mutant = setup.mutant.is_some().then_some(MutantSeen {
         reached: summary.mutant_reached,
         differed: summary.mutant_differed,
     });
@@ -287,13 +246,21 @@ fn on_processes(
         more,
         mutant,
         messages: summary.messages,
-        gossip: traces::gossip::condense(&observed),
+        gossip: traces::gossip::condense(&traced.observed),
+        breach: evidence,
+        elections: traced.elections,
         case: None,
     })
 }
 
 /// What is to be said of a run that processes were led through, besides what they left behind.
-fn in_step(lockstep: &Lockstep, led: &LockstepResult, finished: &mut Finished, more: &mut Vec<Finding>) {
+fn in_step(
+    lockstep: &Lockstep,
+    led: &LockstepResult,
+    traced: Option<Breach>,
+    finished: &mut Finished,
+    more: &mut Vec<Finding>,
+) {
     if let Some(why) = &led.stopped {
         finished.trouble.push(format!(
             "the processes could not follow the run to its end: {why}"
@@ -306,21 +273,30 @@ fn in_step(lockstep: &Lockstep, led: &LockstepResult, finished: &mut Finished, m
     if let Some((turns, unseen)) = &lockstep.unseen
         && led.difference.is_none()
         && led.turns >= *turns
-        && !more.iter().any(|finding| {
-            finding.verdict == Verdict::Invalid && finding.sentence.contains(&unseen.property())
-        })
+        && traced.is_none_or(|breach| breach.invariant != unseen.property())
     {
         // It is a property of the states, which no trace shows.
-        let property = match unseen {
-            Violation::Invariant(_) => traces::PROPERTY.to_owned(),
-            other => other.property(),
-        };
+        let property = property_of(unseen);
         more.retain(|finding| finding.property != property || finding.verdict == Verdict::Invalid);
         let sentence = format!(
             "After turn {turns}, with all nodes in the states of the simulation until then: {unseen}."
         );
-        more.push(finding(&property, sentence, "states of the nodes, turn by turn"));
+        let witnesses = vec![Witness::from_story(vec![sentence.clone()])];
+        let finding = Finding::new(
+            property,
+            Verdict::Invalid,
+            sentence,
+            "states of the nodes, turn by turn",
+        );
+        more.push(finding.with_evidence(0, witnesses));
     }
+}
+
+/// All invariants of a protocol are one property of a verdict.
+fn property_of(violation: &Violation) -> String {
+    violation
+        .breach()
+        .map_or_else(|| violation.property(), |_| INVARIANTS.to_owned())
 }
 
 /// Events before the breach of an invariant that are described in its story.
@@ -341,10 +317,11 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
     })?;
     let stop = || stopped.load(Ordering::SeqCst);
     let mut outcome = perjury_simulator::run_until(&case.setup, &wanted, &stop).map_err(usage)?;
-    let breached = outcome
-        .violations
-        .iter()
-        .any(|violation| matches!(violation, Violation::Invariant(_)));
+    // The history is judged with the budget that was asked for; failures are in what the test left behind.
+    let ends_run =
+        |violation: &&Violation| !matches!(violation, Violation::History(_) | Violation::System(_));
+    let violation = outcome.violations.iter().find(ends_run).cloned();
+    let breach = violation.as_ref().and_then(Violation::breach);
     let cut_short = outcome.finished.interrupted;
     let compared = match cut_short {
         true => Comparison::Nothing,
@@ -357,72 +334,44 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
         "{} events in {:.1} s of virtual time{}, trace hash {:016x}",
         outcome.events,
         outcome.virtual_ns as f64 / 1e9,
-        if breached { " until an invariant broke" } else { "" },
+        if breach.is_some() {
+            " until an invariant broke"
+        } else {
+            ""
+        },
         outcome.hash
     );
     let setup = &case.setup;
-    let mut more: Vec<Finding> = outcome
-        .violations
-        .iter()
-        .filter_map(|violation| match violation {
-            // The history is judged with the budget that was asked for; failures are in what the test left behind.
-            Violation::History(_) | Violation::System(_) => None,
-            Violation::Invariant(breach) => Some((traces::PROPERTY.to_owned(), breach.to_string())),
-            Violation::Stalled { .. } | Violation::Runaway | Violation::Stuck => {
-                Some((violation.property(), violation.to_string()))
-            }
-        })
-        .map(|(property, what)| broken(&property, &what, outcome.virtual_ns))
-        .collect();
-    if breached {
+    let mut evidence = violation.as_ref().map(|violation| BreachRecord {
+        property: property_of(violation),
+        at: outcome.virtual_ns,
+        steps: Vec::new(),
+    });
+    if let (Some(breach), Some(evidence)) = (breach, &mut evidence) {
         // The breach ended the run before clients could see what comes of it. The same run again, without looking
         // inside, shows that; and this time with what the nodes did before.
-        let at = outcome.events;
-        let subject = outcome
-            .violations
-            .iter()
-            .find_map(Violation::subject)
-            .map(str::to_owned);
-        // A transaction that is found half done in the end may have begun at any time.
-        let from = if subject.is_some() {
-            0
-        } else {
-            at.saturating_sub(DESCRIBED)
+        let from = match breach.subject {
+            // A transaction that is found half done in the end may have begun at any time.
+            Some(_) => 0,
+            None => outcome.events.saturating_sub(DESCRIBED),
         };
         let wanted = RunOptions {
             invariants: false,
-            transcript: Some((from, at + 1)),
+            transcript: Some((from, outcome.events + 1)),
             ..wanted
         };
         outcome = perjury_simulator::run_until(setup, &wanted, &stop).map_err(usage)?;
-        if let Some(finding) = more.first_mut()
-            && let Some(witness) = finding.witnesses.first_mut()
-        {
-            let story = traces::retold(
-                &setup.system,
-                &outcome.transcript,
-                subject.as_deref(),
-                &finding.sentence,
-            );
-            witness.story.splice(0..0, story);
+        evidence.steps = traces::proving_steps(&setup.system, &outcome.transcript, breach);
+    }
+    outcome.notices.iter().for_each(listener);
+    let method = "after every step";
+    let mut more = vec![match evidence.as_ref().zip(violation) {
+        Some((evidence, violation)) => evidence.to_finding(&violation, method),
+        None => {
+            let sentence = traces::unbroken(outcome.events, "events", outcome.measured.as_deref());
+            Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
         }
-    }
-    for notice in &outcome.notices {
-        listener(notice);
-    }
-    if more.is_empty() {
-        more.push(Finding {
-            property: traces::PROPERTY.to_owned(),
-            verdict: Verdict::Valid,
-            sentence: traces::unbroken(outcome.events, "events", outcome.measured.as_deref()),
-            method: "after every step".to_owned(),
-            operations: 0,
-            states: 0,
-            witnesses: Vec::new(),
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        });
-    }
+    }];
     more.extend(perjury_simulator::detection::judge_simulated(
         setup,
         &outcome.finished,
@@ -444,34 +393,10 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
         mutant,
         messages: outcome.messages,
         gossip: traces::gossip::condense(&outcome.observations),
+        breach: evidence,
+        elections: Vec::new(),
         case: Some((case, compared)),
     })
-}
-
-fn broken(property: &str, what: &str, virtual_ns: u64) -> Finding {
-    let sentence = format!("At {:.3} s: {what}.", virtual_ns as f64 / 1e9);
-    finding(property, sentence, "after every step")
-}
-
-fn finding(property: &str, sentence: String, method: &str) -> Finding {
-    let witness = Witness {
-        key: None,
-        operations: Vec::new(),
-        culprit: None,
-        story: vec![sentence.clone()],
-        orders: Vec::new(),
-    };
-    Finding {
-        property: property.to_owned(),
-        verdict: Verdict::Invalid,
-        sentence,
-        method: method.to_owned(),
-        operations: 0,
-        states: 0,
-        witnesses: vec![witness],
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
 }
 
 /// Writes notices down as they come. When that fails the run goes on, but the failure is the harness's.

@@ -1,7 +1,7 @@
 //! The end of a test, which is the same in every environment.
 
 use perjury_checker::Finding;
-use perjury_results::{GossipRecord, MutantSeen};
+use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
 use perjury_runner::{Finished, Messages, Runner};
 use perjury_simulator::{Case, Comparison};
 
@@ -19,6 +19,10 @@ pub struct ExecutedTest {
     pub finished: Finished,
     /// What is known besides: the protocol's invariants.
     pub more: Vec<Finding>,
+    /// The steps behind one of these findings.
+    pub breach: Option<BreachRecord>,
+    /// When nodes began to lead, if they know better than the control node.
+    pub elections: Vec<Election>,
     /// The planted bug at work.
     pub mutant: Option<MutantSeen>,
     /// The messages between nodes.
@@ -36,6 +40,8 @@ impl ExecutedTest {
         ExecutedTest {
             finished,
             more: Vec::new(),
+            breach: None,
+            elections: Vec::new(),
             mutant: None,
             messages: None,
             gossip: None,

@@ -40,6 +40,7 @@ mod spec;
 mod store;
 mod table;
 mod test;
+mod test_record;
 mod traitors;
 mod verdict;
 

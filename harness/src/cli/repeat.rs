@@ -32,6 +32,11 @@ pub fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
+/// A duration as an option takes it: `1m30s`.
+pub fn duration_arg(duration: std::time::Duration) -> String {
+    humantime::format_duration(duration).to_string().replace(' ', "")
+}
+
 #[cfg(test)]
 mod tests {
     use super::quoted;

@@ -11,7 +11,7 @@ use super::parse::duration;
 use super::run_file::{self, RunSource};
 use super::store::StoreArg;
 use super::test::{RunContext, run_once};
-use super::{Outcome, Trouble, hunt};
+use super::{Outcome, Trouble, hunt, test_record};
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
@@ -95,7 +95,7 @@ fn older(version: &str) {
 
 fn replay_case(case: Case, command: String, how: &RunContext<'_>) -> Outcome {
     older(&case.version);
-    let record = run_file::record(&case, "replay", command);
+    let record = test_record::from_setup(&case.setup, "replay", "sim", command);
     let (code, _, compared) = run_once(&record, PreparedTest::Simulation(Box::new(case)), how)?;
     match compared {
         Comparison::Nothing => {}

@@ -3,9 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use perjury_checker::quorum::{VISIBILITY_NS, Visibility};
-use perjury_nemesis::menu::TRAITORS;
-use perjury_nemesis::{Node, StepKind};
-use perjury_results::{Machine, RunFolder, SCHEMA, Store, TestRecord, Timestamp, run_id};
+use perjury_results::{RunFolder, Store};
 use perjury_simulator::{Case, Setup};
 use perjury_systems::nwr::Nwr;
 use perjury_systems::replica::Replica;
@@ -119,58 +117,6 @@ pub fn new(setup: Setup, invariants: bool) -> Case {
         setup,
         expected: None,
         story: Vec::new(),
-    }
-}
-
-/// The record of a run in simulation; `command` runs it again.
-pub fn record(case: &Case, name: &str, command: String) -> TestRecord {
-    let started_at = Timestamp::now();
-    let setup = &case.setup;
-    let options = &setup.options;
-    let faults = setup.plan.steps.iter().filter_map(|step| match &step.what {
-        StepKind::Inject(fault) => Some(fault.kind().to_owned()),
-        StepKind::Heal => None,
-    });
-    let mut kinds: std::collections::BTreeSet<String> = faults.collect();
-    kinds.extend((!setup.traitors.is_empty()).then(|| TRAITORS.to_owned()));
-    TestRecord {
-        schema: SCHEMA,
-        id: run_id(options.seed, started_at),
-        name: name.to_owned(),
-        system: setup.system.clone(),
-        workload: setup.workload.name.clone(),
-        nemesis: kinds.into_iter().collect(),
-        environment: "sim".to_owned(),
-        nodes: options.nodes,
-        concurrency: options.concurrency,
-        rate: options.rate,
-        keys: setup.workload.keys.unwrap_or(0),
-        values: setup.workload.values.map(u64::from),
-        txn_length: setup.workload.txn_length,
-        reads: setup.workload.reads,
-        time_limit_ms: options.time_limit_ms,
-        request_timeout_ms: options.request_timeout_ms,
-        recovery_limit_ms: options.recovery_limit_ms,
-        seed: options.seed,
-        mutant: setup
-            .mutant
-            .as_ref()
-            .map(|mutant| format!("{}/{mutant}", setup.system)),
-        settings: setup.asked_settings(),
-        expected: None,
-        description: None,
-        maelstrom: false,
-        plan: setup.plan.clone(),
-        traitors: setup
-            .traitors
-            .iter()
-            .map(|(node, lie)| (Node(node.0), lie.to_string()))
-            .collect(),
-        stop_on_violation: options.stop_on_violation,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
-        started_at,
-        command,
     }
 }
 

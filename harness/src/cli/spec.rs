@@ -6,15 +6,16 @@ use std::path::Path;
 
 use perjury_checker::quorum::Promise;
 use perjury_nemesis::{Class, Nemesis, Plan, stream};
-use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
-use perjury_simulator::Case;
+use perjury_results::TestRecord;
+use perjury_runner::Options;
+use perjury_simulator::{Case, Setup, Work};
 use perjury_systems::registry::{self, SYSTEMS, System};
 use perjury_systems::replica::Cluster;
 
 use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
 use super::feasible::NetworkArg;
-use super::repeat::{program, quoted};
-use super::{Trouble, expect, feasible, foreign, maelstrom, quorums, run_file};
+use super::repeat::{self, program, quoted};
+use super::{Trouble, expect, feasible, foreign, maelstrom, quorums, run_file, test_record};
 use crate::foreign::description::Description;
 
 /// The bundled systems that a name on the command line means.
@@ -97,7 +98,6 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
         }
     };
     let traitors = super::traitors::choose(args, nodes, &nemesis, seed)?;
-    let started_at = Timestamp::now();
     let nemesis: Vec<String> = match nemesis.to_string().as_str() {
         "none" => Vec::new(),
         // The file says which faults come.
@@ -120,37 +120,37 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
             format!("{system}-{workload}-{faults}")
         }
     };
-    let mut record = TestRecord {
-        schema: SCHEMA,
-        id: run_id(seed, started_at),
-        name,
-        system: system.to_owned(),
-        workload: workload.to_owned(),
-        nemesis,
-        environment: environment_name(args.env).to_owned(),
+    let options = Options {
         nodes,
         concurrency: args.concurrency as usize,
         rate: f64::from(args.rate),
-        keys: args.keys.unwrap_or(0) as usize,
-        values: args.values.map(u64::from),
-        txn_length: args.txn.txn_length,
-        reads: args.txn.reads.map(|share| (share / 10) as u32),
         time_limit_ms: args.time_limit.as_millis() as u64,
         request_timeout_ms: args.request_timeout.as_millis() as u64,
         recovery_limit_ms: args.recovery_limit.as_millis() as u64,
         stop_on_violation: args.stop_on_violation,
         seed,
-        mutant,
+        ..Options::default()
+    };
+    let setup = Setup {
+        workload: Work {
+            keys: args.keys.map(|keys| keys as usize),
+            values: args.values,
+            txn_length: args.txn.txn_length,
+            reads: args.txn.reads.map(|share| (share / 10) as u32),
+            ..Work::named(workload)
+        },
         settings,
-        expected,
-        description: None,
-        maelstrom: program.is_some(),
         plan,
+        ..Setup::new(system, workload, options)
+    };
+    let command = command(args, nodes, workload, seed);
+    let mut record = TestRecord {
+        nemesis,
+        mutant,
         traitors,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
-        started_at,
-        command: command(args, nodes, workload, seed),
+        expected,
+        maelstrom: program.is_some(),
+        ..test_record::from_setup(&setup, &name, environment_name(args.env), command)
     };
     if let Some(description) = &description {
         foreign::describe(&mut record, description, args.network);
@@ -180,9 +180,12 @@ pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
     if args.env != Environment::Process {
         line += &format!(" --env {}", environment_name(args.env));
     }
-    let mut record = run_file::record(case, &name, line);
-    record.environment = environment_name(args.env).to_owned();
-    Ok(record)
+    Ok(test_record::from_setup(
+        &case.setup,
+        &name,
+        environment_name(args.env),
+        line,
+    ))
 }
 
 /// The options that were given though the run that `--plan` names says the same for itself.
@@ -404,29 +407,11 @@ fn command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
     if let Some(reads) = args.txn.reads {
         add("reads", &format!("{}%", reads / 10));
     }
-    add(
-        "time-limit",
-        &humantime::format_duration(args.time_limit)
-            .to_string()
-            .replace(' ', ""),
-    );
-    add(
-        "request-timeout",
-        &humantime::format_duration(args.request_timeout)
-            .to_string()
-            .replace(' ', ""),
-    );
-    add(
-        "recovery-limit",
-        &humantime::format_duration(args.recovery_limit)
-            .to_string()
-            .replace(' ', ""),
-    );
+    add("time-limit", &repeat::duration_arg(args.time_limit));
+    add("request-timeout", &repeat::duration_arg(args.request_timeout));
+    add("recovery-limit", &repeat::duration_arg(args.recovery_limit));
     if let Some(interval) = args.interval {
-        add(
-            "interval",
-            &humantime::format_duration(interval).to_string().replace(' ', ""),
-        );
+        add("interval", &repeat::duration_arg(interval));
     }
     if let Some(target) = args.target {
         add("target", &format!("{target:?}").to_lowercase());

@@ -194,6 +194,14 @@ pub fn record_run(
         ran.finished.judge_with(&options, ran.more)
     };
     let mut verdict = verdict::record(record, &summary, ran.mutant, took, checking.elapsed());
+    // A full disk may have taken its finding away.
+    verdict.breach = ran.breach.filter(|breach| {
+        summary
+            .findings
+            .iter()
+            .any(|finding| finding.property == breach.property)
+    });
+    verdict.elections = ran.elections;
     if let Some((case, _)) = &ran.case {
         verdict.predicted_visibility = run_file::predicted_visibility(&case.setup);
     }

@@ -16,14 +16,8 @@ pub fn record(
     checked: Duration,
 ) -> VerdictRecord {
     VerdictRecord {
-        schema: SCHEMA,
-        id: test.id.clone(),
-        outcome: outcome(summary.exit_code),
-        exit_code: summary.exit_code,
-        findings: summary.findings.clone(),
         coverage: summary.coverage.clone(),
         ran_ns: ran.as_nanos() as u64,
-        checked_ns: checked.as_nanos() as u64,
         recovery: (!summary.recovery.is_empty()).then(|| Recovery {
             limit_ns: test.recovery_limit_ms * 1_000_000,
             nodes: summary
@@ -35,7 +29,7 @@ pub fn record(
         system_failures: summary.failures.iter().map(failure).collect(),
         troubles: summary.trouble.clone(),
         mutant,
-        predicted_visibility: Vec::new(),
+        ..of_findings(test, summary.findings.clone(), summary.exit_code, checked)
     }
 }
 
@@ -60,6 +54,8 @@ pub fn of_findings(
         troubles: Vec::new(),
         mutant: None,
         predicted_visibility: Vec::new(),
+        breach: None,
+        elections: Vec::new(),
     }
 }
 

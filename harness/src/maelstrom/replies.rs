@@ -60,15 +60,6 @@ fn describe(operation: &Operation) -> String {
 
 /// A finding that was reached by counting, without a witness.
 pub(super) fn finding(history: &History, property: &str, verdict: Verdict, sentence: String) -> Finding {
-    Finding {
-        property: property.to_owned(),
-        verdict,
-        sentence,
-        method: "counted".to_owned(),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses: Vec::new(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new(property, verdict, sentence, "counted")
+        .with_evidence(history.operations.len() as u64, Vec::new())
 }

@@ -299,6 +299,8 @@ fn case(
     witness: &Witness,
     proof: Option<&Proof>,
 ) -> Case {
+    let argument = proof.map_or_else(|| story::argument(evidence, witness), story::explain_anomaly);
+    let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
     let (story, untold) = story::tell(evidence, logs, witness, members);
     let small = witness.operations.len() <= DRAWN;
@@ -350,7 +352,7 @@ fn case(
             .map(|key| words::tame(key, 60))
             .unwrap_or_default(),
         sentence: words::tame(&finding.sentence, 1_000),
-        argument: proof.map_or_else(|| story::argument(witness), story::explain_anomaly),
+        argument,
         story,
         untold,
         ring: proof.filter(|proof| !proof.legs.is_empty()).map(ring::draw),

@@ -293,8 +293,8 @@ fn states(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
 }
 
 fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, usize) {
-    let (from, to) = span(witness);
-    let focus = focus(witness);
+    let (from, to) = span(witness, evidence.verdict.as_ref());
+    let focus = focus(witness, evidence.verdict.as_ref());
     let mut active: Vec<_> = evidence.faults_during(from, to).collect();
     let all = active.len();
     // Those nearest to the lie are the ones that matter.

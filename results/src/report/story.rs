@@ -1,15 +1,16 @@
 //! What happened, in the order in which it happened: who asked what and was told what, what was broken, who led.
 //! Every sentence is made from the evidence, and every name links to what it names.
 
+use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::transactions::{Evidence as Proof, Member};
 use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 
 use super::logs::Logs;
+use crate::breach::TracedStep;
 use crate::evidence::Evidence;
-use crate::told::Told;
-use crate::witness::{focus, span};
-use crate::words;
+use crate::witness::{breach_of, focus, span};
+use crate::{names, words};
 
 /// Faults and changes of leadership that a story tells at most; the rest is counted.
 const CONTEXT: usize = 12;
@@ -60,12 +61,18 @@ pub(crate) fn tell(
     witness: &Witness,
     members: &[Member],
 ) -> (Vec<Sentence>, usize) {
-    let (mut from, to) = span(witness);
+    let (mut from, to) = span(witness, evidence.verdict.as_ref());
     if witness.operations.is_empty() {
         // What the nodes wrote down came of what had been broken and who had led shortly before.
         from = from.saturating_sub(PRELUDE);
     }
-    let (context, untold) = context(evidence, logs, from, to, focus(witness));
+    let (context, untold) = context(
+        evidence,
+        logs,
+        from,
+        to,
+        focus(witness, evidence.verdict.as_ref()),
+    );
     let alike = words::alike(&witness.operations);
     let mut told: Vec<(u64, u8, Sentence)> = context;
     for operation in &witness.operations {
@@ -85,7 +92,7 @@ pub(crate) fn tell(
         };
         told.push((operation.invoked.time, 1, sentence));
     }
-    told.extend(traces(witness));
+    told.extend(traces(traced_steps(evidence, witness)));
     told.sort_by_key(|(at, rank, _)| (*at, *rank));
     (
         told.into_iter().map(|(_, _, sentence)| sentence).collect(),
@@ -163,19 +170,19 @@ fn written(operation: &Operation) -> Option<&Value> {
     }
 }
 
+fn traced_steps<'e>(evidence: &'e Evidence, witness: &Witness) -> &'e [TracedStep] {
+    breach_of(witness, evidence.verdict.as_ref()).map_or(&[], |breach| &breach.steps)
+}
+
 /// What the nodes wrote down, for a witness that has no operations: the last of it broke the rule.
-fn traces(witness: &Witness) -> Vec<(u64, u8, Sentence)> {
-    if !witness.operations.is_empty() {
-        return Vec::new();
-    }
-    let lines = witness.story.iter().filter(|line| !line.starts_with("At "));
-    let mut traces: Vec<_> = lines
-        .filter_map(|line| Told::read(line))
+fn traces(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
+    let mut traces: Vec<_> = steps
+        .iter()
         .map(|told| {
             let sentence = Sentence {
                 when: words::moment(told.at),
                 kind: "trace",
-                pieces: vec![Piece::plain(words::tame(told.text, 400))],
+                pieces: vec![Piece::plain(words::tame(&told.text, 400))],
             };
             (told.at, 1, sentence)
         })
@@ -309,60 +316,25 @@ fn log_line(place: usize) -> String {
 
 /// The sentences of a checker's story that say more than what an operation did: the argument. Where they name
 /// an operation of the witness, they link to it.
-pub(crate) fn argument(witness: &Witness) -> Vec<Vec<Piece>> {
-    witness
-        .story
-        .iter()
-        .filter(|sentence| {
-            let trace = witness.operations.is_empty()
-                && !sentence.starts_with("At ")
-                && Told::read(sentence).is_some();
-            !trace
-                && !witness
-                    .operations
-                    .iter()
-                    .any(|operation| is_account(sentence, operation))
-        })
-        .map(|sentence| link(&words::tame(sentence, 2_000), witness))
-        .collect()
-}
-
-/// Whether a sentence only tells what an operation did, which the chronicle tells already.
-fn is_account(sentence: &str, operation: &Operation) -> bool {
-    let name = format!("Client {} ", operation.process);
-    let window = format!("({:.4} s", operation.invoked.time as f64 / 1e9);
-    sentence.starts_with(&name) && sentence.contains(&window) && sentence.matches("lient ").count() == 1
-}
-
-/// Turns `client 3` into a link wherever the witness has exactly one operation of that client.
-fn link(sentence: &str, witness: &Witness) -> Vec<Piece> {
-    let mut pieces = Vec::new();
-    let mut rest = sentence;
-    while let Some(found) = rest.find("lient ") {
-        let digits_at = found + "lient ".len();
-        let digits = rest[digits_at..].bytes().take_while(u8::is_ascii_digit).count();
-        let start = rest[..found]
-            .char_indices()
-            .next_back()
-            .filter(|(_, c)| matches!(c, 'c' | 'C'))
-            .map(|(at, _)| at);
-        let end = digits_at + digits;
-        let client = rest[digits_at..end].parse::<u64>().ok();
-        let mut named = witness
-            .operations
-            .iter()
-            .filter(|operation| Some(operation.process) == client);
-        match (start, named.next(), named.next()) {
-            (Some(start), Some(operation), None) => {
-                pieces.push(Piece::plain(&rest[..start]));
-                pieces.push(Piece::link(&rest[start..end], format!("op-{}", operation.id)));
-            }
-            _ => pieces.push(Piece::plain(&rest[..end])),
+pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>> {
+    let piece = |span: Span<'_>| {
+        let is_named = |operation: &&Operation| matches!(span, Span::Process { number, .. } if number == operation.process);
+        let mut named = witness.operations.iter().filter(is_named);
+        let only = named.next().filter(|_| named.next().is_none());
+        Piece {
+            text: names::render_span(span, &evidence.test),
+            to: only.map(|operation| format!("op-{}", operation.id)),
         }
-        rest = &rest[end..];
-    }
-    pieces.push(Piece::plain(rest));
-    pieces
+    };
+    let sentences = witness.argument().skip(traced_steps(evidence, witness).len());
+    sentences
+        .map(|sentence| {
+            split_at_processes(&words::tame(sentence, 2_000))
+                .into_iter()
+                .map(piece)
+                .collect()
+        })
+        .collect()
 }
 
 /// A whole sentence of what an operation did.

@@ -218,7 +218,7 @@ fn witnesses(evidence: &Evidence) -> Vec<WitnessMark> {
         .flat_map(|finding| finding.witnesses.iter().map(move |witness| (finding, witness)))
         .take(50)
         .map(|(finding, witness)| {
-            let (from, to) = span(witness);
+            let (from, to) = span(witness, evidence.verdict.as_ref());
             WitnessMark {
                 from: from / 1_000,
                 to: to / 1_000,

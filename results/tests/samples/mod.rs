@@ -7,12 +7,11 @@ use std::sync::Arc;
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::Visibility;
-use perjury_checker::{
-    Event, EventKind, Finding, Function, History, Options, Process, Quorum, Tag, Value, Verdict, Witness,
-};
+use perjury_checker::{Event, EventKind, Function, History, Options, Process, Quorum, Tag, Value, Verdict};
 use perjury_nemesis::{Link, Node, Plan, Resolved};
 use perjury_results::{
-    Evidence, Machine, NodeLog, Recovery, RunOutcome, SCHEMA, TestRecord, VerdictRecord, run_id,
+    BreachRecord, Evidence, INVARIANTS, Machine, NodeLog, Recovery, RunOutcome, SCHEMA, TestRecord,
+    TracedStep, VerdictRecord, run_id,
 };
 use perjury_runner::{FaultEffect, FaultRecord, Notice, Phase, View};
 use perjury_workloads::{Counts, Coverage, FaultCounts};
@@ -474,6 +473,8 @@ pub fn run(sample: &Sample) -> Evidence {
         Verdict::Unknown => RunOutcome::Unknown,
     };
     let verdict = VerdictRecord {
+        breach: None,
+        elections: Vec::new(),
         schema: SCHEMA,
         id: test.id.clone(),
         outcome,
@@ -542,32 +543,29 @@ pub fn invariant_broken() -> Evidence {
         operations: 3_000,
         ..Sample::default()
     });
-    let story = [
-        "3.160 s  n2: Campaigned { term: 4 }",
-        "3.171 s  n2: VoteCounted { term: 4, voter: NodeId(1) }",
-        "3.172 s  n2: BecameLeader { term: 4 }",
-        "3.210 s  n4: VoteCounted { term: 4, voter: NodeId(1) }",
-        "3.214 s  n4: BecameLeader { term: 4 }",
+    let steps = [
+        (3_160, "n2: Campaigned { term: 4 }"),
+        (3_171, "n2: VoteCounted { term: 4, voter: NodeId(1) }"),
+        (3_172, "n2: BecameLeader { term: 4 }"),
+        (3_210, "n4: VoteCounted { term: 4, voter: NodeId(1) }"),
+        (3_214, "n4: BecameLeader { term: 4 }"),
     ];
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::Invalid;
     verdict.exit_code = 1;
-    verdict.findings.push(Finding {
-        property: "protocol invariants".to_owned(),
-        verdict: Verdict::Invalid,
-        sentence: "At 3.214 s election safety is broken at n4: n2 leads in term 4 as well.".to_owned(),
-        method: "traces (1240 steps)".to_owned(),
-        operations: 0,
-        states: 0,
-        witnesses: vec![Witness {
-            key: None,
-            operations: Vec::new(),
-            culprit: None,
-            story: story.map(str::to_owned).to_vec(),
-            orders: Vec::new(),
-        }],
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    });
+    let step = |(ms, text): (u64, &str)| TracedStep {
+        at: ms * 1_000_000,
+        text: text.to_owned(),
+    };
+    let breach = BreachRecord {
+        property: INVARIANTS.to_owned(),
+        at: 3_214_000_000,
+        steps: steps.map(step).into(),
+    };
+    let violation = "election safety is broken at n4: n2 leads in term 4 as well";
+    verdict
+        .findings
+        .push(breach.to_finding(&violation, "traces (1240 steps)"));
+    verdict.breach = Some(breach);
     evidence
 }

@@ -18,10 +18,11 @@ use perjury_systems::replica::{
 use perjury_workloads::Call;
 
 use super::Directive;
-use crate::environment::calls;
+use crate::calls;
+use crate::datum::variant;
 use crate::run::Violation;
 use crate::systems::Simulated;
-use crate::world::{Invariants, variant};
+use crate::world::Invariants;
 
 /// What comes to rest does so within so many messages.
 const RESTLESS: usize = 10_000;

@@ -1,7 +1,6 @@
 //! Carries out what the runner says, in a simulated world.
 
 mod admin;
-pub(crate) mod calls;
 mod faults;
 mod leadership;
 mod patience;
@@ -16,16 +15,18 @@ use std::mem::{Discriminant, discriminant};
 
 use perjury_nemesis::{Node, stream};
 use perjury_runner::{Action, Answer, Attempt, FaultEffect, Input, Notice, Phase, Runner, View};
-use perjury_systems::api::{Command, Request, Response};
+use perjury_systems::api::{Command, Failure, Request, Response};
 use perjury_systems::breach::Breach;
 use perjury_systems::replica::{NodeId, Promise, Replica};
 use perjury_workloads::Call;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
+use crate::calls;
+use crate::datum::variant;
 use crate::script::Script;
 use crate::setup::{Branch, Setup};
-use crate::world::{Happened, Invariants, MILLISECOND, Note, Weather, World, exponential, variant};
+use crate::world::{Happened, Invariants, MILLISECOND, Note, Weather, World, exponential};
 use admin::Admins;
 use faults::Active;
 use leadership::Leadership;
@@ -547,12 +548,8 @@ impl<R: Replica> Environment<R> {
             self.world.alarm(at, Alarm::TimeOut);
         }
         match calls::request(&call, session, self.seen[client]) {
-            Err(_) => {
-                let answer = Answer::Failed {
-                    error: "invalid".into(),
-                    observed: None,
-                    version: None,
-                };
+            Err(reason) => {
+                let answer = calls::conclude_failure(&Failure::Invalid { reason });
                 self.world.alarm(arrives, Alarm::Answer(Box::new((id, answer))));
             }
             Ok(mut request) => {

@@ -12,7 +12,7 @@ use perjury_workloads::Call;
 use rustc_hash::FxHashMap;
 
 use super::bounds::Doing;
-use crate::environment::calls::{conclude, request};
+use crate::calls::{conclude, request};
 
 /// What an answer tells a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -1,12 +1,12 @@
 //! A path in words.
 
-use std::fmt::{Debug, Write};
+use std::fmt::Write;
 
 use super::event::NodeEvent;
 use super::search::{Search, Transition};
 use super::system::Explored;
 use super::tables::node_id;
-use crate::spoken::spoken as words;
+use crate::datum::in_words;
 
 /// Every step of a path.
 pub(super) fn told<R: Explored>(search: &Search<R>, path: &[Transition]) -> Vec<String> {
@@ -22,7 +22,7 @@ fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
             let sent = &tables.messages[message as usize];
             let from = node_id(usize::from(sent.from));
             let again = if step.again { ", and will once more" } else { "" };
-            format!("{me} receives from {from}: {}{again}", spoken(&sent.message))
+            format!("{me} receives from {from}: {}{again}", in_words(&sent.message))
         }
         NodeEvent::Timer(_) => format!("{me}: {}", tables.timer_name(step.what)),
         NodeEvent::Request(operation, attempt) => {
@@ -48,27 +48,22 @@ fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
     let stepped = tables.again(step.outcome);
     let mut sends: Vec<String> = Vec::new();
     for (to, message) in &stepped.sent {
-        sends.push(format!("sends to {to}: {}", spoken(message)));
+        sends.push(format!("sends to {to}: {}", in_words(message)));
     }
     let traces = stepped
         .glimpses
         .iter()
         .flat_map(|glimpse| &glimpse.traces)
-        .map(spoken);
+        .map(in_words);
     let answers = stepped.answers.iter().map(|(id, response)| {
         let operation = tables.clients.operation(*id) + 1;
         match &response.result {
-            Ok(reply) => format!("answers client {operation}: {}", spoken(&reply.value)),
-            Err(failure) => format!("answers client {operation}: {}", spoken(failure)),
+            Ok(reply) => format!("answers client {operation}: {}", in_words(&reply.value)),
+            Err(failure) => format!("answers client {operation}: {}", in_words(failure)),
         }
     });
     for line in traces.chain(answers).chain(sends) {
         let _ = write!(text, "\n    {line}");
     }
     text
-}
-
-/// A value in words.
-fn spoken(value: &impl Debug) -> String {
-    words(&format!("{value:?}"))
 }

@@ -8,7 +8,7 @@ use perjury_systems::observation::Observation;
 use serde::Serialize;
 
 use super::network::Arrivals;
-use super::variant;
+use crate::datum::variant;
 
 /// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
 const MOST: usize = 2_000_000;

@@ -21,19 +21,19 @@ mod steps;
 mod transcript;
 mod triggers;
 pub(crate) mod turns;
-mod variant;
 pub(crate) mod watch;
 mod weather;
 
 use perjury_nemesis::{Link, Node, Packets, stream};
 use perjury_systems::api::Request;
-use perjury_systems::breach::Breach;
+use perjury_systems::breach::{Breach, Narration};
 use perjury_systems::context::Output;
 use perjury_systems::driver::Driver;
 use perjury_systems::marks::Marks;
 use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
 use rand_chacha::ChaCha8Rng;
 
+use crate::datum::{Datum, in_words, variant};
 use crate::script::Script;
 use agenda::Agenda;
 pub(crate) use chance::{
@@ -56,7 +56,6 @@ pub use transcript::{Line, Topic};
 use triggers::Armed;
 pub use triggers::{Strike, Trigger, TriggerOn};
 use turns::{TurnKind, TurnLog};
-pub(crate) use variant::variant;
 pub use watch::{Invariants, Unwatched};
 pub use weather::Weather;
 
@@ -415,7 +414,7 @@ impl<R: Replica, A> World<R, A> {
             play.arrived(self.now, usize::from(from), place, variant(&message));
         }
         let from = NodeId(from + 1);
-        self.describe(place, Topic::Received(Node(from.0)), |_| format!("{message:?}"));
+        self.describe(place, Topic::Received(Node(from.0)), |_| in_words(&message));
         if self.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant(&message));
             self.cue(place, TurnKind::Message { from, name, nth });
@@ -456,34 +455,37 @@ impl<R: Replica, A> World<R, A> {
     #[inline]
     fn describe(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
         if self.transcript.is_some() {
-            self.take_down(place, topic, None, text);
+            self.transcribe(|world| Line {
+                event: world.events,
+                at_ns: world.now,
+                node: Node(place as u16 + 1),
+                topic,
+                text: text(world),
+                step: None,
+                narration: None,
+            });
+        }
+    }
+
+    /// The same for a step that a node records.
+    #[inline]
+    fn describe_step(&mut self, place: usize, step: impl FnOnce() -> (Datum, Option<Narration>)) {
+        if self.transcript.is_some() {
+            self.transcribe(|world| {
+                let (step, narration) = step();
+                Line::of_step(world.events, world.now, Node(place as u16 + 1), step, narration)
+            });
         }
     }
 
     /// Hardly anybody wants it, so that it is kept out of the way of what every event runs through.
     #[cold]
     #[inline(never)]
-    fn take_down(
-        &mut self,
-        place: usize,
-        topic: Topic,
-        step: Option<&R::Trace>,
-        text: impl FnOnce(&Self) -> String,
-    ) {
+    fn transcribe(&mut self, line: impl FnOnce(&Self) -> Line) {
         let wanted = |transcript: &Transcript| (transcript.from..transcript.to).contains(&self.events);
-        if !self.transcript.as_ref().is_some_and(wanted) {
-            return;
-        }
-        let line = Line {
-            event: self.events,
-            at_ns: self.now,
-            node: Node(place as u16 + 1),
-            topic,
-            text: text(self),
-            narration: step.and_then(R::narrate),
-        };
+        let line = self.transcript.as_ref().is_some_and(wanted).then(|| line(self));
         if let Some(transcript) = &mut self.transcript {
-            transcript.lines.push(line);
+            transcript.lines.extend(line);
         }
     }
 }

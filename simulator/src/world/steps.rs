@@ -15,7 +15,8 @@ use super::chance::{MILLION, below, heavy_tailed_of, mixed};
 use super::network::Broken;
 use super::node::Machine;
 use super::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect};
-use super::{Happened, Keep, MICROSECOND, MILLISECOND, Note, Planned, Strike, Topic, World, variant};
+use super::{Happened, Keep, MICROSECOND, MILLISECOND, Note, Planned, Strike, Topic, World};
+use crate::datum::{Datum, in_words, variant};
 use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
@@ -116,7 +117,9 @@ impl<R: Replica, A> World<R, A> {
         let id = RequestId(machine.next_request);
         machine.next_request += 1;
         machine.waiting.insert(id.0, ticket);
-        self.describe(place, Topic::Work, |_| format!("is asked: {:?}", request.command));
+        self.describe(place, Topic::Work, |_| {
+            format!("is asked: {}", in_words(&request.command))
+        });
         if self.turn_log.is_some() {
             let request = request.clone();
             self.cue(place, TurnKind::Request { ticket, request });
@@ -218,7 +221,7 @@ impl<R: Replica, A> World<R, A> {
         self.observe(place);
         self.cued(place);
         while let Some(lie) = self.machines[place].driver.as_mut().and_then(Driver::take_lie) {
-            self.describe(place, Topic::Step, |_| format!("{lie:?}"));
+            self.describe_step(place, || (Datum::new(&lie), None));
         }
         let mut out = std::mem::take(&mut self.out);
         let mut carried_out = 0u64;
@@ -387,7 +390,9 @@ impl<R: Replica, A> World<R, A> {
             Output::Send { to, message } => self.send(place, to, message),
             Output::Reply { id, response } => {
                 self.hash.mix(&response);
-                self.describe(place, Topic::Work, |_| format!("answers: {:?}", response.result));
+                self.describe(place, Topic::Work, |_| {
+                    format!("answers: {}", in_words(&response.result))
+                });
                 if let Some(ticket) = self.machines[place].waiting.remove(&id.0) {
                     self.notes.push(Note::Reply { ticket, response });
                 }
@@ -399,9 +404,7 @@ impl<R: Replica, A> World<R, A> {
                 {
                     post.observations.push((self.now, Node(place as u16 + 1), seen));
                 }
-                if self.transcript.is_some() {
-                    self.take_down(place, Topic::Step, Some(&trace), |_| format!("{trace:?}"));
-                }
+                self.describe_step(place, || (Datum::new(&trace), R::narrate(&trace)));
             }
         }
     }
@@ -426,7 +429,7 @@ impl<R: Replica, A> World<R, A> {
         } else {
             Topic::Sent
         };
-        self.describe(place, topic(Node(to.0)), |_| format!("{message:?}"));
+        self.describe(place, topic(Node(to.0)), |_| in_words(&message));
         let (from, to) = (place as u16, target as u16);
         if let Some(post) = &mut self.post {
             post.sent(self.now, from, to, &message, arrivals, self.network.held_back);

@@ -5,7 +5,7 @@ use std::fmt;
 use perjury_nemesis::Node;
 use perjury_systems::breach::Narration;
 
-use crate::spoken::spoken;
+use crate::datum::Datum;
 
 /// Descriptions of some events.
 #[derive(Clone, Debug, Default)]
@@ -27,8 +27,10 @@ pub struct Line {
     pub node: Node,
     /// What it is about.
     pub topic: Topic,
-    /// The message or step as `Debug` writes it; for other topics, words.
+    /// The message or the event in words; empty for a step.
     pub text: String,
+    /// The step, if that is the topic.
+    pub step: Option<Datum>,
     /// A step in its protocol's own words, if the protocol has any.
     pub narration: Option<Narration>,
 }
@@ -53,16 +55,29 @@ pub enum Topic {
 }
 
 impl Line {
+    /// The line of a step that a node recorded.
+    pub fn of_step(event: u64, at_ns: u64, node: Node, step: Datum, narration: Option<Narration>) -> Self {
+        Line {
+            event,
+            at_ns,
+            node,
+            topic: Topic::Step,
+            text: String::new(),
+            step: Some(step),
+            narration,
+        }
+    }
+
     /// The line as a sentence that begins with its node.
     pub fn describe(&self) -> String {
         let Line { node, text, .. } = self;
-        match (self.topic, &self.narration) {
-            (_, Some(narration)) => format!("{node} {}", narration.predicate),
-            (Topic::Step, _) => format!("{node}: {}", spoken(text)),
-            (Topic::Sent(to), _) => format!("{node} sends to {to}: {}", spoken(text)),
-            (Topic::Lost(to), _) => format!("{node}'s {} to {to} is lost", spoken(text)),
-            (Topic::Received(from), _) => format!("{node} receives from {from}: {}", spoken(text)),
-            (Topic::Synced | Topic::Work | Topic::Fault, _) => format!("{node} {text}"),
+        match (self.topic, &self.step, &self.narration) {
+            (.., Some(narration)) => format!("{node} {}", narration.predicate),
+            (_, Some(step), _) => format!("{node}: {step}"),
+            (Topic::Sent(to), ..) => format!("{node} sends to {to}: {text}"),
+            (Topic::Lost(to), ..) => format!("{node}'s {text} to {to} is lost"),
+            (Topic::Received(from), ..) => format!("{node} receives from {from}: {text}"),
+            _ => format!("{node} {text}"),
         }
     }
 }

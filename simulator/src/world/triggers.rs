@@ -7,8 +7,8 @@ use perjury_systems::context::{Output, Written};
 use perjury_systems::replica::Replica;
 use serde::{Deserialize, Serialize};
 
-use super::variant::variant;
 use super::{MILLISECOND, Note, Planned, Topic, World, around};
+use crate::datum::variant;
 
 /// Faults of triggers have numbers of their own, above those of plans.
 const TRIGGER_FAULTS: u32 = 1 << 31;

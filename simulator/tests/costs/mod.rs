@@ -7,8 +7,7 @@ use std::str::FromStr;
 use perjury_checker::{Function, Outcome, Verdict, commitment};
 use perjury_nemesis::{Nemesis, Options as Planning, plan, stream};
 use perjury_runner::Options;
-use perjury_simulator::spoken::named;
-use perjury_simulator::{RunOptions, Setup, Topic, run};
+use perjury_simulator::{RunOptions, Setup, run};
 
 const SECONDS: u64 = 10;
 
@@ -84,13 +83,9 @@ pub fn observe(system: &str, setting: &str, nemesis: &str, runs: u64) -> Line {
             .count() as u64;
         line.messages += outcome.packets.0;
         line.fsyncs += outcome.syncs.len() as u64;
-        let steps = outcome.transcript.iter().filter(|line| line.topic == Topic::Step);
-        for step in steps.filter(|line| line.text.starts_with("Resolved")) {
-            let told = named(&step.text);
-            let held = told.iter().find(|(name, _)| name == "held_ms");
-            line.held_ms
-                .extend(held.and_then(|(_, ms)| ms.parse::<u64>().ok()));
-        }
+        let steps = outcome.transcript.iter().flat_map(|line| &line.step);
+        line.held_ms
+            .extend(steps.filter_map(|step| step.field("held_ms")?.parse::<u64>().ok()));
         let mut began = BTreeMap::new();
         for step in &outcome.transcript {
             if let Some(transaction) = step.narration.as_ref().and_then(|told| told.subject.as_ref()) {

@@ -64,7 +64,7 @@ use telling::Telling;
 type Cx = Context<Commit>;
 
 /// The steps that belong in a story of what went wrong.
-pub(crate) const STORY: &[&str] = &[
+pub(crate) const MILESTONES: &[&str] = &[
     "Recovered",
     "Ordered",
     "Began",

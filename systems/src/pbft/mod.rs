@@ -165,6 +165,13 @@ impl Replica for Pbft {
         }
     }
 
+    fn term_taken_up(trace: &Trace) -> Option<u64> {
+        match trace {
+            Trace::EnteredView { view, .. } => Some(*view),
+            _ => None,
+        }
+    }
+
     fn status(&self) -> Status {
         Status {
             node: self.me,

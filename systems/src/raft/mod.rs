@@ -226,6 +226,13 @@ impl Replica for Raft {
         self.settle(cx);
     }
 
+    fn term_taken_up(trace: &Trace) -> Option<u64> {
+        match trace {
+            Trace::BecameLeader { term } => Some(*term),
+            _ => None,
+        }
+    }
+
     fn status(&self) -> Status {
         let config = self.configs.latest();
         Status {

@@ -187,6 +187,13 @@ impl Replica for Zab {
         self.settle(cx);
     }
 
+    fn term_taken_up(trace: &Trace) -> Option<u64> {
+        match trace {
+            Trace::Established { epoch } => Some(u64::from(*epoch)),
+            _ => None,
+        }
+    }
+
     fn status(&self) -> Status {
         let observers = self.nodes.iter().copied().filter(|node| !self.is_voter(*node));
         Status {

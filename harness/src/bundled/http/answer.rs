@@ -1,20 +1,19 @@
-//! What a client may conclude from what it saw. The soundness of every verdict rests on this file: an operation
-//! that may have happened must never be recorded as one that surely did not.
+//! Decodes a node's HTTP responses. Whatever is not a whole response of ours leaves the outcome unknown.
 
-use std::sync::Arc;
-
-use perjury_checker::{Quorum, Value};
-use perjury_nemesis::Node;
+use perjury_checker::Quorum;
 use perjury_runner::Answer;
+use perjury_simulator::calls;
+use perjury_systems::api::{Failure, Reply, Value};
+use perjury_systems::replica::NodeId;
 use perjury_workloads::Call;
 use serde::Deserialize;
 
 use super::client::End;
-use super::{GAVE_UP, INVALID, NO_LEADER, PRECONDITION_FAILED};
+use super::json::Plain;
 
 #[derive(Deserialize)]
-struct Done {
-    value: Value,
+struct SuccessBody {
+    value: Plain,
     version: u64,
     term: u64,
     position: Option<u64>,
@@ -22,91 +21,67 @@ struct Done {
 }
 
 #[derive(Deserialize)]
-struct Refusal {
-    error: Arc<str>,
+struct FailureBody {
+    error: String,
     #[serde(default, deserialize_with = "present")]
     observed: Option<Value>,
     version: Option<u64>,
-    leader: Option<Node>,
+    leader: Option<NodeId>,
 }
 
 /// A field that is present is `Some`, also when it is `null`.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
-}
-
-/// An answer that nobody can make sense of: the request may have been applied.
-fn nonsense() -> Answer {
-    Answer::Unknown {
-        error: "unreadable-answer".into(),
-    }
+    Plain::deserialize(deserializer).map(|Plain(value)| Some(value))
 }
 
 /// What came of a call, as its client may conclude, and how far in the system's order the client has seen it by that, if
 /// the answer tells.
 pub fn conclude(call: &Call, end: &End) -> (Answer, Option<u64>) {
+    let unknown = |why: &str| (Answer::Unknown { error: why.into() }, None);
     match end {
-        End::Response { status: 200, body } => match serde_json::from_slice::<Done>(body) {
-            Ok(done) => (
-                Answer::Ok {
-                    value: call.completion_value(done.value),
-                    // A transaction over several keys has no one version.
-                    version: (done.version > 0).then_some(done.version),
-                    term: done.term,
-                    quorum: done.quorum.map(Arc::new),
-                },
-                done.position,
-            ),
-            Err(_) => (nonsense(), None),
-        },
-        _ => (failed(end), None),
+        End::Response { status, body } => {
+            decode(call, *status, body).unwrap_or_else(|| unknown("unreadable-answer"))
+        }
+        // Not a byte was taken: nobody can have acted on it.
+        End::NotSent(why) => {
+            let error = (*why).into();
+            (Answer::Unavailable { error, leader: None }, None)
+        }
+        End::Lost(why) => unknown(why),
+        End::TimedOut => unknown("timeout"),
     }
 }
 
-/// What a client may conclude from anything but a success.
-fn failed(end: &End) -> Answer {
-    let (status, body) = match end {
-        End::Response { status, body } => (*status, body),
-        // Not a byte was taken: nobody can have acted on it.
-        End::NotSent(why) => {
-            return Answer::Unavailable {
-                error: (*why).into(),
-                leader: None,
-            };
-        }
-        End::Lost(why) => return Answer::Unknown { error: (*why).into() },
-        End::TimedOut => {
-            return Answer::Unknown {
-                error: "timeout".into(),
-            };
-        }
-    };
-    let Ok(refusal) = serde_json::from_slice::<Refusal>(body) else {
-        return nonsense();
-    };
-    match (status, &*refusal.error) {
-        (409, PRECONDITION_FAILED) => Answer::Failed {
-            error: refusal.error,
-            observed: refusal.observed,
-            version: refusal.version.filter(|version| *version > 0),
-        },
-        (400, INVALID) => Answer::Failed {
-            error: refusal.error,
-            observed: None,
-            version: None,
-        },
-        (503, NO_LEADER | super::NOT_LEADER) => Answer::Unavailable {
-            error: refusal.error,
-            leader: refusal.leader,
-        },
-        (504, GAVE_UP) => Answer::Unknown { error: refusal.error },
-        _ => nonsense(),
+fn decode(call: &Call, status: u16, body: &[u8]) -> Option<(Answer, Option<u64>)> {
+    if status == 200 {
+        let body: SuccessBody = serde_json::from_slice(body).ok()?;
+        let reply = Reply {
+            value: body.value.0,
+            version: body.version,
+        };
+        return Some((
+            calls::conclude_success(call, &reply, body.term, body.quorum),
+            body.position,
+        ));
     }
+    let body: FailureBody = serde_json::from_slice(body).ok()?;
+    let (leader, reason) = (body.leader, String::new());
+    let failure = match status {
+        400 => Failure::Invalid { reason },
+        409 => Failure::Precondition {
+            observed: body.observed?,
+            version: body.version?,
+        },
+        503 => Failure::Unavailable { leader, reason },
+        504 => Failure::Indefinite { reason },
+        _ => return None,
+    };
+    (calls::error_name(&failure) == body.error).then(|| (calls::conclude_failure(&failure), None))
 }
 
 #[cfg(test)]
 mod tests {
-    use perjury_checker::Function;
+    use perjury_checker::{Function, Value};
 
     use super::*;
 

@@ -87,33 +87,9 @@ impl<'de> Visitor<'de> for ValueVisitor {
 /// # Errors
 /// What is wrong, with what would be right.
 pub fn transaction(parts: Vec<Plain>) -> Result<Vec<MicroOp>, String> {
-    parts.into_iter().map(|Plain(part)| micro_op(part)).collect()
-}
-
-fn micro_op(part: Value) -> Result<MicroOp, String> {
-    let wrong = || {
-        "a part of a transaction is [\"read\",key], [\"write\",key,value], [\"append\",key,value] or \
-         [\"add\",key,integer]"
-            .to_owned()
-    };
-    let Value::List(words) = part else {
-        return Err(wrong());
-    };
-    let mut words = words.iter().cloned();
-    let (Some(Value::Text(name)), Some(Value::Text(key)), argument, None) =
-        (words.next(), words.next(), words.next(), words.next())
-    else {
-        return Err(wrong());
-    };
-    match (&*name, argument) {
-        ("read" | "r", None) => Ok(MicroOp::Read { key }),
-        // As transactions stand in histories, where a read has a place for what was read.
-        ("read" | "r", Some(Value::Nil)) => Ok(MicroOp::Read { key }),
-        ("write" | "w", Some(value)) => Ok(MicroOp::Write { key, value }),
-        ("append", Some(value)) => Ok(MicroOp::Append { key, value }),
-        ("add", Some(Value::Int(amount))) => Ok(MicroOp::Add { key, amount }),
-        _ => Err(wrong()),
-    }
+    const PART_IS: &str = r#"a part of a transaction is ["read",key], ["write",key,value], ["append",key,value] or ["add",key,integer]"#;
+    let parts = parts.iter().map(|Plain(part)| MicroOp::from_value(part));
+    parts.collect::<Option<_>>().ok_or_else(|| PART_IS.to_owned())
 }
 
 #[cfg(test)]

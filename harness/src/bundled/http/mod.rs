@@ -35,18 +35,3 @@ pub const CLIENT_HEADER: &str = "perjury-client";
 
 /// The header that counts a session's requests.
 pub const SEQUENCE_HEADER: &str = "perjury-sequence";
-
-/// The `error` of a compare-and-set that compared and differed.
-pub const PRECONDITION_FAILED: &str = "precondition-failed";
-
-/// The `error` of a node that knows another one to lead.
-pub const NOT_LEADER: &str = "not-leader";
-
-/// The `error` of a node that knows no leader.
-pub const NO_LEADER: &str = "no-leader";
-
-/// The `error` of a request that makes no sense.
-pub const INVALID: &str = "invalid";
-
-/// The `error` of a node that gave up waiting.
-pub const GAVE_UP: &str = "gave-up";

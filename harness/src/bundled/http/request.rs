@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use perjury_checker::{Function, Value};
-use perjury_systems::api::{Command, Reconfigure};
+use perjury_simulator::calls;
+use perjury_systems::api::{Command, MicroOp, Reconfigure, Request};
 use perjury_workloads::Call;
 use serde_json::json;
 
@@ -39,23 +39,7 @@ pub fn encode(method: &str, path: &str, session: Option<(u64, u64)>, body: &[u8]
 /// # Errors
 /// Why the key-value interface has no such call.
 pub fn call(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Vec<u8>, String> {
-    let path = || format!("/kv/{}", encoded(&call.key));
-    let txn = |parts: &serde_json::Value| Ok(encode("POST", "/txn", session, &to_bytes(parts)));
-    match (&call.f, &call.value) {
-        // A read changes nothing, so it needs no session: it may be asked as often as one likes.
-        (Function::Read, _) if seen > 0 => Ok(encode("GET", &format!("{}?seen={seen}", path()), None, &[])),
-        (Function::Read, _) => Ok(encode("GET", &path(), None, &[])),
-        (Function::Write, value) => Ok(encode("PUT", &path(), session, &to_bytes(value))),
-        (Function::Cas, Value::List(pair)) if pair.len() == 2 => {
-            let body = to_bytes(&json!({ "expected": pair[0], "new": pair[1] }));
-            Ok(encode("POST", &format!("{}/cas", path()), session, &body))
-        }
-        (Function::Delete, _) => Ok(encode("DELETE", &path(), session, &[])),
-        (Function::Append | Function::Add, element) => txn(&json!([["append", call.key, element]])),
-        (Function::Increment, amount @ Value::Int(_)) => txn(&json!([["add", call.key, amount]])),
-        (Function::Txn, parts @ Value::List(_)) => txn(&json!(parts)),
-        (f, value) => Err(format!("the key-value interface has no {f} with {value}")),
-    }
+    calls::request(call, session, seen).map(|request| encode_request(&request))
 }
 
 /// Encodes a change of the members.
@@ -71,27 +55,34 @@ pub fn reconfigure(change: Reconfigure) -> Vec<u8> {
     encode("POST", "/members", None, &to_bytes(&body))
 }
 
-/// Encodes what an operator asks.
-///
-/// # Errors
-/// Why the interface has no such request.
-pub fn command(command: &Command) -> Result<Vec<u8>, String> {
-    match command {
-        Command::Read { key } => Ok(encode("GET", &format!("/kv/{}", encoded(key)), None, &[])),
-        Command::Write { key, value } => {
-            let body = to_bytes(&PlainRef(value));
-            Ok(encode("PUT", &format!("/kv/{}", encoded(key)), None, &body))
+/// Encodes a request.
+pub fn encode_request(request: &Request) -> Vec<u8> {
+    let session = request.session.map(|session| (session.client, session.sequence));
+    let path = |key: &str| format!("/kv/{}", encoded(key));
+    let post = |path: &str, body: serde_json::Value| encode("POST", path, session, &to_bytes(&body));
+    match &request.command {
+        Command::Read { key } => {
+            let query = request.wish.seen.map(|seen| format!("?seen={seen}"));
+            encode("GET", &(path(key) + &query.unwrap_or_default()), session, &[])
         }
-        Command::Reconfigure(change) => Ok(reconfigure(*change)),
-        Command::Transfer { to } => Ok(encode(
-            "POST",
-            "/leadership",
-            None,
-            &to_bytes(&json!({ "to": to })),
-        )),
-        Command::Cas { .. } | Command::Delete { .. } | Command::Txn(_) => {
-            Err(format!("an operator does not ask {command:?} over HTTP"))
+        Command::Write { key, value } => encode("PUT", &path(key), session, &to_bytes(&PlainRef(value))),
+        Command::Cas { key, expected, new } => {
+            let body = json!({ "expected": PlainRef(expected), "new": PlainRef(new) });
+            post(&(path(key) + "/cas"), body)
         }
+        Command::Delete { key } => encode("DELETE", &path(key), session, &[]),
+        Command::Txn(parts) => post("/txn", parts.iter().map(encode_part).collect()),
+        Command::Reconfigure(change) => reconfigure(*change),
+        Command::Transfer { to } => post("/leadership", json!({ "to": to })),
+    }
+}
+
+fn encode_part(part: &MicroOp) -> serde_json::Value {
+    match part {
+        MicroOp::Read { key } => json!(["read", key]),
+        MicroOp::Write { key, value } => json!(["write", key, PlainRef(value)]),
+        MicroOp::Append { key, value } => json!(["append", key, PlainRef(value)]),
+        MicroOp::Add { key, amount } => json!(["add", key, amount]),
     }
 }
 
@@ -113,6 +104,8 @@ fn encoded(key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use perjury_checker::{Function, Value};
+
     use super::*;
 
     fn text(f: Function, key: &str, value: Value) -> String {

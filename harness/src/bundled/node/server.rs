@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::{get, post};
 use axum::serve::ListenerExt as _;
 use perjury_checker::Quorum;
+use perjury_simulator::calls;
 use perjury_systems::api::{Command, Failure, Reconfigure, Request, RequestOptions, Response, Session};
 use perjury_systems::replica::NodeId;
 use serde::{Deserialize, Serialize};
@@ -18,9 +19,7 @@ use tokio::sync::oneshot;
 
 use crate::bundled::http::json::{self, Plain, PlainRef};
 use crate::bundled::http::status::StatusPage;
-use crate::bundled::http::{
-    CLIENT_HEADER, GAVE_UP, INVALID, NO_LEADER, NOT_LEADER, PRECONDITION_FAILED, SEQUENCE_HEADER,
-};
+use crate::bundled::http::{CLIENT_HEADER, SEQUENCE_HEADER};
 
 /// What the server asks the protocol.
 pub(crate) enum Ask {
@@ -252,7 +251,7 @@ impl Gate {
         };
         let request = match request() {
             Ok(request) => request,
-            Err(message) => return bad_request(self.me, message),
+            Err(reason) => return refuse(&Failure::Invalid { reason }, Some(self.me), None),
         };
         let (answer, answered) = oneshot::channel();
         (self.ask)(Ask::Request { request, answer });
@@ -314,49 +313,40 @@ fn respond(response: &Response) -> HttpResponse {
                 node: response.node,
                 term: response.term,
                 position: Some(response.position).filter(|position| *position > 0),
-                quorum: response.quorum.as_deref().map(perjury_simulator::evidence),
+                quorum: response.quorum.as_deref().map(calls::quorum_evidence),
             };
             return json_response(StatusCode::OK, &body);
         }
         Err(failure) => failure,
     };
-    let (status, mut body) = match failure {
-        Failure::Precondition { observed, version } => {
-            let message = "the value is not what was expected; nothing was changed".to_owned();
-            let mut body = ErrorBody::new(PRECONDITION_FAILED, message);
-            body.observed = Some(PlainRef(observed));
-            body.version = Some(*version);
-            (StatusCode::CONFLICT, body)
-        }
-        Failure::Unavailable { leader, reason } => {
-            let error = if leader.is_some() { NOT_LEADER } else { NO_LEADER };
-            let mut body = ErrorBody::new(error, reason.clone());
-            body.leader = *leader;
-            (StatusCode::SERVICE_UNAVAILABLE, body)
-        }
-        Failure::Invalid { reason } => (StatusCode::BAD_REQUEST, ErrorBody::new(INVALID, reason.clone())),
-        Failure::Indefinite { reason } => (
-            StatusCode::GATEWAY_TIMEOUT,
-            ErrorBody::new(GAVE_UP, reason.clone()),
-        ),
-    };
-    body.node = Some(response.node);
-    body.term = Some(response.term);
-    json_response(status, &body)
+    refuse(failure, Some(response.node), Some(response.term))
 }
 
-fn bad_request(me: NodeId, message: String) -> HttpResponse {
-    let mut body = ErrorBody::new(INVALID, message);
-    body.node = Some(me);
-    json_response(StatusCode::BAD_REQUEST, &body)
+fn refuse(failure: &Failure, node: Option<NodeId>, term: Option<u64>) -> HttpResponse {
+    let mut body = ErrorBody::new(calls::error_name(failure), String::new());
+    let (status, message) = match failure {
+        Failure::Precondition { observed, version } => {
+            (body.observed, body.version) = (Some(PlainRef(observed)), Some(*version));
+            (
+                StatusCode::CONFLICT,
+                "the value is not what was expected; nothing was changed",
+            )
+        }
+        Failure::Unavailable { leader, reason } => {
+            body.leader = *leader;
+            (StatusCode::SERVICE_UNAVAILABLE, &**reason)
+        }
+        Failure::Invalid { reason } => (StatusCode::BAD_REQUEST, &**reason),
+        Failure::Indefinite { reason } => (StatusCode::GATEWAY_TIMEOUT, &**reason),
+    };
+    (body.message, body.node, body.term) = (message.to_owned(), node, term);
+    json_response(status, &body)
 }
 
 /// The protocol has ended: what became of the request, nobody knows.
 fn stopping() -> HttpResponse {
-    json_response(
-        StatusCode::GATEWAY_TIMEOUT,
-        &ErrorBody::new(GAVE_UP, "this node is stopping".to_owned()),
-    )
+    let reason = "this node is stopping".to_owned();
+    refuse(&Failure::Indefinite { reason }, None, None)
 }
 
 fn json_response(status: StatusCode, body: &impl Serialize) -> HttpResponse {

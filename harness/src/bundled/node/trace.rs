@@ -1,13 +1,14 @@
 //! What a replica did, line by line, for invariants that are checked after the run.
 //!
 //! Each line is `{"at":…,"trace":…}`; `at` is the machine's wall clock in nanoseconds, never bent, so that the
-//! files of several nodes can be merged. A traitor also writes its lies, as `{"at":…,"lie":"…"}`.
+//! files of several nodes can be merged. A traitor also writes its lies, as `{"at":…,"lie":…}`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use perjury_simulator::datum::Datum;
 use serde::Serialize;
 
 /// A trace file. What one turn of the protocol traced is written before anything of it leaves the node, so that a
@@ -44,8 +45,8 @@ impl TraceFile {
         }
     }
 
-    pub fn record_lie(&mut self, at: Duration, lie: &dyn std::fmt::Debug) {
-        let line = serde_json::json!({ "at": at.as_nanos() as u64, "lie": format!("{lie:?}") });
+    pub fn record_lie(&mut self, at: Duration, lie: &impl Serialize) {
+        let line = serde_json::json!({ "at": at.as_nanos() as u64, "lie": Datum::new(lie) });
         self.buffer.extend(format!("{line}\n").bytes());
     }
 

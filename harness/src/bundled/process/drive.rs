@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use mio::Events;
 use perjury_nemesis::Node;
 use perjury_runner::{Action, Answer, Attempt, Input, Notice, Phase, View};
+use perjury_simulator::calls::conclude_failure;
+use perjury_systems::api::Failure;
 
 use super::nodes::Heard;
 use super::{ProcessEnvironment, Tag};
@@ -122,11 +124,7 @@ impl Drive<'_> {
                 error: REFUSED.into(),
                 leader: None,
             },
-            (_, Err(_)) => Answer::Failed {
-                error: crate::bundled::http::INVALID.into(),
-                observed: None,
-                version: None,
-            },
+            (_, Err(reason)) => conclude_failure(&Failure::Invalid { reason }),
         };
         self.inputs.push_back(Input::Answer { attempt: id, answer });
     }

@@ -233,7 +233,7 @@ impl LockstepReplay<'_> {
                             Tag::Attempt { id, client, call },
                         )
                     }
-                    None => (request::command(&request.command), Tag::Operator),
+                    None => (Ok(request::encode_request(request)), Tag::Operator),
                 };
                 let bytes = bytes.map_err(|why| format!("{node} cannot be asked: {why}"))?;
                 self.ask(node, bytes, tag)?;

@@ -102,7 +102,7 @@ impl ProcessEnvironment {
         let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
         config.validate().map_err(|error| StartError(error.0))?;
         crate::host::processes::raise_descriptor_limit();
-        let all: Vec<Node> = (1..=config.nodes).map(Node).collect();
+        let all: Vec<Node> = (1..=config.setup.options.nodes).map(Node).collect();
         let poll = Poll::new().map_err(|error| cannot("cannot wait for events", error))?;
         let waker =
             Waker::new(poll.registry(), WAKER).map_err(|error| cannot("cannot wait for events", error))?;
@@ -123,14 +123,16 @@ impl ProcessEnvironment {
         }
         let kinds = config
             .messages
-            .then(|| crate::bundled::node::message_kinds(&config.system));
-        let leaderless = registry::system(&config.system).is_some_and(|system| system.leaderless);
-        let in_step = config
-            .lockstep
-            .take()
-            .map(|lockstep| InStep::new(lockstep, crate::bundled::node::message_kinds(&config.system)));
+            .then(|| crate::bundled::node::message_kinds(&config.setup.system));
+        let leaderless = registry::system(&config.setup.system).is_some_and(|system| system.leaderless);
+        let in_step = config.lockstep.take().map(|lockstep| {
+            InStep::new(
+                lockstep,
+                crate::bundled::node::message_kinds(&config.setup.system),
+            )
+        });
         let holding = in_step.as_ref().map(|in_step| &in_step.holding);
-        let links = Links::start(&all, config.seed, kinds, holding)
+        let links = Links::start(&all, config.setup.noise(), kinds, holding)
             .map_err(|error| cannot("cannot start the links", error))?;
         let folder = config.folder.display().to_string();
         let keep_data = config.keep_data;

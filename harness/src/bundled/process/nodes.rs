@@ -87,7 +87,7 @@ struct Running {
 impl Nodes {
     pub fn new(config: ClusterConfig, data: PathBuf, links: &Links) -> io::Result<Self> {
         std::fs::create_dir_all(&config.folder)?;
-        let slots = (1..=config.nodes)
+        let slots = (1..=config.setup.options.nodes)
             .map(Node)
             .map(|node| {
                 let peers = links
@@ -119,11 +119,11 @@ impl Nodes {
 
     /// Those that are members from the start, if the system lets members go and come; nobody otherwise.
     pub fn members(&self) -> Vec<Node> {
-        let system = registry::system(&self.config.system);
+        let system = registry::system(&self.config.setup.system);
         if system.is_none_or(|system| system.cannot.contains(&kinds::MEMBERSHIP)) {
             return Vec::new();
         }
-        let members = self.config.cluster().members;
+        let members = self.config.setup.cluster().members;
         members.into_iter().map(|member| Node(member.0)).collect()
     }
 
@@ -163,10 +163,10 @@ impl Nodes {
             return Ok(());
         }
         let config = NodeConfig {
-            system: self.config.system.clone(),
+            system: self.config.setup.system.clone(),
             me: NodeId(node.0),
-            cluster: self.config.cluster(),
-            seed: self.config.seed,
+            cluster: self.config.setup.cluster(),
+            seed: self.config.setup.noise(),
             incarnation: slot.starts,
             data: self.data.join(node.to_string()),
             trace: self
@@ -403,7 +403,10 @@ impl Nodes {
             return Ok(false);
         };
         let name = format!("disk/{}/{}", node.0, slot.starts);
-        slot.flip = rot::flip(&directory, &mut perjury_nemesis::stream(self.config.seed, &name))?;
+        slot.flip = rot::flip(
+            &directory,
+            &mut perjury_nemesis::stream(self.config.setup.noise(), &name),
+        )?;
         Ok(slot.flip.is_some())
     }
 

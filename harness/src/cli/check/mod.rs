@@ -279,17 +279,13 @@ fn code_of(finding: &Finding) -> u8 {
 
 /// A history that was not judged.
 fn undecided(reading: &Reading, why: &str) -> Finding {
-    Finding {
-        property: "history".to_owned(),
-        verdict: Verdict::Unknown,
-        sentence: format!("Not decided: {why}."),
-        method: String::new(),
-        operations: reading.history.operations.len() as u64,
-        states: 0,
-        witnesses: Vec::new(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new(
+        "history",
+        Verdict::Unknown,
+        format!("Not decided: {why}."),
+        String::new(),
+    )
+    .with_evidence(reading.history.operations.len() as u64, Vec::new())
 }
 
 fn too_large(memory: &Memory) -> Judged {

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::Event;
-use perjury_nemesis::Plan;
 use perjury_results::{
     Evidence, Machine, SCHEMA, Store, TestRecord, Timestamp, VerdictRecord, report, run_id,
 };
@@ -97,31 +96,12 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
         name: format!("check-{name}"),
         system: "recorded elsewhere".to_owned(),
         workload: args.model.clone().unwrap_or_else(|| "as recorded".to_owned()),
-        nemesis: Vec::new(),
         environment: TestRecord::RECORDED.to_owned(),
-        nodes: 0,
-        concurrency: 0,
-        rate: 0.0,
-        keys: 0,
-        values: None,
-        txn_length: None,
-        reads: None,
-        time_limit_ms: 0,
-        request_timeout_ms: 0,
-        recovery_limit_ms: 0,
-        stop_on_violation: false,
-        seed: 0,
-        mutant: None,
-        settings: Default::default(),
-        expected: None,
-        description: None,
-        maelstrom: false,
-        plan: Plan::default(),
-        traitors: Default::default(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: Machine::here(),
         started_at: now,
         command: again(args, file),
+        ..TestRecord::default()
     }
 }
 
@@ -146,14 +126,7 @@ fn again(args: &CheckArgs, file: &Path) -> String {
     );
     add("keys", args.keys.map(|keys| format!("{keys:?}").to_lowercase()));
     if args.check_limit != Duration::from_secs(60) {
-        add(
-            "check-limit",
-            Some(
-                humantime::format_duration(args.check_limit)
-                    .to_string()
-                    .replace(' ', ""),
-            ),
-        );
+        add("check-limit", Some(repeat::duration_arg(args.check_limit)));
     }
     if let Some(level) = &args.transactions.isolation {
         line += &format!(" --isolation {}", repeat::quoted(level));

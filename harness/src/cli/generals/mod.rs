@@ -329,38 +329,26 @@ fn record(
 fn findings(tally: &Tally) -> Vec<Finding> {
     let finding = |condition: Condition| {
         let broken = tally.broken.iter().find(|broken| broken.condition == condition);
-        Finding {
-            property: condition.name().to_owned(),
-            verdict: if broken.is_some() {
-                Verdict::Invalid
-            } else {
-                Verdict::Valid
-            },
-            sentence: broken.map_or_else(
-                || format!("It held in {} agreements.", tally.agreements),
-                Broken::sentence,
-            ),
-            method: broken.map_or_else(String::new, |broken| {
-                format!("broken in {} of {} agreements", broken.times, tally.agreements)
-            }),
-            operations: 0,
-            states: 0,
-            witnesses: broken.map(witness).into_iter().collect(),
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        }
+        let verdict = if broken.is_some() {
+            Verdict::Invalid
+        } else {
+            Verdict::Valid
+        };
+        let sentence = broken.map_or_else(
+            || format!("It held in {} agreements.", tally.agreements),
+            Broken::sentence,
+        );
+        let method = broken.map_or_else(String::new, |broken| {
+            format!("broken in {} of {} agreements", broken.times, tally.agreements)
+        });
+        Finding::new(condition.name().to_owned(), verdict, sentence, method)
+            .with_evidence(0, broken.map(witness).into_iter().collect())
     };
     Condition::ALL.map(finding).into()
 }
 
 fn witness(broken: &Broken) -> Witness {
-    Witness {
-        key: None,
-        operations: Vec::new(),
-        culprit: None,
-        story: broken.story(),
-        orders: Vec::new(),
-    }
+    Witness::from_story(broken.story())
 }
 
 /// The agreement that the report shows: the smallest that failed, or one that held.

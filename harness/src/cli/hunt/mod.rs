@@ -18,7 +18,7 @@ use super::interrupt::{Armed, interrupted};
 use super::shards::{self, Kind, ShardWriter};
 use super::store::StoreArg;
 use super::test::record_run;
-use super::{Outcome, Trouble, ci, generals, repeat, run_file, spec};
+use super::{Outcome, Trouble, ci, generals, repeat, run_file, spec, test_record};
 pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
@@ -297,7 +297,7 @@ const CHECK_LIMIT: Duration = Duration::from_secs(60);
 fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
     let again = again(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
     let case = run_file::new(found.setup.clone(), !drawn.black_box);
-    let record = run_file::record(&case, "hunt", again.clone());
+    let record = test_record::from_setup(&case.setup, "hunt", "sim", again.clone());
     let ready = PreparedTest::Simulation(Box::new(case));
     let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
         Ok(run) => {

@@ -20,7 +20,7 @@ use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{Armed, interrupted};
 use crate::cli::shards::{self, Kind, MergeArgs, ShardSet};
 use crate::cli::table::{markdown, markdown_head, write_page};
-use crate::cli::{Outcome, Trouble};
+use crate::cli::{Outcome, Trouble, repeat};
 use crate::host::spawn;
 
 /// What came of one run.
@@ -165,16 +165,10 @@ fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &Running) -> 
         mutant.name,
     ]);
     command.args(["--workload", mutant.workload, "--nemesis", mutant.nemesis]);
-    command.arg("--time-limit").arg(
-        humantime::format_duration(args.time_limit)
-            .to_string()
-            .replace(' ', ""),
-    );
-    command.arg("--interval").arg(
-        humantime::format_duration(args.interval)
-            .to_string()
-            .replace(' ', ""),
-    );
+    command
+        .arg("--time-limit")
+        .arg(repeat::duration_arg(args.time_limit));
+    command.arg("--interval").arg(repeat::duration_arg(args.interval));
     command.arg("--seed").arg(seed.to_string());
     command.arg("--store").arg(&args.store.dir);
     command.args(["--name", "matrix"]);
@@ -226,7 +220,7 @@ fn cell(test: &TestRecord, verdict: &VerdictRecord) -> Cell {
             .min();
         (
             finding.property.clone(),
-            clients.or_else(|| stated(&finding.sentence)),
+            clients.or_else(|| Some(verdict.breach.as_ref()?.at)),
         )
     });
     let failures = verdict.system_failures.first().map(|failure| {
@@ -251,12 +245,6 @@ fn cell(test: &TestRecord, verdict: &VerdictRecord) -> Cell {
         reached: seen.reached,
         differed: seen.differed,
     }
-}
-
-/// When a broken invariant was seen, which its sentence begins with: `At 1.234 s …`.
-fn stated(sentence: &str) -> Option<u64> {
-    let seconds: f64 = sentence.strip_prefix("At ")?.split_once(" s ")?.0.parse().ok()?;
-    Some((seconds * 1e9) as u64)
 }
 
 fn line(mutant: &MutantInfo, cell: &Cell) -> String {

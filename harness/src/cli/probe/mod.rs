@@ -326,7 +326,7 @@ fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
         words.push(format!("--env {}", spec::environment_name(env)));
     }
     words.push(format!("--nodes {nodes} --clients {}", args.clients));
-    let time = |time| humantime::format_duration(time).to_string().replace(' ', "");
+    let time = |time| repeat::duration_arg(time);
     words.push(format!("--rate {} --phase {}", args.rate, time(args.phase)));
     words.extend(args.isolate.then(|| "--isolate".to_owned()));
     words.extend(

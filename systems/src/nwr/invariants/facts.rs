@@ -182,7 +182,7 @@ impl Facts {
             return Ok(());
         };
         // In a sloppy write any node counts, but only once.
-let sloppy = self.settings.sloppy && *kind != Kind::Read;
+        let sloppy = self.settings.sloppy && *kind != Kind::Read;
         let counted: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
         for set in [of, before].into_iter().filter(|set| !set.is_empty()) {
             let among = counted.iter().filter(|node| sloppy || set.contains(node)).count();

@@ -62,12 +62,10 @@ impl Restarts {
         siblings: &Siblings,
     ) -> Result<(), String> {
         match trace {
-            Trace::Wrote { at, key, versions } => {
-                if !versions.is_empty() {
-                    let tags = versions.iter().map(|(tag, _)| *tag).collect();
-                    let written = self.written.entry(node).or_default();
-                    written.push_back((*at, Arc::clone(key), tags));
-                }
+            Trace::Wrote { at, key, versions } if !versions.is_empty() => {
+                let tags = versions.iter().map(|(tag, _)| *tag).collect();
+                let written = self.written.entry(node).or_default();
+                written.push_back((*at, Arc::clone(key), tags));
             }
             Trace::Forgot { key, .. } => self.let_go(node, |other| other == key),
             // A node lets go of nothing else, and of all that when it loses its disk.

@@ -167,6 +167,13 @@ impl Replica for Paxos {
         self.settle(cx);
     }
 
+    fn term_taken_up(trace: &Trace) -> Option<u64> {
+        match trace {
+            Trace::BecameLeader { ballot } => Some(ballot.round),
+            _ => None,
+        }
+    }
+
     fn status(&self) -> Status {
         let config = self.configs.of(self.executed() + 1);
         Status {

@@ -42,17 +42,10 @@ pub fn check(history: &History, settle_ms: u64) -> Finding {
             ),
         ),
     };
-    Finding {
-        property: "log".to_owned(),
-        verdict,
-        sentence,
-        method: "logs rebuilt from offsets".to_owned(),
-        operations: history.operations.len() as u64,
-        states: 0,
-        witnesses: witnesses.into_iter().map(|(_, witness)| witness).collect(),
-        linearizations: Vec::new(),
-        levels: Vec::new(),
-    }
+    Finding::new("log", verdict, sentence, "logs rebuilt from offsets").with_evidence(
+        history.operations.len() as u64,
+        witnesses.into_iter().map(|(_, witness)| witness).collect(),
+    )
 }
 
 /// Kind → the earliest witness, with the position in the history at which it was complete.

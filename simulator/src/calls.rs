@@ -1,5 +1,7 @@
-//! A workload's call as a request, and a response as what a client may conclude from it: the same meaning as the
-//! HTTP interface of a real node has.
+//! A workload's call as a request, and a response as what a client may conclude from it: for the simulator and for HTTP alike.
+//!
+//! The soundness of every verdict rests on this file: an operation that may have happened must never be recorded as one that surely
+//! did not.
 
 use std::sync::Arc;
 
@@ -14,7 +16,7 @@ use perjury_workloads::Call;
 ///
 /// # Errors
 /// Why the key-value interface has no such call.
-pub(crate) fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
+pub fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
     let key = || Arc::clone(&call.key);
     let unknown = || format!("the key-value interface has no {} with {}", call.f, call.value);
     let value = |value: &Value| to_api(value).ok_or_else(unknown);
@@ -41,7 +43,7 @@ pub(crate) fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Re
         (Function::Txn, Value::List(parts)) => Command::Txn(
             parts
                 .iter()
-                .map(|part| micro_op(part).ok_or_else(unknown))
+                .map(|part| MicroOp::from_value(&value(part)?).ok_or_else(unknown))
                 .collect::<Result<_, _>>()?,
         ),
         _ => return Err(unknown()),
@@ -77,29 +79,6 @@ pub(crate) fn pipelined(request: &Request, key: &Key, seen: u64) -> Request {
     }
 }
 
-fn micro_op(part: &Value) -> Option<MicroOp> {
-    let Value::List(words) = part else {
-        return None;
-    };
-    let [Value::Text(name), Value::Text(key), argument] = &words[..] else {
-        return None;
-    };
-    let key = Arc::clone(key);
-    match (&**name, argument) {
-        ("read" | "r", _) => Some(MicroOp::Read { key }),
-        ("write" | "w", value) => Some(MicroOp::Write {
-            key,
-            value: to_api(value)?,
-        }),
-        ("append", value) => Some(MicroOp::Append {
-            key,
-            value: to_api(value)?,
-        }),
-        ("add", Value::Int(amount)) => Some(MicroOp::Add { key, amount: *amount }),
-        _ => None,
-    }
-}
-
 fn to_api(value: &Value) -> Option<api::Value> {
     Some(match value {
         Value::Nil => api::Value::Nil,
@@ -120,7 +99,7 @@ fn from_api(value: &api::Value) -> Value {
 }
 
 /// What a system tells of its quorums, as it stands in a history.
-pub fn evidence(quorum: &api::Quorum) -> Quorum {
+pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
     let tag = |tag: api::Tag| Tag(tag.counter, tag.node.0, tag.life);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
     let answers = quorum.answers.iter();
@@ -139,42 +118,56 @@ pub fn evidence(quorum: &api::Quorum) -> Quorum {
 
 /// What the client of a call may conclude from a response.
 pub(crate) fn conclude(call: &Call, response: Response) -> Answer {
-    let version = |version: u64| Some(version).filter(|version| *version > 0);
     match response.result {
-        Ok(reply) => Answer::Ok {
-            value: call.completion_value(from_api(&reply.value)),
-            version: version(reply.version),
-            term: response.term,
-            quorum: response
-                .quorum
-                .as_deref()
-                .map(|quorum| Arc::new(evidence(quorum))),
+        Ok(reply) => {
+            let quorum = response.quorum.as_deref().map(quorum_evidence);
+            conclude_success(call, &reply, response.term, quorum)
+        }
+        Err(failure) => conclude_failure(&failure),
+    }
+}
+
+/// The answer to a call that took effect.
+pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Option<Quorum>) -> Answer {
+    Answer::Ok {
+        value: call.completion_value(from_api(&reply.value)),
+        // A transaction over several keys has no one version.
+        version: Some(reply.version).filter(|version| *version > 0),
+        term,
+        quorum: quorum.map(Arc::new),
+    }
+}
+
+/// The answer to a call that a node refused or gave up.
+pub fn conclude_failure(failure: &Failure) -> Answer {
+    let error = error_name(failure).into();
+    match failure {
+        Failure::Precondition { observed, version } => Answer::Failed {
+            error,
+            observed: Some(from_api(observed)),
+            version: Some(*version).filter(|version| *version > 0),
         },
-        Err(Failure::Precondition {
-            observed,
-            version: seen,
-        }) => Answer::Failed {
-            error: perjury_checker::history::PRECONDITION_FAILED.into(),
-            observed: Some(from_api(&observed)),
-            version: version(seen),
-        },
-        Err(Failure::Invalid { .. }) => Answer::Failed {
-            error: "invalid".into(),
+        Failure::Invalid { .. } => Answer::Failed {
+            error,
             observed: None,
             version: None,
         },
-        Err(Failure::Unavailable { leader, .. }) => Answer::Unavailable {
-            error: if leader.is_some() {
-                "not-leader"
-            } else {
-                "no-leader"
-            }
-            .into(),
+        Failure::Unavailable { leader, .. } => Answer::Unavailable {
+            error,
             leader: leader.map(|leader| Node(leader.0)),
         },
-        Err(Failure::Indefinite { .. }) => Answer::Unknown {
-            error: "gave-up".into(),
-        },
+        Failure::Indefinite { .. } => Answer::Unknown { error },
+    }
+}
+
+/// The `error` of a failure, in histories and in HTTP bodies.
+pub fn error_name(failure: &Failure) -> &'static str {
+    match failure {
+        Failure::Precondition { .. } => perjury_checker::history::PRECONDITION_FAILED,
+        Failure::Invalid { .. } => "invalid",
+        Failure::Unavailable { leader: Some(_), .. } => "not-leader",
+        Failure::Unavailable { leader: None, .. } => "no-leader",
+        Failure::Indefinite { .. } => "gave-up",
     }
 }
 

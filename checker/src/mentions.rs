@@ -1,0 +1,69 @@
+//! The processes that a finding's sentences name, for a program that wants to rename or link them.
+//!
+//! The released [`Finding`](crate::Finding) holds its sentences as strings. Whoever shows them asks here, and need not know how they
+//! are worded.
+
+/// A piece of a sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Span<'a> {
+    /// Words that name no process.
+    Text(&'a str),
+    /// The name of a process: `process 12`.
+    Process {
+        /// Its number.
+        number: u64,
+        /// Whether it begins a sentence.
+        capital: bool,
+    },
+}
+
+/// Splits a sentence of a checker at the processes that it names.
+///
+/// ```
+/// use perjury_checker::mentions::{Span, split_at_processes};
+///
+/// let process = |number| Span::Process { number, capital: false };
+/// assert_eq!(
+///     split_at_processes("by processes 12 and 3, in subprocess 4"),
+///     [Span::Text("by "), process(12), Span::Text(" and "), process(3), Span::Text(", in subprocess 4")]
+/// );
+/// ```
+pub fn split_at_processes(sentence: &str) -> Vec<Span<'_>> {
+    let mut spans = Vec::new();
+    let mut done = 0;
+    for (at, initial) in sentence.match_indices(['p', 'P']) {
+        let singular = number_after(
+            if initial == "P" { "Process " } else { "process " },
+            &sentence[at..],
+        );
+        let plural = number_after(
+            if initial == "P" {
+                "Processes "
+            } else {
+                "processes "
+            },
+            &sentence[at..],
+        );
+        let begins_word = !sentence[..at].ends_with(char::is_alphanumeric);
+        let Some((number, mut rest)) = singular.or(plural).filter(|_| begins_word) else {
+            continue;
+        };
+        let capital = initial == "P";
+        spans.extend([Span::Text(&sentence[done..at]), Span::Process { number, capital }]);
+        if let Some((number, further)) = plural.and(number_after(" and ", rest)) {
+            let capital = false;
+            spans.extend([Span::Text(" and "), Span::Process { number, capital }]);
+            rest = further;
+        }
+        done = sentence.len() - rest.len();
+    }
+    spans.push(Span::Text(&sentence[done..]));
+    spans
+}
+
+/// The number behind a prefix, and what follows it.
+fn number_after<'a>(prefix: &str, text: &'a str) -> Option<(u64, &'a str)> {
+    let text = text.strip_prefix(prefix)?;
+    let (digits, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    Some((digits.parse().ok()?, rest))
+}

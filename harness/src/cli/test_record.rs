@@ -1,0 +1,91 @@
+//! A test is described by a [`Setup`], in every environment. `test.json` stores it as a [`TestRecord`]; these are the two ways between them.
+
+use perjury_nemesis::Node;
+use perjury_nemesis::menu::TRAITORS;
+use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
+use perjury_runner::Options;
+use perjury_simulator::{Setup, Work};
+use perjury_systems::replica::NodeId;
+
+/// The record of a run that begins now; `command` runs it again.
+pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String) -> TestRecord {
+    let started_at = Timestamp::now();
+    let Setup {
+        system,
+        options,
+        workload,
+        ..
+    } = setup;
+    let mut kinds = setup.plan.kinds();
+    kinds.extend((!setup.traitors.is_empty()).then_some(TRAITORS));
+    let traitors = setup.traitors.iter();
+    TestRecord {
+        schema: SCHEMA,
+        id: run_id(options.seed, started_at),
+        name: name.to_owned(),
+        system: system.clone(),
+        workload: workload.name.clone(),
+        nemesis: kinds.into_iter().map(str::to_owned).collect(),
+        environment: environment.to_owned(),
+        nodes: options.nodes,
+        concurrency: options.concurrency,
+        rate: options.rate,
+        keys: workload.keys.unwrap_or(0),
+        values: workload.values.map(u64::from),
+        txn_length: workload.txn_length,
+        reads: workload.reads,
+        time_limit_ms: options.time_limit_ms,
+        request_timeout_ms: options.request_timeout_ms,
+        recovery_limit_ms: options.recovery_limit_ms,
+        stop_on_violation: options.stop_on_violation,
+        seed: options.seed,
+        mutant: setup.mutant.as_ref().map(|mutant| format!("{system}/{mutant}")),
+        settings: setup.asked_settings(),
+        expected: None,
+        description: None,
+        maelstrom: false,
+        plan: setup.plan.clone(),
+        traitors: traitors
+            .map(|(node, lie)| (Node(node.0), lie.to_string()))
+            .collect(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        machine: Machine::here(),
+        started_at,
+        command,
+    }
+}
+
+/// The test that a record stands for.
+pub fn to_setup(record: &TestRecord) -> Setup {
+    let options = Options {
+        nodes: record.nodes,
+        concurrency: record.concurrency,
+        rate: record.rate,
+        time_limit_ms: record.time_limit_ms,
+        request_timeout_ms: record.request_timeout_ms,
+        recovery_limit_ms: record.recovery_limit_ms,
+        stop_on_violation: record.stop_on_violation,
+        seed: record.seed,
+        once: record.description.is_some() || record.maelstrom,
+        has_traitors: !record.traitors.is_empty(),
+        ..Options::default()
+    };
+    let mutant = record.mutant.as_deref().and_then(|name| name.split_once('/'));
+    let traitors = record.traitors.iter();
+    Setup {
+        workload: Work {
+            keys: Some(record.keys).filter(|keys| *keys > 0),
+            values: record.values.map(|values| values.min(u64::from(u32::MAX)) as u32),
+            txn_length: record.txn_length,
+            reads: record.reads,
+            ..Work::named(&record.workload)
+        },
+        settings: record.settings.clone(),
+        mutant: mutant.map(|(_, name)| name.to_owned()),
+        traitors: traitors
+            .filter_map(|(node, lie)| Some((NodeId(node.0), lie.parse().ok()?)))
+            .collect(),
+        plan: record.plan.clone(),
+        ..Setup::new(&record.system, &record.workload, options)
+    }
+}

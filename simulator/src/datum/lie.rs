@@ -1,0 +1,78 @@
+//! A traitor's lie, reduced to the fields that it falsifies.
+
+use std::fmt;
+
+use super::{Datum, labelled, spell_out};
+
+/// The most fields that the sentence of a lie names, of the true ones and of the false ones.
+const FIELDS: usize = 3;
+
+type Fields<'a> = Vec<(&'a str, &'a str)>;
+
+/// The difference between a message that was sent and the one that the protocol wanted.
+pub(crate) struct Lie<'a> {
+    pub(crate) receiver: &'a str,
+    kind: &'a str,
+    unchanged: Fields<'a>,
+    pub(crate) said: Fields<'a>,
+    truth: Fields<'a>,
+}
+
+impl<'a> Lie<'a> {
+    /// The lie, if the step is a [`perjury_systems::traitor::Lied`].
+    pub(crate) fn from_step(step: &'a Datum) -> Option<Self> {
+        let Datum::Record(_, fields) = step else {
+            return None;
+        };
+        let [(_, Datum::Atom(receiver)), (_, message), (last, truth)] = &fields[..] else {
+            return None;
+        };
+        if last != "instead_of" {
+            return None;
+        }
+        let (mut said, mut truth) = (message.leaves(), truth.leaves());
+        let same = said
+            .iter()
+            .zip(&truth)
+            .take_while(|(one, other)| one == other)
+            .count();
+        let mut unchanged: Fields<'_> = said.drain(..same).collect();
+        truth.drain(..same);
+        while !said.is_empty() && said.last() == truth.last() {
+            said.pop();
+            unchanged.insert(same, truth.pop()?);
+        }
+        Some(Lie {
+            receiver,
+            kind: message.kind(),
+            unchanged,
+            said,
+            truth,
+        })
+    }
+}
+
+impl fmt::Display for Lie<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "lied to {} in {}", self.receiver, spell_out(self.kind))?;
+        if !self.unchanged.is_empty() {
+            write!(f, " ({})", list_fields(&self.unchanged))?;
+        }
+        write!(
+            f,
+            ": {} instead of {}",
+            list_fields(&self.said),
+            list_fields(&self.truth)
+        )
+    }
+}
+
+fn list_fields(fields: &Fields<'_>) -> String {
+    let shown = fields.iter().take(FIELDS);
+    let parts: Vec<String> = shown.map(|(field, value)| labelled(field, value)).collect();
+    match fields.len() {
+        0 => "nothing".to_owned(),
+        1..=FIELDS => parts.join(", "),
+        _ => parts.join(", ") + ", …",
+    }
+}
