@@ -9,10 +9,10 @@ use perjury_checker::{Finding, Options as Checking, Verdict};
 use perjury_nemesis::Node;
 use perjury_runner::{Failure, Finished, Messages, Notice, Runner, Summary};
 use perjury_systems::api::Command;
-use perjury_systems::breach::Breach;
-use perjury_systems::marks::Mark;
+use perjury_systems::invariants::Breach;
 use perjury_systems::observation::Observation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
+use perjury_systems::skeleton::marks::Mark;
 use perjury_systems::{registry, with_system};
 use serde::{Deserialize, Serialize};
 
@@ -360,15 +360,15 @@ pub fn run_watched<R: Simulated>(
     let mut environment = Environment::<R>::new(setup, runner, watch, wanted.notices);
     environment.has_trial &= R::majority_serves(&setup.cluster());
     environment.world.survives_a_lost_disk = R::survives_a_lost_disk(&setup.cluster());
-    environment.world.transcript = wanted.transcript.map(|(from, to)| Transcript {
+    environment.world.taps.transcript = wanted.transcript.map(|(from, to)| Transcript {
         from,
         to,
         lines: Vec::new(),
     });
-    environment.world.post = wanted.messages.then(Box::default);
-    environment.world.turn_log = wanted.turn_log.then(TurnLog::default);
+    environment.world.taps.post = wanted.messages.then(Box::default);
+    environment.world.taps.turn_log = wanted.turn_log.then(TurnLog::default);
     if wanted.recording {
-        environment.world.recording = Some(Recording::default());
+        environment.world.taps.recording = Some(Recording::default());
         environment.asked = Some(Vec::new());
     }
     let mut hashes = Vec::new();
@@ -383,7 +383,7 @@ pub fn run_watched<R: Simulated>(
     let Environment {
         mut world,
         runner,
-        marks,
+        step_counts,
         leadership,
         struck,
         notices,
@@ -391,8 +391,7 @@ pub fn run_watched<R: Simulated>(
         branched_ns,
         ..
     } = environment;
-    let steps = marks.into_iter().map(|(_, name, count)| (name, count));
-    let mut marks: BTreeMap<&'static str, u64> = steps.collect();
+    let mut marks = step_counts.by_name();
     marks.extend(leadership.was_contested.then_some((TWO_LEADERS.name, 1)));
     let declared = declared_marks(R::NAME);
     marks.extend(world.marks().of(declared).map(|mark| (mark.name, 1)));
@@ -448,7 +447,7 @@ pub fn run_watched<R: Simulated>(
     }
     violations.extend(finished.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
-    let (messages, syncs, observations) = world.post.take().map_or_else(Default::default, |post| {
+    let (messages, syncs, observations) = world.taps.post.take().map_or_else(Default::default, |post| {
         let Post {
             messages,
             syncs,
@@ -474,11 +473,12 @@ pub fn run_watched<R: Simulated>(
         leaderless_ms: leadership.vacant_ns / setup.weather.slowed(MILLISECOND).max(1),
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),
-        recording: world.recording.zip(asked),
-        turn_log: world.turn_log,
+        recording: world.taps.recording.zip(asked),
+        turn_log: world.taps.turn_log,
         notices,
         hashes,
         transcript: world
+            .taps
             .transcript
             .map(|transcript| transcript.lines)
             .unwrap_or_default(),

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use perjury_simulator::run::run_watched;
 use perjury_simulator::{Invariants, RunOptions, Simulated, Swarm};
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::raft::Raft;
 use perjury_systems::{Lsn, NodeId, Replica, registry};
 

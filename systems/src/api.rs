@@ -28,29 +28,16 @@ impl From<Vec<Value>> for Value {
 
 /// One part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum MicroOp {
     /// Read the key.
-    Read {
-        /// The key.
-        key: Arc<str>,
-    },
+    Read { key: Arc<str> },
     /// Replace the key's value.
-    Write {
-        /// The key.
-        key: Arc<str>,
-        /// The new value.
-        value: Value,
-    },
+    Write { key: Arc<str>, value: Value },
     /// Append to the key's list; an absent key is an empty list.
-    Append {
-        /// The key.
-        key: Arc<str>,
-        /// The element.
-        value: Value,
-    },
+    Append { key: Arc<str>, value: Value },
     /// Add to the key's integer; an absent key is 0. Not idempotent.
     Add {
-        /// The key.
         key: Arc<str>,
         /// What to add.
         amount: i64,
@@ -88,33 +75,21 @@ impl MicroOp {
 
 /// What a client wants done.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Command {
     /// Read a key.
-    Read {
-        /// The key.
-        key: Arc<str>,
-    },
+    Read { key: Arc<str> },
     /// Replace a key's value.
-    Write {
-        /// The key.
-        key: Arc<str>,
-        /// The new value.
-        value: Value,
-    },
+    Write { key: Arc<str>, value: Value },
     /// Replace a key's value if it is what the client expects.
     Cas {
-        /// The key.
         key: Arc<str>,
         /// What the client expects; `Nil` for an absent key.
         expected: Value,
-        /// The new value.
         new: Value,
     },
     /// Remove a key.
-    Delete {
-        /// The key.
-        key: Arc<str>,
-    },
+    Delete { key: Arc<str> },
     /// Do several things at once, or none.
     Txn(Vec<MicroOp>),
     /// Change the members. Not part of the replicated store.
@@ -254,31 +229,24 @@ pub struct Reply {
 
 /// Why a request did not succeed. Each tells definite from indefinite.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Failure {
     /// Compared and differed: surely not applied.
     Precondition {
         /// What was there.
         observed: Value,
-        /// Its version.
         version: u64,
     },
     /// Surely not applied: this node does not lead, or there is no leader, or it is handing over.
     Unavailable {
         /// Who may lead.
         leader: Option<NodeId>,
-        /// Why.
         reason: String,
     },
     /// Surely not applied: the request makes no sense, such as appending to a text.
-    Invalid {
-        /// Why.
-        reason: String,
-    },
+    Invalid { reason: String },
     /// Gave up waiting, or lost the means to learn the outcome: it may or may not be applied, now or later.
-    Indefinite {
-        /// Why.
-        reason: String,
-    },
+    Indefinite { reason: String },
 }
 
 impl Failure {

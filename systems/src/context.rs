@@ -13,10 +13,10 @@ use crate::replica::{Lsn, NodeId, Replica, RequestId};
 
 /// Something to carry out, in order.
 #[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Output<R: Replica> {
     /// Write this at the end of the log; report it by [`crate::driver::Driver::durable`] once it is fsynced.
     Write {
-        /// Its position.
         lsn: Lsn,
         /// A record or a snapshot.
         what: Written<R>,
@@ -24,19 +24,9 @@ pub enum Output<R: Replica> {
     /// Records below this position may be deleted.
     Release(Lsn),
     /// Send this now.
-    Send {
-        /// To whom.
-        to: NodeId,
-        /// What.
-        message: R::Message,
-    },
+    Send { to: NodeId, message: R::Message },
     /// Answer this now.
-    Reply {
-        /// The request.
-        id: RequestId,
-        /// The answer.
-        response: Response,
-    },
+    Reply { id: RequestId, response: Response },
     /// Record this.
     Trace(R::Trace),
 }
@@ -51,7 +41,7 @@ pub enum Written<R: Replica> {
 }
 
 /// What a step may use, and where what it wants done is collected. One concrete type in every environment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Context<R: Replica> {
     /// This node's own monotonic clock, read once a step. Its zero is arbitrary and differs after a restart.
     pub now: Duration,
@@ -69,22 +59,8 @@ pub struct Context<R: Replica> {
     timers: Vec<(R::Timer, Duration)>,
     /// When the first one runs out of those that were armed since somebody last asked.
     newly_armed: Option<Duration>,
-}
-
-impl<R: Replica> Clone for Context<R> {
-    fn clone(&self) -> Self {
-        Context {
-            now: self.now,
-            wall: self.wall,
-            rng: self.rng.clone(),
-            out: self.out.clone(),
-            written: self.written,
-            durable: self.durable,
-            gated: self.gated.clone(),
-            timers: self.timers.clone(),
-            newly_armed: self.newly_armed,
-        }
-    }
+    /// Why the node refuses to run.
+    pub(crate) halted: Option<Box<str>>,
 }
 
 impl<R: Replica> Context<R> {
@@ -100,6 +76,7 @@ impl<R: Replica> Context<R> {
             gated: VecDeque::new(),
             timers: Vec::new(),
             newly_armed: None,
+            halted: None,
         }
     }
 
@@ -160,6 +137,18 @@ impl<R: Replica> Context<R> {
             Some((_, known)) => *known = due,
             None => self.timers.push((timer, due)),
         }
+    }
+
+    /// Starts a timer unless it runs already: for one that looks after many deadlines.
+    pub fn ensure_armed(&mut self, timer: R::Timer, after: Duration) {
+        if self.timers.iter().all(|(armed, _)| *armed != timer) {
+            self.arm(timer, after);
+        }
+    }
+
+    /// Refuses to run: the replica gets no further events, and clients are told the reason.
+    pub fn halt(&mut self, reason: &str) {
+        self.halted = Some(reason.into());
     }
 
     /// Stops a timer.

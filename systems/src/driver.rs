@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
+use crate::api::{Failure, Response};
 use crate::context::{Context, Output};
 use crate::replica::{Cluster, Durable, Event, Lsn, NodeId, Replica};
 use crate::traitor::{Liar, Lied};
@@ -61,6 +62,14 @@ impl<R: Replica> Driver<R> {
         &self.replica
     }
 
+    /// What keeps the node from serving, as far as it knows.
+    pub fn obstacle(&self) -> Option<String> {
+        match &self.context.halted {
+            Some(reason) => Some(format!("it did not start: {reason}")),
+            None => self.replica.obstacle(),
+        }
+    }
+
     /// Takes the oldest of a traitor's recent lies.
     pub fn take_lie(&mut self) -> Option<Lied<R::Message>> {
         self.liar.as_mut()?.log.pop_front()
@@ -88,6 +97,20 @@ impl<R: Replica> Driver<R> {
 
     /// Hands the replica a message or a request; what it wants done at once is added to `out`.
     pub fn step(&mut self, event: Event<R>, clocks: Clocks, out: &mut Vec<Output<R>>) {
+        if let (Some(reason), Event::Request { id, .. }) = (&self.context.halted, &event) {
+            let (status, reason) = (
+                self.replica.status(),
+                format!("this node refuses to run: {reason}"),
+            );
+            let response = Response {
+                node: status.node,
+                term: status.term,
+                position: 0,
+                result: Err(Failure::Unavailable { leader: None, reason }),
+                quorum: None,
+            };
+            out.push(Output::Reply { id: *id, response });
+        }
         self.with_context(clocks, out, |replica, context| replica.step(event, context));
     }
 
@@ -147,6 +170,9 @@ impl<R: Replica> Driver<R> {
         out: &mut Vec<Output<R>>,
         what: impl FnOnce(&mut R, &mut Context<R>),
     ) {
+        if self.context.halted.is_some() {
+            return;
+        }
         (self.context.now, self.context.wall) = clocks;
         let before = out.len();
         std::mem::swap(&mut self.context.out, out);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::commit::{self, Scheme};
-use crate::marks::Mark;
 use crate::replica::{MutantInfo, Replica};
-use crate::settings::Setting;
+use crate::skeleton::marks::Mark;
+use crate::skeleton::settings::Setting;
 use crate::{gossip, nwr, paxos, pbft, raft, zab};
 
 /// A bundled system.

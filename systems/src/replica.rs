@@ -21,10 +21,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::Request;
-use crate::breach::{Judge, Narration};
 use crate::context::Context;
-use crate::marks::Marks;
+use crate::invariants::{Judge, Narration};
 use crate::observation::Observation;
+use crate::skeleton::marks::Marks;
 use crate::traitor::{Forger, Lie};
 
 /// A node of the cluster, counted from 1; shown as `n1`.
@@ -226,11 +226,6 @@ pub enum Promise {
     Eventual,
 }
 
-/// What [`Replica::obstacle`] says of a node that refused to start.
-pub(crate) fn not_started(reason: &str) -> String {
-    format!("it did not start: {reason}")
-}
-
 /// One node of a replicated system.
 pub trait Replica: Clone + Debug + Sized + 'static {
     /// What nodes say to each other.
@@ -276,8 +271,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         true
     }
 
-    /// What keeps a node from serving, as far as it knows: that it refused to start and why, who refuses it, whom it waits
-    /// for. None if it knows of nothing.
+    /// What keeps a node from serving, as far as it knows: who refuses it, whom it waits for. None if it knows of nothing.
     fn obstacle(&self) -> Option<String> {
         None
     }
@@ -305,7 +299,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     }
 
     /// Whether the disk that it has is known well enough to vote with, as far as it knows. One whose disk is not known yet
-    /// needs more others than a quorum to become known ([`crate::identity`]).
+    /// needs more others than a quorum to become known ([`crate::skeleton::identity`]).
     fn may_vote(&self) -> bool {
         true
     }

@@ -10,7 +10,7 @@ use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witnes
 use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
 use perjury_runner::{Finished, Notice, Runner};
 use perjury_simulator::{Case, Comparison, Expected, Lockstep, RunOptions, Setup, Violation};
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::replica::ConfigError;
 use perjury_workloads::Workload;
 

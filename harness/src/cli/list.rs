@@ -13,7 +13,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use super::store::StoreArg;
 use super::{Outcome, foreign, generals};
 use perjury_systems::registry::SYSTEMS;
-use perjury_systems::settings::Setting;
+use perjury_systems::skeleton::settings::Setting;
 
 /// The options of `list`.
 #[derive(Debug, clap::Args)]

@@ -1,39 +1,36 @@
 //! Carries out what the runner says, in a simulated world.
 
 mod admin;
+mod clients;
 mod faults;
 mod leadership;
 mod patience;
 mod rest;
 mod scripted;
+mod step_counts;
 mod trial;
 mod wake;
 mod way;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::mem::{Discriminant, discriminant};
 
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, Attempt, FaultEffect, Input, Notice, Phase, Runner, View};
-use perjury_systems::api::{Command, Failure, Request, Response};
-use perjury_systems::breach::Breach;
-use perjury_systems::replica::{NodeId, Promise, Replica};
-use perjury_workloads::Call;
+use perjury_runner::{Action, Answer, FaultEffect, Input, Notice, Phase, Runner, View};
+use perjury_systems::api::{Command, Request, Response};
+use perjury_systems::invariants::Breach;
+use perjury_systems::replica::{NodeId, Replica};
 use rand_chacha::ChaCha8Rng;
-use rustc_hash::FxHashMap;
 
-use crate::calls;
-use crate::datum::variant;
 use crate::script::Script;
 use crate::setup::{Branch, Setup};
-use crate::world::{Happened, Invariants, MILLISECOND, Note, Weather, World, exponential};
+use crate::world::{Happened, Invariants, Note, Weather, World, exponential};
 use admin::Admins;
+use clients::Clients;
 use faults::Active;
 use leadership::Leadership;
-use patience::Patience;
+use step_counts::StepCounts;
 use trial::{TRIAL_TICKET, Trial};
 use wake::{Came, Wake};
-use way::Way;
 
 /// Whole logs are compared once in so many events.
 const EVENTS_BETWEEN_CHECKPOINTS: u64 = 1 << 14;
@@ -75,13 +72,6 @@ pub(crate) enum Alarm {
     Weather { bad: bool },
 }
 
-/// A request that was not answered yet.
-#[derive(Debug)]
-struct PendingRequest {
-    call: Call,
-    way: Way,
-}
-
 /// One run.
 #[derive(Debug)]
 pub(crate) struct Environment<R: Replica> {
@@ -92,22 +82,10 @@ pub(crate) struct Environment<R: Replica> {
     /// Draws what faults and the operator do.
     rng: ChaCha8Rng,
     script: Option<Script>,
-    /// How many clients there are.
-    clients: usize,
+    clients: Clients,
     /// What befalls requests is drawn from.
     noise: u64,
-    /// How many requests each client made; those after the clients probe.
-    attempts: Vec<u64>,
     triggers: Vec<crate::world::Trigger>,
-    /// How far in the system's order each client has seen it.
-    seen: Vec<u64>,
-    /// Whether a client reads what it changes before it is told that it is changed: a system that reads its own state has
-    /// to keep the order of a session.
-    pipelines: bool,
-    /// How many replicas are to store and to answer, if requests say so.
-    quorums: Option<(u16, u16)>,
-    open: FxHashMap<u64, PendingRequest>,
-    patience: Patience,
     active: BTreeMap<u32, Active>,
     /// Those that are members from the start.
     members: Vec<NodeId>,
@@ -126,8 +104,7 @@ pub(crate) struct Environment<R: Replica> {
     inputs: VecDeque<Input>,
     actions: Vec<Action>,
     pub(crate) leadership: Leadership,
-    /// Which kinds of steps were recorded, by their names, and how often.
-    pub(crate) marks: Vec<(Discriminant<R::Trace>, &'static str, u64)>,
+    pub(crate) step_counts: StepCounts<R::Trace>,
     /// Which triggers struck whom, and when.
     pub(crate) struck: Vec<(usize, Node, u64)>,
     /// Whoever wants to know what the runner tells.
@@ -170,23 +147,16 @@ impl<R: Replica> Environment<R> {
         if let Some(script) = &setup.script {
             world.follow(script);
         }
-        let attempts = vec![0; setup.options.concurrency + usize::from(setup.options.nodes)];
         Environment {
             world,
             script: setup.script.clone(),
-            clients: setup.options.concurrency,
+            clients: Clients::new(setup, R::promise(&setup.cluster())),
             noise,
-            seen: attempts.clone(),
-            attempts,
-            pipelines: R::promise(&setup.cluster()) == Promise::Sequential,
-            quorums: setup.quorums,
             runner,
             weather: setup.weather,
             calm: true,
             rng: stream(noise, "clients"),
             triggers: setup.triggers.clone(),
-            open: FxHashMap::default(),
-            patience: Patience::default(),
             active: BTreeMap::new(),
             members: setup.cluster().members,
             admins: Admins::default(),
@@ -201,7 +171,7 @@ impl<R: Replica> Environment<R> {
             inputs: VecDeque::new(),
             actions: Vec::new(),
             leadership: Leadership::default(),
-            marks: Vec::new(),
+            step_counts: StepCounts::new(),
             struck: Vec::new(),
             notices: Vec::new(),
             keeps_notices,
@@ -233,7 +203,7 @@ impl<R: Replica> Environment<R> {
             match self.world.next() {
                 None => return End::Stuck,
                 Some(Happened::Alarm(alarm)) => self.alarmed(alarm),
-                Some(Happened::Stepped(_)) => self.mark(),
+                Some(Happened::Stepped(_)) => self.step_counts.add_all(&self.world.traces),
                 Some(Happened::Nothing) => {}
             }
             if self.world.events.is_multiple_of(EVENTS_BETWEEN_CHECKPOINTS) {
@@ -261,22 +231,6 @@ impl<R: Replica> Environment<R> {
         match self.world.breach.take() {
             Some(breach) => End::Broken(breach),
             None => End::Finished,
-        }
-    }
-
-    fn mark(&mut self) {
-        for trace in &self.world.traces {
-            let kind = discriminant(trace);
-            match self.marks.iter().position(|(known, ..)| *known == kind) {
-                Some(place) => {
-                    self.marks[place].2 += 1;
-                    // What comes most often is found first.
-                    if place > 0 && self.marks[place].2 > self.marks[place - 1].2 {
-                        self.marks.swap(place, place - 1);
-                    }
-                }
-                None => self.marks.push((kind, variant(trace), 1)),
-            }
         }
     }
 
@@ -310,7 +264,7 @@ impl<R: Replica> Environment<R> {
                 continue;
             };
             let now = self.world.now();
-            if let Some(turn_log) = &mut self.world.turn_log {
+            if let Some(turn_log) = &mut self.world.taps.turn_log {
                 turn_log.record_input(now, &input);
             }
             let mut actions = std::mem::take(&mut self.actions);
@@ -365,18 +319,7 @@ impl<R: Replica> Environment<R> {
         if ticket >= ADMIN_TICKETS {
             return self.admin_answered(ticket, Some(response));
         }
-        let Some(open) = self.open.get(&ticket) else {
-            return;
-        };
-        if response.result.is_ok() {
-            let seen = &mut self.seen[open.way.client as usize];
-            *seen = (*seen).max(response.position);
-        }
-        if let Some(turn_log) = &mut self.world.turn_log {
-            turn_log.replied(ticket);
-        }
-        let answer = calls::conclude(&open.call, response);
-        self.answer_later(ticket, answer);
+        self.forward_response(ticket, response);
     }
 
     fn lost(&mut self, ticket: u64, answer: Answer) {
@@ -394,21 +337,6 @@ impl<R: Replica> Environment<R> {
         self.world.ask(at, node, ticket, request);
     }
 
-    fn answer_later(&mut self, attempt: u64, answer: Answer) {
-        let Some(open) = self.open.get(&attempt) else {
-            return;
-        };
-        let way = Way {
-            back: true,
-            ..open.way
-        };
-        if self.loses(way) {
-            return;
-        }
-        let at = self.world.now() + self.takes(way);
-        self.world.alarm(at, Alarm::Answer(Box::new((attempt, answer))));
-    }
-
     fn client_latency(&mut self) -> u64 {
         self.weather
             .client_latency(|mean| exponential(&mut self.rng, mean))
@@ -423,7 +351,7 @@ impl<R: Replica> Environment<R> {
             },
             Alarm::Answer(answered) => {
                 let (attempt, answer) = *answered;
-                if self.open.remove(&attempt).is_some() {
+                if self.clients.close_attempt(attempt) {
                     self.inputs.push_back(Input::Answer { attempt, answer });
                 }
             }
@@ -443,30 +371,6 @@ impl<R: Replica> Environment<R> {
             }
             Alarm::Repair => self.repair(),
             Alarm::Transfer => self.transfer(),
-        }
-    }
-
-    fn time_out(&mut self) {
-        let now = self.world.now();
-        loop {
-            let open = &self.open;
-            match self.patience.came(now, |attempt| open.contains_key(&attempt)) {
-                Ok(attempt) => {
-                    self.open.remove(&attempt);
-                    if let Some(turn_log) = &mut self.world.turn_log {
-                        turn_log.given_up(attempt);
-                    }
-                    let error = "timeout".into();
-                    let answer = Answer::Unknown { error };
-                    self.inputs.push_back(Input::Answer { attempt, answer });
-                }
-                Err(next) => {
-                    if let Some(at) = next {
-                        self.world.alarm(at, Alarm::TimeOut);
-                    }
-                    return;
-                }
-            }
         }
     }
 
@@ -499,7 +403,7 @@ impl<R: Replica> Environment<R> {
                         {
                             self.storm();
                         }
-                        self.world.arm(&self.triggers);
+                        self.world.triggers.arm(self.world.now(), &self.triggers);
                         self.transfer();
                     }
                     Phase::Heal => {
@@ -524,55 +428,6 @@ impl<R: Replica> Environment<R> {
     fn storm(&mut self) {
         self.world.storm();
         self.calm = false;
-    }
-
-    fn send(&mut self, attempt: Attempt) {
-        let Attempt {
-            id,
-            client,
-            node,
-            call,
-            session,
-            timeout_ms,
-            ..
-        } = attempt;
-        let now = self.world.now();
-        let way = Way {
-            client: client as u64,
-            number: self.attempts[client],
-            back: false,
-        };
-        self.attempts[client] += 1;
-        let arrives = now + self.takes(way);
-        if let Some(at) = self.patience.wait(now + timeout_ms * MILLISECOND, id) {
-            self.world.alarm(at, Alarm::TimeOut);
-        }
-        match calls::request(&call, session, self.seen[client]) {
-            Err(reason) => {
-                let answer = calls::conclude_failure(&Failure::Invalid { reason });
-                self.world.alarm(arrives, Alarm::Answer(Box::new((id, answer))));
-            }
-            Ok(mut request) => {
-                if let Some((w, r)) = self.quorums {
-                    (request.wish.w, request.wish.r) = (Some(w), Some(r));
-                }
-                if let Some(asked) = &mut self.asked
-                    && client >= self.clients
-                {
-                    // A probe; in a scripted run nobody probes.
-                    asked.push((arrives, node, request.command.clone()));
-                }
-                if !self.loses(way) {
-                    let next = (self.pipelines && request.session.is_some())
-                        .then(|| calls::pipelined(&request, &call.key, self.seen[client]));
-                    self.world.ask(arrives, node, id, request);
-                    if let Some(next) = next {
-                        self.world.ask(arrives + 1, node, ADMIN_TICKETS, next);
-                    }
-                }
-            }
-        }
-        self.open.insert(id, PendingRequest { call, way });
     }
 
     fn injected(&mut self, id: u32, result: Result<FaultEffect, String>) {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 
 use super::event::NodeEvent;
 use super::machine::{Glimpse, Machine};

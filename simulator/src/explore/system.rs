@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::Hash;
 
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::raft::invariants::{Observed as RaftObserved, Own, Shared};
 use perjury_systems::raft::{self, Raft, Timer};
 use perjury_systems::replica::{Cluster, ConfigError, Durable, Lsn, NodeId};

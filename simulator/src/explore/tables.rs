@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::rc::Rc;
 
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::replica::NodeId;
 use rustc_hash::FxHashMap;
 

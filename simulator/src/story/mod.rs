@@ -8,7 +8,7 @@ use std::fmt;
 
 use perjury_checker::Witness;
 use perjury_runner::{Notice, Phase};
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::registry;
 use perjury_systems::replica::ConfigError;
 

@@ -7,11 +7,10 @@ use perjury_systems::paxos::basic::{self, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Budget, Cost, Moment};
+use super::drawing::{Budget, Cost, Moment, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for BasicPaxos {
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -56,77 +55,25 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A proposal that reaches some acceptors only.
-    Moment {
-        name: "accept",
-        strikes: &[
-            (Message("Accept"), Strike::KillAfter),
-            (Message("Accept"), Strike::CutOff),
-            (Message("Accept"), Strike::Pause),
-            (Step("Accepted"), Strike::KillAfter),
-            (Message("Accepted"), Strike::KillAfter),
-            (Message("Accepted"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 150, 400],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: false,
-    },
+    "accept" calm, heal [5, 50, 150, 400], every [60, 150, 400];
+        Message("Accept") => KillAfter, Message("Accept") => CutOff, Message("Accept") => Pause,
+        Step("Accepted") => KillAfter, Message("Accepted") => KillAfter, Message("Accepted") => CutOff;
     // The same where half of the acceptors might be taken for a majority.
-    Moment {
-        name: "even",
-        strikes: &[
-            (Message("Accept"), Strike::KillAfter),
-            (Message("Accept"), Strike::CutOff),
-            (Message("Prepare"), Strike::CutOff),
-        ],
-        heal_ms: &[50, 150, 400],
-        every_ms: &[60, 150, 400],
-        nodes: &[4],
-        hectic: false,
-    },
+    "even" calm, heal [50, 150, 400], every [60, 150, 400], nodes [4];
+        Message("Accept") => KillAfter, Message("Accept") => CutOff, Message("Prepare") => CutOff;
     // A proposer that has its promises, and is stopped before or while it proposes.
-    Moment {
-        name: "propose",
-        strikes: &[
-            (Step("Proposed"), Strike::KillAfter),
-            (Message("Accept"), Strike::KillAfter),
-            (Step("Began"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
+    "propose" hectic, heal [1, 5, 50], every [60, 150, 400];
+        Step("Proposed") => KillAfter, Message("Accept") => KillAfter, Step("Began") => KillAfter;
     // An acceptor that restarts as soon as its promise is on the way.
-    Moment {
-        name: "promise",
-        strikes: &[
-            (Message("Promise"), Strike::KillAfter),
-            (Message("Promise"), Strike::KillAfter),
-            (Message("Accepted"), Strike::KillAfter),
-            (Step("Promised"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 20],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
-    Moment {
-        name: "wipe",
-        strikes: &[
-            (Message("Accepted"), Strike::Wipe),
-            (Message("Promise"), Strike::Wipe),
-            (Message("Accept"), Strike::CutOff),
-            (Step("Learned"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 300],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
-];
+    "promise" hectic, heal [1, 5, 20], every [60, 150, 400];
+        Message("Promise") => KillAfter, Message("Promise") => KillAfter, Message("Accepted") => KillAfter,
+        Step("Promised") => KillAfter;
+    "wipe" hectic, heal [5, 50, 300], every [60, 150, 400];
+        Message("Accepted") => Wipe, Message("Promise") => Wipe, Message("Accept") => CutOff,
+        Step("Learned") => CutOff;
+};
 
 fn draw_settings(_setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();

@@ -7,11 +7,10 @@ use perjury_systems::registry;
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Moment, OFTEN};
+use super::drawing::{Moment, OFTEN, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Commit {
     // Whoever owns a row has to be there.
@@ -62,172 +61,52 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A participant that is gone when it has voted.
-    Moment {
-        name: "vote",
-        strikes: &[
-            (Message("Yes"), Strike::KillAfter),
-            (Message("Yes"), Strike::KillAfter),
-            (Message("Yes"), Strike::CutOff),
-            (Step("Prepared"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "vote" calm, heal [1, 5, 50, 300], every OFTEN;
+        Message("Yes") => KillAfter, Message("Yes") => KillAfter, Message("Yes") => CutOff,
+        Step("Prepared") => KillAfter;
     // A coordinator that is gone when it has told its decision to some.
-    Moment {
-        name: "decide",
-        strikes: &[
-            (Message("Commit"), Strike::KillAfter),
-            (Message("Commit"), Strike::KillAfter),
-            (Step("Decided"), Strike::KillAfter),
-            (Message("Abort"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "decide" calm, heal [1, 5, 50, 300], every OFTEN;
+        Message("Commit") => KillAfter, Message("Commit") => KillAfter, Step("Decided") => KillAfter,
+        Message("Abort") => KillAfter;
     // A decision that some participants hear of late.
-    Moment {
-        name: "tell",
-        strikes: &[
-            (Message("Yes"), Strike::CutOff),
-            (Message("Commit"), Strike::KillAfter),
-            (Message("Commit"), Strike::CutOff),
-            (Step("Committed"), Strike::CutOff),
-            (Message("Done"), Strike::CutOff),
-        ],
-        heal_ms: &[50, 200, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "tell" calm, heal [50, 200, 600], every OFTEN;
+        Message("Yes") => CutOff, Message("Commit") => KillAfter, Message("Commit") => CutOff,
+        Step("Committed") => CutOff, Message("Done") => CutOff;
     // Votes and decisions that come when nobody waits for them any more.
-    Moment {
-        name: "late",
-        strikes: &[
-            (Message("Prepare"), Strike::Pause),
-            (Message("Yes"), Strike::Pause),
-            (Step("Began"), Strike::Pause),
-            (Message("Abort"), Strike::Pause),
-        ],
-        heal_ms: &[20, 60, 200],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "late" hectic, heal [20, 60, 200], every OFTEN;
+        Message("Prepare") => Pause, Message("Yes") => Pause, Step("Began") => Pause,
+        Message("Abort") => Pause;
     // Participants that have to decide without the others.
-    Moment {
-        name: "split",
-        strikes: &[
-            (Message("PreCommit"), Strike::CutOff),
-            (Step("PreCommitted"), Strike::CutOff),
-            (Message("Uncertain"), Strike::CutOff),
-            (Step("InDoubt"), Strike::CutOff),
-        ],
-        heal_ms: &[100, 300, 800],
-        every_ms: &[150, 400, 1_000],
-        nodes: &[4, 5, 7],
-        hectic: false,
-    },
+    "split" calm, heal [100, 300, 800], every [150, 400, 1_000], nodes [4, 5, 7];
+        Message("PreCommit") => CutOff, Step("PreCommitted") => CutOff, Message("Uncertain") => CutOff,
+        Step("InDoubt") => CutOff;
     // A coordinator that is gone in the middle of a saga.
-    Moment {
-        name: "step",
-        strikes: &[
-            (Message("Prepare"), Strike::KillAfter),
-            (Message("Prepare"), Strike::CutOff),
-            (Step("Executed"), Strike::CutOff),
-            (Step("Executed"), Strike::KillAfter),
-        ],
-        heal_ms: &[5, 50, 300, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "step" calm, heal [5, 50, 300, 600], every OFTEN;
+        Message("Prepare") => KillAfter, Message("Prepare") => CutOff, Step("Executed") => CutOff,
+        Step("Executed") => KillAfter;
     // Compensations that are not acknowledged.
-    Moment {
-        name: "undo",
-        strikes: &[
-            (Message("Abort"), Strike::CutOff),
-            (Message("Done"), Strike::CutOff),
-            (Step("Compensated"), Strike::CutOff),
-            (Step("Compensated"), Strike::KillAfter),
-        ],
-        heal_ms: &[50, 200, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "undo" calm, heal [50, 200, 600], every OFTEN;
+        Message("Abort") => CutOff, Message("Done") => CutOff, Step("Compensated") => CutOff,
+        Step("Compensated") => KillAfter;
     // A participant that is gone when it has settled something.
-    Moment {
-        name: "settle",
-        strikes: &[
-            (Step("Confirmed"), Strike::KillAfter),
-            (Step("Confirmed"), Strike::KillAfter),
-            (Step("Cancelled"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "settle" calm, heal [1, 5, 50], every OFTEN;
+        Step("Confirmed") => KillAfter, Step("Confirmed") => KillAfter, Step("Cancelled") => KillAfter;
     // A producer that is gone when its order is taken.
-    Moment {
-        name: "commit",
-        strikes: &[
-            (Step("Committed"), Strike::KillAfter),
-            (Step("Committed"), Strike::CutOff),
-            (Step("Ordered"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "commit" calm, heal [1, 5, 50, 300], every OFTEN;
+        Step("Committed") => KillAfter, Step("Committed") => CutOff, Step("Ordered") => KillAfter;
     // An event that gets lost on its way.
-    Moment {
-        name: "publish",
-        strikes: &[
-            (Message("Publish"), Strike::CutOff),
-            (Message("Published"), Strike::CutOff),
-            (Message("Yes"), Strike::CutOff),
-            (Message("Half"), Strike::Pause),
-        ],
-        heal_ms: &[20, 100, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "publish" calm, heal [20, 100, 300], every OFTEN;
+        Message("Publish") => CutOff, Message("Published") => CutOff, Message("Yes") => CutOff,
+        Message("Half") => Pause;
     // A consumer that is gone when it has applied an event.
-    Moment {
-        name: "consume",
-        strikes: &[
-            (Step("Executed"), Strike::KillAfter),
-            (Message("Yes"), Strike::KillAfter),
-            (Message("Yes"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 50],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "consume" calm, heal [1, 5, 50], every OFTEN;
+        Step("Executed") => KillAfter, Message("Yes") => KillAfter, Message("Yes") => KillAfter;
     // Enough participants that some are a majority.
-    Moment {
-        name: "many",
-        strikes: &[
-            (Message("Yes"), Strike::CutOff),
-            (Message("Prepare"), Strike::Pause),
-        ],
-        heal_ms: &[20, 60, 200],
-        every_ms: &[400, 1_000],
-        nodes: &[5, 7],
-        hectic: false,
-    },
-];
+    "many" calm, heal [20, 60, 200], every [400, 1_000], nodes [5, 7];
+        Message("Yes") => CutOff, Message("Prepare") => Pause;
+};
 
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();

@@ -74,8 +74,27 @@ pub(crate) struct Moment {
     pub(crate) hectic: bool,
 }
 
+/// A table of [`Moment`]s: the name and the timing, and then each event with its strike.
+macro_rules! moments {
+    ($($name:literal $pace:ident, heal $heal:tt, every $every:expr $(, nodes [$($nodes:literal),+])?;
+        $($event:ident($of:literal) => $strike:ident),+;
+    )*) => {
+        &[$(Moment {
+            name: $name,
+            strikes: &[$((super::drawing::Event::$event($of), $crate::world::Strike::$strike)),+],
+            heal_ms: &$heal,
+            every_ms: &$every,
+            nodes: &[$($($nodes),+)?],
+            hectic: moments!(@$pace),
+        }),*]
+    };
+    (@hectic) => { true };
+    (@calm) => { false };
+}
+pub(super) use moments;
+
 /// One strike on the heels of the other.
-pub(crate) const OFTEN: &[u64] = &[60, 150, 400];
+pub(crate) const OFTEN: [u64; 3] = [60, 150, 400];
 
 /// A cost, and its limit in the median run.
 pub type Budget = (Cost, f64);

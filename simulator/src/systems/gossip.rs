@@ -7,11 +7,10 @@ use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Draws, Moment, OFTEN};
+use super::drawing::{Draws, Moment, OFTEN, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, Weather, percent, pick};
+use crate::world::{Invariants, Weather, percent, pick};
 
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
@@ -100,36 +99,16 @@ fn keep_one_long_fault(setup: &mut Setup) {
     }
 }
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // What is new reaches some only.
-    Moment {
-        name: "spread",
-        strikes: &[
-            (Step("Held"), Strike::CutOff),
-            (Message("Rumours"), Strike::CutOff),
-            (Message("Rumours"), Strike::KillAfter),
-            (Message("Rumours"), Strike::Pause),
-        ],
-        heal_ms: &[50, 200, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "spread" calm, heal [50, 200, 600], every OFTEN;
+        Step("Held") => CutOff, Message("Rumours") => CutOff, Message("Rumours") => KillAfter,
+        Message("Rumours") => Pause;
     // Two nodes compare, and one of them is gone in between.
-    Moment {
-        name: "compare",
-        strikes: &[
-            (Message("Digest"), Strike::KillAfter),
-            (Message("Newer"), Strike::KillAfter),
-            (Message("Newer"), Strike::CutOff),
-            (Message("Entries"), Strike::KillAfter),
-        ],
-        heal_ms: &[5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-];
+    "compare" calm, heal [5, 50, 300], every OFTEN;
+        Message("Digest") => KillAfter, Message("Newer") => KillAfter, Message("Newer") => CutOff,
+        Message("Entries") => KillAfter;
+};
 
 fn draw_settings(_: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();

@@ -6,11 +6,10 @@ use perjury_systems::nwr::{self, Nwr, Settings};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Budget, Cost, Moment, OFTEN};
+use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Nwr {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[
@@ -79,71 +78,24 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A coordinator that is gone when its write has reached only some replicas.
-    Moment {
-        name: "half",
-        strikes: &[
-            (Step("Tagged"), Strike::CutOff),
-            (Step("Wrote"), Strike::CutOff),
-            (Message("Store"), Strike::KillAfter),
-            (Message("Store"), Strike::CutOff),
-        ],
-        heal_ms: &[20, 80, 200],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "half" calm, heal [20, 80, 200], every OFTEN;
+        Step("Tagged") => CutOff, Step("Wrote") => CutOff, Message("Store") => KillAfter,
+        Message("Store") => CutOff;
     // A replica that is gone when it has stored something.
-    Moment {
-        name: "store",
-        strikes: &[
-            (Step("Wrote"), Strike::KillAfter),
-            (Message("Stored"), Strike::KillAfter),
-            (Message("Stored"), Strike::Pause),
-            (Message("Stored"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 200, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "store" calm, heal [5, 50, 200, 600], every OFTEN;
+        Step("Wrote") => KillAfter, Message("Stored") => KillAfter, Message("Stored") => Pause,
+        Message("Stored") => CutOff;
     // A change of the ring that reaches only some.
-    Moment {
-        name: "view",
-        strikes: &[
-            (Step("Adopted"), Strike::CutOff),
-            (Step("Adopted"), Strike::Pause),
-            (Step("CaughtUp"), Strike::KillAfter),
-            (Step("Adopted"), Strike::KillAfter),
-        ],
-        heal_ms: &[50, 150, 400],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "wipe",
-        strikes: &[
-            (Message("Stored"), Strike::Wipe),
-            (Step("Wrote"), Strike::Wipe),
-            (Message("Answer"), Strike::Wipe),
-            (Step("Done"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "rot",
-        strikes: &[(Message("Stored"), Strike::Rot), (Step("Wrote"), Strike::Rot)],
-        heal_ms: &[150, 400, 1_000],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-];
+    "view" calm, heal [50, 150, 400], every OFTEN;
+        Step("Adopted") => CutOff, Step("Adopted") => Pause, Step("CaughtUp") => KillAfter,
+        Step("Adopted") => KillAfter;
+    "wipe" calm, heal [5, 50, 300], every OFTEN;
+        Message("Stored") => Wipe, Step("Wrote") => Wipe, Message("Answer") => Wipe, Step("Done") => CutOff;
+    "rot" calm, heal [150, 400, 1_000], every OFTEN;
+        Message("Stored") => Rot, Step("Wrote") => Rot;
+};
 
 /// Settings that are legal together: what is promised is judged, so that quorums that need not meet are no alarm.
 fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {

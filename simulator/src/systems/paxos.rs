@@ -7,11 +7,10 @@ use perjury_systems::paxos::multi::{self, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Budget, Cost, Moment};
+use super::drawing::{Budget, Cost, Moment, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Paxos {
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -64,119 +63,34 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A leader that is cut off as soon as it leads, or as soon as it has proposed.
-    Moment {
-        name: "lead",
-        strikes: &[
-            (Step("BecameLeader"), Strike::CutOff),
-            (Step("BecameLeader"), Strike::Pause),
-            (Step("Acked"), Strike::CutOff),
-        ],
-        heal_ms: &[60, 150, 300],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
+    "lead" hectic, heal [60, 150, 300], every [60, 150, 400];
+        Step("BecameLeader") => CutOff, Step("BecameLeader") => Pause, Step("Acked") => CutOff;
     // Proposals that reach some acceptors only.
-    Moment {
-        name: "accept",
-        strikes: &[
-            (Message("Accept"), Strike::KillAfter),
-            (Message("Accept"), Strike::CutOff),
-            (Message("Accept"), Strike::Pause),
-            (Message("Accepted"), Strike::CutOff),
-            (Step("Accepted"), Strike::KillAfter),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[30, 80, 150, 400],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
-    Moment {
-        name: "promise",
-        strikes: &[
-            (Message("Promise"), Strike::KillAfter),
-            (Step("Promised"), Strike::KillAfter),
-            (Message("Accepted"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 5, 20],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
-    Moment {
-        name: "snapshot",
-        strikes: &[
-            (Step("SnapshotTaken"), Strike::KillAfter),
-            (Step("SnapshotTaken"), Strike::CutOff),
-            (Step("SnapshotInstalled"), Strike::KillAfter),
-            (Step("Executed"), Strike::CutOff),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[50, 150, 400],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: true,
-    },
+    "accept" hectic, heal [30, 80, 150, 400], every [60, 150, 400];
+        Message("Accept") => KillAfter, Message("Accept") => CutOff, Message("Accept") => Pause,
+        Message("Accepted") => CutOff, Step("Accepted") => KillAfter, Step("BecameLeader") => CutOff;
+    "promise" hectic, heal [1, 5, 20], every [60, 150, 400];
+        Message("Promise") => KillAfter, Step("Promised") => KillAfter, Message("Accepted") => KillAfter;
+    "snapshot" hectic, heal [50, 150, 400], every [60, 150, 400];
+        Step("SnapshotTaken") => KillAfter, Step("SnapshotTaken") => CutOff,
+        Step("SnapshotInstalled") => KillAfter, Step("Executed") => CutOff, Step("BecameLeader") => CutOff;
     // A change of the members that reaches only some of them.
-    Moment {
-        name: "members",
-        strikes: &[
-            (Step("ConfigExecuted"), Strike::CutOff),
-            (Step("ConfigExecuted"), Strike::KillAfter),
-            (Step("ConfigExecuted"), Strike::Pause),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[100, 300, 1_000],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: false,
-    },
+    "members" calm, heal [100, 300, 1_000], every [60, 150, 400];
+        Step("ConfigExecuted") => CutOff, Step("ConfigExecuted") => KillAfter,
+        Step("ConfigExecuted") => Pause, Step("BecameLeader") => CutOff;
     // A leader that is replaced, or a replica that is cut off, just when it answers reads.
-    Moment {
-        name: "read",
-        strikes: &[
-            (Step("ReadServed"), Strike::Pause),
-            (Step("ReadServed"), Strike::CutOff),
-            (Message("HeartbeatReply"), Strike::CutOff),
-            (Step("HandedOver"), Strike::CutOff),
-        ],
-        heal_ms: &[80, 150, 300, 600],
-        every_ms: &[60, 150, 400],
-        nodes: &[],
-        hectic: false,
-    },
+    "read" calm, heal [80, 150, 300, 600], every [60, 150, 400];
+        Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("HeartbeatReply") => CutOff,
+        Step("HandedOver") => CutOff;
     // A leader that is out of reach when another one asks for promises.
-    Moment {
-        name: "lease",
-        strikes: &[
-            (Step("Prepared"), Strike::CutOffLeader),
-            (Message("Prepare"), Strike::CutOffLeader),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[60, 150, 300],
-        every_ms: &[60, 150, 400],
-        nodes: &[3, 3, 5],
-        hectic: true,
-    },
-    Moment {
-        name: "wipe",
-        strikes: &[
-            (Message("Accepted"), Strike::Wipe),
-            (Message("Accepted"), Strike::Wipe),
-            (Message("Promise"), Strike::Wipe),
-            (Step("Acked"), Strike::CutOff),
-            (Step("Learned"), Strike::CutOffLeader),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 300],
-        every_ms: &[60, 150, 400],
-        nodes: &[3, 3, 5],
-        hectic: true,
-    },
-];
+    "lease" hectic, heal [60, 150, 300], every [60, 150, 400], nodes [3, 3, 5];
+        Step("Prepared") => CutOffLeader, Message("Prepare") => CutOffLeader, Step("BecameLeader") => CutOff;
+    "wipe" hectic, heal [5, 50, 300], every [60, 150, 400], nodes [3, 3, 5];
+        Message("Accepted") => Wipe, Message("Accepted") => Wipe, Message("Promise") => Wipe,
+        Step("Acked") => CutOff, Step("Learned") => CutOffLeader, Step("BecameLeader") => CutOff;
+};
 
 /// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
 /// packets and fsyncs.

@@ -6,11 +6,10 @@ use perjury_systems::pbft::{self, Pbft, Timer};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::Moment;
+use super::drawing::{Moment, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Pbft {
     // A quorum is more than a majority, and traitors among it may say nothing.
@@ -58,54 +57,20 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A replica that is out of reach as soon as it has executed something: the others may not know.
-    Moment {
-        name: "execute",
-        strikes: &[
-            (Step("Executed"), Strike::CutOff),
-            (Step("Executed"), Strike::KillAfter),
-            (Step("Prepared"), Strike::CutOff),
-            (Message("Commit"), Strike::CutOff),
-            (Message("Commit"), Strike::KillAfter),
-        ],
-        heal_ms: &[150, 400, 1_000],
-        every_ms: &[150, 400],
-        nodes: &[4, 4, 5, 7],
-        hectic: true,
-    },
+    "execute" hectic, heal [150, 400, 1_000], every [150, 400], nodes [4, 4, 5, 7];
+        Step("Executed") => CutOff, Step("Executed") => KillAfter, Step("Prepared") => CutOff,
+        Message("Commit") => CutOff, Message("Commit") => KillAfter;
     // A view that ends or begins while messages are under way.
-    Moment {
-        name: "view",
-        strikes: &[
-            (Step("EnteredView"), Strike::CutOff),
-            (Step("EnteredView"), Strike::KillAfter),
-            (Step("LeftView"), Strike::CutOffLeader),
-            (Message("NewView"), Strike::CutOff),
-            (Message("PrePrepare"), Strike::CutOff),
-            (Message("PrePrepare"), Strike::KillAfter),
-        ],
-        heal_ms: &[60, 150, 400],
-        every_ms: &[150, 400],
-        nodes: &[4, 4, 5, 7],
-        hectic: true,
-    },
+    "view" hectic, heal [60, 150, 400], every [150, 400], nodes [4, 4, 5, 7];
+        Step("EnteredView") => CutOff, Step("EnteredView") => KillAfter, Step("LeftView") => CutOffLeader,
+        Message("NewView") => CutOff, Message("PrePrepare") => CutOff, Message("PrePrepare") => KillAfter;
     // A crash between a checkpoint, its announcement and the compaction of the log.
-    Moment {
-        name: "checkpoint",
-        strikes: &[
-            (Message("Checkpoint"), Strike::KillAfter),
-            (Step("Stable"), Strike::KillAfter),
-            (Step("Stable"), Strike::CutOffLeader),
-            (Step("StateInstalled"), Strike::KillAfter),
-            (Step("StateInstalled"), Strike::CutOffLeader),
-        ],
-        heal_ms: &[5, 150, 400],
-        every_ms: &[150, 400],
-        nodes: &[4, 4, 5, 7],
-        hectic: false,
-    },
-];
+    "checkpoint" calm, heal [5, 150, 400], every [150, 400], nodes [4, 4, 5, 7];
+        Message("Checkpoint") => KillAfter, Step("Stable") => KillAfter, Step("Stable") => CutOffLeader,
+        Step("StateInstalled") => KillAfter, Step("StateInstalled") => CutOffLeader;
+};
 
 /// Settings that are legal together.
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {

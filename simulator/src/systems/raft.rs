@@ -6,11 +6,10 @@ use perjury_systems::raft::{self, Raft};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Budget, Cost, Moment, OFTEN};
+use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Raft {
     const SIMPLER: &'static [(&'static str, &'static str)] =
@@ -70,159 +69,47 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // A leader that is cut off as soon as it leads, or as soon as it has committed.
-    Moment {
-        name: "lead",
-        strikes: &[
-            (Step("BecameLeader"), Strike::CutOff),
-            (Step("Committed"), Strike::CutOff),
-        ],
-        heal_ms: &[60, 150, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "lead" hectic, heal [60, 150, 300], every OFTEN;
+        Step("BecameLeader") => CutOff, Step("Committed") => CutOff;
     // A voter that restarts as soon as its vote is on the way.
-    Moment {
-        name: "vote",
-        strikes: &[
-            (Message("VoteReply"), Strike::KillAfter),
-            (Message("VoteReply"), Strike::KillAfter),
-            (Step("TermChanged"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 1, 5, 20],
-        every_ms: OFTEN,
-        nodes: &[3, 3, 5],
-        hectic: true,
-    },
-    Moment {
-        name: "append",
-        strikes: &[
-            (Step("BecameLeader"), Strike::KillAfter),
-            (Message("Append"), Strike::KillAfter),
-            (Message("Append"), Strike::CutOff),
-            (Message("Append"), Strike::Pause),
-        ],
-        heal_ms: &[50, 150, 400],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "vote" hectic, heal [1, 1, 5, 20], every OFTEN, nodes [3, 3, 5];
+        Message("VoteReply") => KillAfter, Message("VoteReply") => KillAfter,
+        Step("TermChanged") => KillAfter;
+    "append" calm, heal [50, 150, 400], every OFTEN;
+        Step("BecameLeader") => KillAfter, Message("Append") => KillAfter, Message("Append") => CutOff,
+        Message("Append") => Pause;
     // What was acknowledged has to survive.
-    Moment {
-        name: "acknowledge",
-        strikes: &[
-            (Step("Acked"), Strike::KillAfter),
-            (Message("AppendReply"), Strike::KillAfter),
-            (Message("AppendReply"), Strike::CutOff),
-            (Step("Acked"), Strike::Pause),
-            (Step("Recovered"), Strike::CutOffLeader),
-        ],
-        heal_ms: &[5, 100, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "snapshot",
-        strikes: &[
-            (Step("SnapshotTaken"), Strike::KillAfter),
-            (Step("SnapshotTaken"), Strike::KillBefore),
-            (Step("SnapshotInstalled"), Strike::KillAfter),
-            (Message("SnapshotReply"), Strike::KillAfter),
-            (Step("BecameLeader"), Strike::CutOff),
-            (Step("SnapshotInstalled"), Strike::CutOffLeader),
-        ],
-        heal_ms: &[5, 50, 150],
-        every_ms: OFTEN,
-        nodes: &[3, 3, 5],
-        hectic: false,
-    },
-    Moment {
-        name: "truncate",
-        strikes: &[
-            (Step("Truncated"), Strike::KillAfter),
-            (Step("Truncated"), Strike::KillBefore),
-            (Step("Committed"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 150],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "acknowledge" calm, heal [5, 100, 300], every OFTEN;
+        Step("Acked") => KillAfter, Message("AppendReply") => KillAfter, Message("AppendReply") => CutOff,
+        Step("Acked") => Pause, Step("Recovered") => CutOffLeader;
+    "snapshot" calm, heal [5, 50, 150], every OFTEN, nodes [3, 3, 5];
+        Step("SnapshotTaken") => KillAfter, Step("SnapshotTaken") => KillBefore,
+        Step("SnapshotInstalled") => KillAfter, Message("SnapshotReply") => KillAfter,
+        Step("BecameLeader") => CutOff, Step("SnapshotInstalled") => CutOffLeader;
+    "truncate" calm, heal [5, 50, 150], every OFTEN;
+        Step("Truncated") => KillAfter, Step("Truncated") => KillBefore, Step("Committed") => CutOff;
     // A change of the members that reaches only some of them.
-    Moment {
-        name: "members",
-        strikes: &[
-            (Step("ConfigAppended"), Strike::CutOff),
-            (Step("ConfigAppended"), Strike::KillAfter),
-            (Step("ConfigAppended"), Strike::Pause),
-            (Step("ConfigRolledBack"), Strike::CutOff),
-            (Step("BecameLeader"), Strike::CutOff),
-            (Step("ConfigAppended"), Strike::CutOffLeader),
-        ],
-        heal_ms: &[100, 300, 1_000],
-        every_ms: OFTEN,
-        nodes: &[4, 4, 5, 6],
-        hectic: false,
-    },
+    "members" calm, heal [100, 300, 1_000], every OFTEN, nodes [4, 4, 5, 6];
+        Step("ConfigAppended") => CutOff, Step("ConfigAppended") => KillAfter,
+        Step("ConfigAppended") => Pause, Step("ConfigRolledBack") => CutOff, Step("BecameLeader") => CutOff,
+        Step("ConfigAppended") => CutOffLeader;
     // A leader that is replaced just when it answers reads.
-    Moment {
-        name: "read",
-        strikes: &[
-            (Step("ReadServed"), Strike::Pause),
-            (Step("ReadServed"), Strike::CutOff),
-            (Message("ReadIndexReply"), Strike::Pause),
-            (Step("HandedOver"), Strike::CutOff),
-        ],
-        heal_ms: &[80, 150, 300, 600],
-        every_ms: OFTEN,
-        nodes: &[3, 3, 5],
-        hectic: false,
-    },
+    "read" calm, heal [80, 150, 300, 600], every OFTEN, nodes [3, 3, 5];
+        Step("ReadServed") => Pause, Step("ReadServed") => CutOff, Message("ReadIndexReply") => Pause,
+        Step("HandedOver") => CutOff;
     // A leader that is replaced while it counts on nobody having replaced it.
-    Moment {
-        name: "lease",
-        strikes: &[
-            (Step("ReadServed"), Strike::CutOffLeader),
-            (Step("Committed"), Strike::CutOff),
-            (Step("HandedOver"), Strike::CutOff),
-        ],
-        heal_ms: &[1_000, 2_000],
-        every_ms: &[1_500, 2_500],
-        nodes: &[3, 3, 5],
-        hectic: false,
-    },
+    "lease" calm, heal [1_000, 2_000], every [1_500, 2_500], nodes [3, 3, 5];
+        Step("ReadServed") => CutOffLeader, Step("Committed") => CutOff, Step("HandedOver") => CutOff;
     // A disk that is damaged where something was acknowledged, and leaders that are replaced by whoever is left.
-    Moment {
-        name: "rot",
-        strikes: &[
-            (Message("AppendReply"), Strike::Rot),
-            (Step("Appended"), Strike::Rot),
-            (Step("Committed"), Strike::CutOff),
-            (Step("BecameLeader"), Strike::CutOff),
-            (Step("Recovered"), Strike::CutOffLeader),
-        ],
-        heal_ms: &[150, 400, 1_000],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "wipe",
-        strikes: &[
-            (Message("AppendReply"), Strike::Wipe),
-            (Message("VoteReply"), Strike::Wipe),
-            (Step("Committed"), Strike::CutOff),
-            (Step("BecameLeader"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
-];
+    "rot" calm, heal [150, 400, 1_000], every OFTEN;
+        Message("AppendReply") => Rot, Step("Appended") => Rot, Step("Committed") => CutOff,
+        Step("BecameLeader") => CutOff, Step("Recovered") => CutOffLeader;
+    "wipe" hectic, heal [5, 50, 300], every OFTEN;
+        Message("AppendReply") => Wipe, Message("VoteReply") => Wipe, Step("Committed") => CutOff,
+        Step("BecameLeader") => CutOff;
+};
 
 /// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
 /// packets and fsyncs.

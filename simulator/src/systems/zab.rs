@@ -6,11 +6,10 @@ use perjury_systems::replica::Cluster;
 use perjury_systems::zab::{self, Zab};
 use rand_chacha::ChaCha8Rng;
 
-use super::drawing::Event::{Message, Step};
-use super::drawing::{Budget, Cost, Moment, OFTEN};
+use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
 use super::{Drawing, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Strike, percent, pick};
+use crate::world::{Invariants, percent, pick};
 
 impl Simulated for Zab {
     fn invariants(_: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -81,121 +80,38 @@ const STEPS: &[&str] = &[
     "Recovered",
 ];
 
-const MOMENTS: &[Moment] = &[
+const MOMENTS: &[Moment] = moments! {
     // Votes that are lost with whoever cast them.
-    Moment {
-        name: "vote",
-        strikes: &[
-            (Step("Looking"), Strike::KillAfter),
-            (Step("Elected"), Strike::KillAfter),
-            (Step("Elected"), Strike::CutOff),
-            (Step("Established"), Strike::CutOff),
-        ],
-        heal_ms: &[1, 20, 100],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "vote" hectic, heal [1, 20, 100], every OFTEN;
+        Step("Looking") => KillAfter, Step("Elected") => KillAfter, Step("Elected") => CutOff,
+        Step("Established") => CutOff;
     // Epochs that are agreed to, and forgotten.
-    Moment {
-        name: "discovery",
-        strikes: &[
-            (Message("AckEpoch"), Strike::KillAfter),
-            (Message("AckEpoch"), Strike::CutOff),
-            (Step("EpochAccepted"), Strike::KillAfter),
-            (Step("Discovered"), Strike::CutOff),
-            (Message("NewEpoch"), Strike::CutOff),
-        ],
-        heal_ms: &[1, 20, 100, 200],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "discovery" hectic, heal [1, 20, 100, 200], every OFTEN;
+        Message("AckEpoch") => KillAfter, Message("AckEpoch") => CutOff, Step("EpochAccepted") => KillAfter,
+        Step("Discovered") => CutOff, Message("NewEpoch") => CutOff;
     // Learners and leaders that are lost in the middle of a synchronisation.
-    Moment {
-        name: "sync",
-        strikes: &[
-            (Step("EpochAdopted"), Strike::KillAfter),
-            (Message("AckNewLeader"), Strike::KillAfter),
-            (Message("NewLeader"), Strike::KillAfter),
-            (Message("NewLeader"), Strike::CutOff),
-            (Step("SyncBegun"), Strike::KillAfter),
-            (Step("Appended"), Strike::KillAfter),
-        ],
-        heal_ms: &[1, 20, 100, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "sync" hectic, heal [1, 20, 100, 300], every OFTEN;
+        Step("EpochAdopted") => KillAfter, Message("AckNewLeader") => KillAfter,
+        Message("NewLeader") => KillAfter, Message("NewLeader") => CutOff, Step("SyncBegun") => KillAfter,
+        Step("Appended") => KillAfter;
     // A leader that is cut off as soon as it serves, or with something outstanding.
-    Moment {
-        name: "lead",
-        strikes: &[
-            (Step("Established"), Strike::CutOff),
-            (Step("Proposed"), Strike::CutOff),
-            (Step("Committed"), Strike::CutOff),
-        ],
-        heal_ms: &[60, 150, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: true,
-    },
+    "lead" hectic, heal [60, 150, 300], every OFTEN;
+        Step("Established") => CutOff, Step("Proposed") => CutOff, Step("Committed") => CutOff;
     // What was acknowledged has to survive.
-    Moment {
-        name: "acknowledge",
-        strikes: &[
-            (Step("Settled"), Strike::KillAfter),
-            (Message("Ack"), Strike::KillAfter),
-            (Message("Ack"), Strike::CutOff),
-            (Step("Committed"), Strike::KillAfter),
-        ],
-        heal_ms: &[5, 100, 300],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "truncate",
-        strikes: &[
-            (Step("Truncated"), Strike::KillAfter),
-            (Step("Truncated"), Strike::CutOff),
-            (Step("Proposed"), Strike::CutOff),
-            (Step("Proposed"), Strike::KillAfter),
-        ],
-        heal_ms: &[5, 50, 150],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-    Moment {
-        name: "snapshot",
-        strikes: &[
-            (Step("SnapshotTaken"), Strike::KillAfter),
-            (Step("SnapshotBegun"), Strike::KillAfter),
-            (Step("SnapshotInstalled"), Strike::KillAfter),
-            (Message("Snap"), Strike::CutOff),
-            (Message("Snap"), Strike::KillAfter),
-            (Step("Established"), Strike::CutOff),
-        ],
-        heal_ms: &[5, 50, 150],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
+    "acknowledge" calm, heal [5, 100, 300], every OFTEN;
+        Step("Settled") => KillAfter, Message("Ack") => KillAfter, Message("Ack") => CutOff,
+        Step("Committed") => KillAfter;
+    "truncate" calm, heal [5, 50, 150], every OFTEN;
+        Step("Truncated") => KillAfter, Step("Truncated") => CutOff, Step("Proposed") => CutOff,
+        Step("Proposed") => KillAfter;
+    "snapshot" calm, heal [5, 50, 150], every OFTEN;
+        Step("SnapshotTaken") => KillAfter, Step("SnapshotBegun") => KillAfter,
+        Step("SnapshotInstalled") => KillAfter, Message("Snap") => CutOff, Message("Snap") => KillAfter,
+        Step("Established") => CutOff;
     // A leader that is replaced just when it answers reads.
-    Moment {
-        name: "read",
-        strikes: &[
-            (Message("Synced"), Strike::Pause),
-            (Step("ReadServed"), Strike::Pause),
-            (Step("ReadServed"), Strike::CutOff),
-        ],
-        heal_ms: &[80, 150, 300, 600],
-        every_ms: OFTEN,
-        nodes: &[],
-        hectic: false,
-    },
-];
+    "read" calm, heal [80, 150, 300, 600], every OFTEN;
+        Message("Synced") => Pause, Step("ReadServed") => Pause, Step("ReadServed") => CutOff;
+};
 
 /// Settings that are legal together, and within the timing that the protocol requires: elections take much longer than
 /// packets and fsyncs.

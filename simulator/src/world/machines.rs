@@ -37,7 +37,7 @@ impl<R: Replica, A> World<R, A> {
                 machine.wiped = true;
                 machine.disk.wipe();
                 self.watch.wiped(node);
-                if let Some(turn_log) = &mut self.turn_log {
+                if let Some(turn_log) = &mut self.taps.turn_log {
                     turn_log
                         .cues
                         .push((self.now, LockstepEvent::Wipe { node: Node(node.0) }));
@@ -127,7 +127,7 @@ impl<R: Replica, A> World<R, A> {
     pub(crate) fn obstacle(&self, node: Node) -> Option<String> {
         let machine = self.machine(node);
         match &machine.driver {
-            Some(driver) => driver.replica().obstacle(),
+            Some(driver) => driver.obstacle(),
             None if machine.disk.is_rotten() => Some("it did not start: its log is damaged".to_owned()),
             None => Some("it did not start: its process does not run".to_owned()),
         }
@@ -168,7 +168,7 @@ impl<R: Replica, A> World<R, A> {
                 below(&mut machine.rng, unsynced + 1)
             }
         };
-        if let Some(recording) = &mut self.recording {
+        if let Some(recording) = &mut self.taps.recording {
             let what = ScriptedFaultKind::Crash { keeps: kept };
             recording
                 .mishaps
@@ -198,7 +198,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// The process ends; of what was not durable, so many writes survive.
     fn end_process(&mut self, place: usize, kept: u64) {
-        if let Some(turn_log) = &mut self.turn_log {
+        if let Some(turn_log) = &mut self.taps.turn_log {
             let node = Node(place as u16 + 1);
             turn_log
                 .cues
@@ -245,7 +245,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// A node's disk stands still until `until`.
     pub(crate) fn stall(&mut self, node: Node, until: u64) {
-        if let Some(recording) = &mut self.recording {
+        if let Some(recording) = &mut self.taps.recording {
             let for_ns = until - self.now;
             recording
                 .mishaps
@@ -275,7 +275,7 @@ impl<R: Replica, A> World<R, A> {
     /// A node is killed, a record of its log rots, and it is started again. Says whether there was one that it needs.
     pub(crate) fn rot_disk(&mut self, node: Node) -> bool {
         let ran = self.kill(node, Keep::Prefix).is_some();
-        if ran && let Some(recording) = &mut self.recording {
+        if ran && let Some(recording) = &mut self.taps.recording {
             // The fault is in the plan that goes with the script.
             recording.mishaps.pop();
         }
@@ -287,7 +287,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     fn rot(&mut self, place: usize) -> bool {
-        if let Some(turn_log) = &mut self.turn_log {
+        if let Some(turn_log) = &mut self.taps.turn_log {
             turn_log.obstacle = Some("a record of a log rots");
         }
         let machine = &mut self.machines[place];

@@ -26,11 +26,11 @@ mod weather;
 
 use perjury_nemesis::{Link, Node, Packets, stream};
 use perjury_systems::api::Request;
-use perjury_systems::breach::{Breach, Narration};
 use perjury_systems::context::Output;
 use perjury_systems::driver::Driver;
-use perjury_systems::marks::Marks;
+use perjury_systems::invariants::{Breach, Narration};
 use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
+use perjury_systems::skeleton::marks::Marks;
 use rand_chacha::ChaCha8Rng;
 
 use crate::datum::{Datum, in_words, variant};
@@ -53,7 +53,7 @@ pub use scheduler::Scheduler;
 use slots::Slots;
 pub(crate) use transcript::Transcript;
 pub use transcript::{Line, Topic};
-use triggers::Armed;
+use triggers::Triggers;
 pub use triggers::{Strike, Trigger, TriggerOn};
 use turns::{TurnKind, TurnLog};
 pub use watch::{Invariants, Unwatched};
@@ -76,6 +76,19 @@ pub(crate) struct Traffic {
     pub(crate) lost: u64,
 }
 
+/// Optional records of a run. None of them changes what happens.
+#[derive(Debug, Default)]
+pub(crate) struct Taps {
+    /// The events to be described in full, and their descriptions.
+    pub(crate) transcript: Option<Transcript>,
+    /// The messages between nodes, if somebody wants them.
+    pub(crate) post: Option<Box<Post>>,
+    /// What a script could be made of, if somebody wants it.
+    pub(crate) recording: Option<Recording>,
+    /// What processes can be led through, if somebody wants to.
+    pub(crate) turn_log: Option<TurnLog>,
+}
+
 /// A cluster; `A` is what whoever watches plans besides.
 #[derive(Debug)]
 pub(crate) struct World<R: Replica, A> {
@@ -95,12 +108,7 @@ pub(crate) struct World<R: Replica, A> {
     letters: Slots<R::Message>,
     rng: ChaCha8Rng,
     out: Vec<Output<R>>,
-    triggers: Vec<Armed>,
-    /// Triggers whose time has not come, the next one last; and those that may strike, in order.
-    sleeping: Vec<usize>,
-    watching: Vec<usize>,
-    /// What any trigger waited for since it could strike, each once.
-    watched: Vec<TriggerOn>,
+    pub(crate) triggers: Triggers,
     /// Since the world was last asked.
     pub(crate) notes: Vec<Note>,
     /// What the node that stepped recorded, in this event.
@@ -116,16 +124,9 @@ pub(crate) struct World<R: Replica, A> {
     pub(crate) hash: Rolling,
     /// How many events there were.
     pub(crate) events: u64,
-    /// The events to be described in full, and their descriptions.
-    pub(crate) transcript: Option<Transcript>,
-    /// The messages between nodes, if somebody wants them.
-    pub(crate) post: Option<Box<Post>>,
+    pub(crate) taps: Taps,
     /// The script that says which messages arrive and whose timers go off, if there is one.
     pub(crate) play: Option<Play>,
-    /// What a script could be made of, if somebody wants it.
-    pub(crate) recording: Option<Recording>,
-    /// What processes can be led through, if somebody wants to.
-    pub(crate) turn_log: Option<TurnLog>,
     /// How many messages reached a process.
     pub(crate) delivered: u64,
     /// How many fsyncs were begun.
@@ -162,10 +163,7 @@ impl<R: Replica, A> World<R, A> {
             network: Network::new(count, weather, R::FIFO || weather.connections, seed),
             letters: Slots::default(),
             out: Vec::new(),
-            triggers: Vec::new(),
-            sleeping: Vec::new(),
-            watching: Vec::new(),
-            watched: Vec::new(),
+            triggers: Triggers::default(),
             notes: Vec::new(),
             traces: Vec::new(),
             watch,
@@ -174,11 +172,8 @@ impl<R: Replica, A> World<R, A> {
             view_changed: false,
             hash: Rolling::default(),
             events: 0,
-            transcript: None,
-            post: None,
+            taps: Taps::default(),
             play: None,
-            recording: None,
-            turn_log: None,
             delivered: 0,
             fsyncs: 0,
             cluster,
@@ -294,15 +289,7 @@ impl<R: Replica, A> World<R, A> {
         if !R::FIFO && R::agrees_within(&self.cluster).is_some() {
             self.network.drop_connections();
         }
-        self.sleeping.clear();
-        self.watching.clear();
-        for trigger in 0..self.triggers.len() {
-            let armed = &mut self.triggers[trigger];
-            armed.struck = true;
-            if let Some(node) = armed.struck_node {
-                self.unstrike(trigger, node);
-            }
-        }
+        self.disarm_triggers();
     }
 
     /// Everything is drawn anew from now on.
@@ -400,7 +387,7 @@ impl<R: Replica, A> World<R, A> {
         let machine = &self.machines[place];
         let same = machine.incarnation == life || !self.network.connected;
         let listens = machine.driver.is_some() && same;
-        if let Some(post) = &mut self.post {
+        if let Some(post) = &mut self.taps.post {
             post.arrived(self.now, from, to, listens);
         }
         if !listens {
@@ -415,7 +402,7 @@ impl<R: Replica, A> World<R, A> {
         }
         let from = NodeId(from + 1);
         self.describe(place, Topic::Received(Node(from.0)), |_| in_words(&message));
-        if self.turn_log.is_some() {
+        if self.taps.turn_log.is_some() {
             let (from, name) = (Node(from.0), variant(&message));
             self.cue(place, TurnKind::Message { from, name, nth });
         }
@@ -454,7 +441,7 @@ impl<R: Replica, A> World<R, A> {
     /// Describes what a node does in this event, if that is wanted.
     #[inline]
     fn describe(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
-        if self.transcript.is_some() {
+        if self.taps.transcript.is_some() {
             self.transcribe(|world| Line {
                 event: world.events,
                 at_ns: world.now,
@@ -470,7 +457,7 @@ impl<R: Replica, A> World<R, A> {
     /// The same for a step that a node records.
     #[inline]
     fn describe_step(&mut self, place: usize, step: impl FnOnce() -> (Datum, Option<Narration>)) {
-        if self.transcript.is_some() {
+        if self.taps.transcript.is_some() {
             self.transcribe(|world| {
                 let (step, narration) = step();
                 Line::of_step(world.events, world.now, Node(place as u16 + 1), step, narration)
@@ -483,8 +470,13 @@ impl<R: Replica, A> World<R, A> {
     #[inline(never)]
     fn transcribe(&mut self, line: impl FnOnce(&Self) -> Line) {
         let wanted = |transcript: &Transcript| (transcript.from..transcript.to).contains(&self.events);
-        let line = self.transcript.as_ref().is_some_and(wanted).then(|| line(self));
-        if let Some(transcript) = &mut self.transcript {
+        let line = self
+            .taps
+            .transcript
+            .as_ref()
+            .is_some_and(wanted)
+            .then(|| line(self));
+        if let Some(transcript) = &mut self.taps.transcript {
             transcript.lines.extend(line);
         }
     }

@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
-use perjury_systems::marks::Marks;
 use perjury_systems::replica::{MutantCounts, Replica};
+use perjury_systems::skeleton::marks::Marks;
 use rand_chacha::ChaCha8Rng;
 
 use super::clock::Clock;

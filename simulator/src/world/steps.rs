@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use perjury_nemesis::{Node, stream};
 use perjury_systems::api::Request;
-use perjury_systems::breach::Breach;
 use perjury_systems::context::Output;
 use perjury_systems::driver::{Clocks, Driver};
+use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 
 use super::chance::{MILLION, below, heavy_tailed_of, mixed};
@@ -40,7 +40,7 @@ impl<R: Replica, A> World<R, A> {
         if let Some(play) = &mut self.play {
             play.fired(place);
         }
-        if let Some(recording) = &mut self.recording {
+        if let Some(recording) = &mut self.taps.recording {
             recording.timers.push((now, Node(place as u16 + 1)));
         }
         self.cue(place, TurnKind::Timers);
@@ -120,7 +120,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Work, |_| {
             format!("is asked: {}", in_words(&request.command))
         });
-        if self.turn_log.is_some() {
+        if self.taps.turn_log.is_some() {
             let request = request.clone();
             self.cue(place, TurnKind::Request { ticket, request });
         }
@@ -160,7 +160,7 @@ impl<R: Replica, A> World<R, A> {
         }
         let durable = machine.disk.read();
         if incarnation > 0
-            && let Some(recording) = &mut self.recording
+            && let Some(recording) = &mut self.taps.recording
         {
             recording
                 .mishaps
@@ -202,11 +202,11 @@ impl<R: Replica, A> World<R, A> {
 
     pub(super) fn died<B>(&mut self, place: usize, reason: String) -> Happened<B> {
         self.out.clear();
-        if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn) {
+        if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn) {
             turn.dies = true;
         }
         self.kill_at(place, Keep::Prefix);
-        if let Some(recording) = &mut self.recording {
+        if let Some(recording) = &mut self.taps.recording {
             recording.mishaps.pop();
         }
         self.machines[place].dead = true;
@@ -237,7 +237,7 @@ impl<R: Replica, A> World<R, A> {
         } else {
             Keep::Prefix
         };
-        let watched = self.watches();
+        let watched = self.triggers.watches(self.now);
         for output in &mut out {
             if doom == Some(carried_out) {
                 alive = false;
@@ -284,12 +284,12 @@ impl<R: Replica, A> World<R, A> {
             alive = false;
         }
         if !alive {
-            if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn) {
+            if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn) {
                 turn.done = Some(carried_out);
             }
             self.kill_at(place, keep);
             if doom.is_none()
-                && let Some(recording) = &mut self.recording
+                && let Some(recording) = &mut self.taps.recording
             {
                 // The trigger strikes again.
                 recording.mishaps.pop();
@@ -313,7 +313,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// Takes down that a node is about to do something, if somebody wants to know.
     pub(super) fn cue(&mut self, place: usize, what: TurnKind) {
-        if let Some(turn_log) = &mut self.turn_log {
+        if let Some(turn_log) = &mut self.taps.turn_log {
             let turn = Turn {
                 node: Node(place as u16 + 1),
                 clocks: self.machines[place].clock.read(self.now),
@@ -328,7 +328,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// Takes down what it wants done.
     fn cued(&mut self, place: usize) {
-        if let Some(turn) = self.turn_log.as_mut().and_then(TurnLog::last_turn)
+        if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn)
             && let Some(driver) = &self.machines[place].driver
         {
             turn.effect = effect(&self.out, driver.replica());
@@ -399,7 +399,7 @@ impl<R: Replica, A> World<R, A> {
             }
             Output::Trace(trace) => {
                 self.hash.mix(&trace);
-                if let Some(post) = &mut self.post
+                if let Some(post) = &mut self.taps.post
                     && let Some(seen) = R::observation(&trace)
                 {
                     post.observations.push((self.now, Node(place as u16 + 1), seen));
@@ -420,7 +420,7 @@ impl<R: Replica, A> World<R, A> {
             Some(play) => play.send(self.now, place, target, variant(&message)),
             None => self.network.send(self.now, place, target),
         };
-        let nth = match &mut self.recording {
+        let nth = match &mut self.taps.recording {
             Some(recording) => recording.sent(place, target, variant(&message), arrivals),
             None => 0,
         };
@@ -431,7 +431,7 @@ impl<R: Replica, A> World<R, A> {
         };
         self.describe(place, topic(Node(to.0)), |_| in_words(&message));
         let (from, to) = (place as u16, target as u16);
-        if let Some(post) = &mut self.post {
+        if let Some(post) = &mut self.taps.post {
             post.sent(self.now, from, to, &message, arrivals, self.network.held_back);
         }
         self.plan_disconnected();
@@ -463,7 +463,7 @@ impl<R: Replica, A> World<R, A> {
         let Some(lsn) = machine.disk.begin_sync() else {
             return;
         };
-        if let Some(post) = &mut self.post {
+        if let Some(post) = &mut self.taps.post {
             post.syncs.push((self.now, Node(place as u16 + 1)));
         }
         let weather = if self.calm { &self.calmed } else { &self.weather };

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use perjury_nemesis::Node;
-use perjury_systems::breach::Narration;
+use perjury_systems::invariants::Narration;
 
 use crate::datum::Datum;
 

@@ -165,17 +165,17 @@ impl Doing {
 
 /// A trigger with how often its event was seen.
 #[derive(Clone, Debug)]
-pub(crate) struct Armed {
-    pub(crate) trigger: Trigger,
-    pub(crate) armed_at: u64,
+struct Armed {
+    trigger: Trigger,
+    armed_at: u64,
     seen: u32,
-    pub(crate) struck: bool,
+    struck: bool,
     /// Whom it struck, until it is healed.
-    pub(crate) struck_node: Option<Node>,
+    struck_node: Option<Node>,
 }
 
 impl Armed {
-    pub(crate) fn new(trigger: Trigger, armed_at: u64) -> Self {
+    fn new(trigger: Trigger, armed_at: u64) -> Self {
         Armed {
             trigger,
             armed_at,
@@ -197,35 +197,42 @@ impl Armed {
     }
 }
 
-impl<R: Replica, A> World<R, A> {
+/// The triggers of a run.
+#[derive(Debug, Default)]
+pub(crate) struct Triggers {
+    armed: Vec<Armed>,
+    /// Those whose time has not come, the next one last; and those that may strike, in order.
+    sleeping: Vec<usize>,
+    watching: Vec<usize>,
+    /// What any trigger waited for since it could strike, each once.
+    watched: Vec<TriggerOn>,
+}
+
+impl Triggers {
     /// Arms triggers; their times count from now.
-    pub(crate) fn arm(&mut self, triggers: &[Trigger]) {
-        let now = self.now;
-        let first = self.triggers.len();
-        self.triggers.extend(
+    pub(crate) fn arm(&mut self, now: u64, triggers: &[Trigger]) {
+        let first = self.armed.len();
+        self.armed.extend(
             triggers
                 .iter()
                 .map(|one| Armed::new(one.clone(), now + one.after_ms * MILLISECOND)),
         );
-        self.sleeping.extend(first..self.triggers.len());
+        self.sleeping.extend(first..self.armed.len());
         // The first to be armed is the last, to be taken first.
-        let armed_at = |place: &usize| std::cmp::Reverse((self.triggers[*place].armed_at, *place));
+        let armed_at = |place: &usize| std::cmp::Reverse((self.armed[*place].armed_at, *place));
         self.sleeping.sort_by_key(armed_at);
     }
 
     /// Lets triggers whose time has come watch. Says whether any does.
-    pub(super) fn watches(&mut self) -> bool {
+    pub(super) fn watches(&mut self, now: u64) -> bool {
         let before = self.watching.len();
-        while let Some(place) = self
-            .sleeping
-            .pop_if(|place| self.triggers[*place].armed_at <= self.now)
-        {
+        while let Some(place) = self.sleeping.pop_if(|place| self.armed[*place].armed_at <= now) {
             self.watching.push(place);
         }
         if self.watching.len() != before {
             self.watching.sort_unstable();
             for place in &self.watching {
-                let on = &self.triggers[*place].trigger.on;
+                let on = &self.armed[*place].trigger.on;
                 if !self.watched.contains(on) {
                     self.watched.push(on.clone());
                 }
@@ -234,27 +241,45 @@ impl<R: Replica, A> World<R, A> {
         !self.watching.is_empty()
     }
 
-    pub(super) fn strikes(&mut self, node: Node, output: &Output<R>) -> Option<(usize, Strike)> {
-        let now = self.now;
-        let doing = Doing::of(output)?;
+    /// The first trigger that strikes when a node does this; it watches no more.
+    fn take_striking(&mut self, now: u64, node: Node, doing: Doing) -> Option<usize> {
         // Most of what nodes do, nobody waits for.
         if !self.watched.iter().any(|on| on.is(doing)) {
             return None;
         }
-        let triggers = &mut self.triggers;
+        let triggers = &mut self.armed;
         let first = self
             .watching
             .iter()
             .position(|place| triggers[*place].strikes(now, node, doing))?;
-        let struck = self.watching.remove(first);
-        let Trigger { strike, heal_ms, .. } = self.triggers[struck].trigger;
+        Some(self.watching.remove(first))
+    }
+}
+
+impl<R: Replica, A> World<R, A> {
+    /// No trigger strikes any more, and what they broke is healed.
+    pub(super) fn disarm_triggers(&mut self) {
+        self.triggers.sleeping.clear();
+        self.triggers.watching.clear();
+        for trigger in 0..self.triggers.armed.len() {
+            if let Some(node) = self.triggers.armed[trigger].struck_node {
+                self.unstrike(trigger, node);
+            }
+        }
+    }
+
+    pub(super) fn strikes(&mut self, node: Node, output: &Output<R>) -> Option<(usize, Strike)> {
+        let now = self.now;
+        let doing = Doing::of(output)?;
+        let struck = self.triggers.take_striking(now, node, doing)?;
+        let Trigger { strike, heal_ms, .. } = self.triggers.armed[struck].trigger;
         let node = match strike {
             Strike::CutOffLeader => self.leader().map_or(node, |(leader, _)| leader),
             _ => node,
         };
-        self.triggers[struck].struck_node = Some(node);
+        self.triggers.armed[struck].struck_node = Some(node);
         self.describe(usize::from(node.0) - 1, Topic::Fault, |world| {
-            format!("is struck: {}", world.triggers[struck].trigger)
+            format!("is struck: {}", world.triggers.armed[struck].trigger)
         });
         self.notes.push(Note::Struck {
             trigger: struck,
@@ -273,7 +298,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// The links that a trigger cuts when it strikes this node.
     fn links_cut_by(&self, trigger: usize, node: Node) -> Vec<Link> {
-        let beside = &self.triggers[trigger].trigger.beside;
+        let beside = &self.triggers.armed[trigger].trigger.beside;
         let inside = |one: &Node| *one == node || beside.contains(one);
         let side: Vec<Node> = self.nodes().filter(inside).collect();
         let outside = |link: &Link| !(inside(&link.from) && inside(&link.to));
@@ -284,7 +309,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     pub(super) fn cut_off(&mut self, trigger: usize) {
-        let Some(node) = self.triggers[trigger].struck_node else {
+        let Some(node) = self.triggers.armed[trigger].struck_node else {
             return;
         };
         for link in self.links_cut_by(trigger, node) {
@@ -293,10 +318,10 @@ impl<R: Replica, A> World<R, A> {
     }
 
     pub(super) fn unstrike(&mut self, trigger: usize, node: Node) {
-        if self.triggers[trigger].struck_node.take().is_none() {
+        if self.triggers.armed[trigger].struck_node.take().is_none() {
             return;
         }
-        match self.triggers[trigger].trigger.strike {
+        match self.triggers.armed[trigger].trigger.strike {
             Strike::KillBefore | Strike::KillAfter | Strike::Wipe => self.start(node, 0),
             Strike::FailSync | Strike::FillDisk => {
                 let disk = &mut self.machine_mut(node).disk;

@@ -25,24 +25,20 @@ pub struct TurnLog {
 
 /// One thing that happens.
 #[derive(Debug)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum LockstepEvent {
     /// A node does something.
     Turn(Turn),
     /// A node's process is killed, if it runs; of the writes that were not durable, the first so many survive.
     Kill {
-        /// Whose.
         node: Node,
         /// How many writes.
         keeps: u64,
     },
     /// The disk of a node that does not run is emptied.
-    Wipe {
-        /// Whose.
-        node: Node,
-    },
+    Wipe { node: Node },
     /// The runner is told something.
     Input {
-        /// What.
         input: Input,
         /// Whether it is the answer of a node.
         replied: bool,

@@ -1,7 +1,7 @@
 //! Invariants: what must hold after every step of every node.
 
-use perjury_systems::breach::Breach;
-pub use perjury_systems::breach::Invariants;
+use perjury_systems::invariants::Breach;
+pub use perjury_systems::invariants::Invariants;
 use perjury_systems::replica::{Lsn, NodeId, Replica};
 
 /// No invariants.

@@ -12,7 +12,7 @@ use super::types::{Because, Message, Record, Refusal, Steps, Trace, Tx};
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::{NodeId, RequestId};
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// What a client wants done, at once or not at all.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::narration::list;
 use super::types::{Trace, Tx};
 use super::{Commit, State};
-use crate::breach::{self, Breach, Judge};
+use crate::invariants::{self, Breach, Judge};
 use crate::replica::{Lsn, NodeId};
 
 /// C-I1: all participants that settle a transaction settle it alike (BHG §7.2, AC1).
@@ -246,7 +246,7 @@ impl Judge<Trace> for Facts {
     }
 }
 
-impl breach::Invariants<Commit> for Facts {
+impl invariants::Invariants<Commit> for Facts {
     fn observe(&mut self, node: NodeId, _: &Commit, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
         traces.iter().try_for_each(|trace| {
             self.take(node, trace)?;

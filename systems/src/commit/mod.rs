@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::{Judge, Narration};
 use crate::context::Context;
+use crate::invariants::{Judge, Narration};
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
@@ -125,7 +125,6 @@ pub struct Commit {
     planned: Option<Duration>,
     /// Records since the last snapshot.
     records: u64,
-    halted: Option<Arc<str>>,
 }
 
 impl Replica for Commit {
@@ -168,13 +167,6 @@ impl Replica for Commit {
     }
 
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
-        if let Some(reason) = &self.halted {
-            if let Event::Request { id, .. } = event {
-                let reason = format!("this node refuses to run: {reason}");
-                self.answer(id, Err(requests::unavailable(None, &reason)), cx);
-            }
-            return;
-        }
         match event {
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Request { id, request } => self.request(id, request, cx),

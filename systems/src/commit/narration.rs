@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use super::types::{Because, Refusal, Trace};
-use crate::breach::Narration;
+use crate::invariants::Narration;
 
 /// A step as a story tells it; none for bookkeeping.
 pub(super) fn narrate(trace: &Trace) -> Option<Narration> {

@@ -9,7 +9,7 @@ use super::work::work;
 use super::{Commit, Cx};
 use crate::api::{MicroOp, Value};
 use crate::replica::NodeId;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 impl Commit {
     /// What it means to prepare these parts.

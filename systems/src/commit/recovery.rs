@@ -37,7 +37,6 @@ impl Commit {
             readers: Vec::new(),
             planned: None,
             records: 0,
-            halted: halted.map(Into::into),
         };
         cx.trace(Trace::Recovered {
             in_doubt: node.state.open_branches().map(|(tx, _)| tx).collect(),
@@ -50,6 +49,7 @@ impl Commit {
                 .collect(),
         });
         if let Some(reason) = halted {
+            cx.halt(reason);
             let reason = reason.to_owned();
             cx.trace(Trace::Halted { reason });
             return node;

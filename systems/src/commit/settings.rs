@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
-use crate::settings::{Setting, refuse_unknown, setting, settings, shared};
+use crate::skeleton::settings::{Setting, refuse_unknown, setting, settings, shared};
 
 /// How a transaction comes to one outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn options_that_do_not_go_together_are_refused() {
-        crate::settings::assert_refused(
+        crate::skeleton::settings::assert_refused(
             Settings::parse,
             &[
                 ("termination=wait", "presume=nothing"),

@@ -7,7 +7,7 @@ use super::types::{Message, Record, Steps, Trace, Tx};
 use super::{Commit, Cx, Settings};
 use crate::api::MicroOp;
 use crate::replica::NodeId;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// The pause before somebody is told or asked again: twice the last one, up to half of the time that a request may wait. Who is
 /// down for long would otherwise be sent everything that was decided meanwhile, again and again.

@@ -86,10 +86,10 @@ pub enum Kind {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// The coordinator asks a participant to vote.
     Prepare {
-        /// The transaction.
         tx: Tx,
         /// Every transaction before this one is over.
         floor: Tx,
@@ -100,69 +100,42 @@ pub enum Message {
     },
     /// The participant votes yes, and says what it read.
     Yes {
-        /// The transaction.
         tx: Tx,
         /// For each part what was read, or nil.
         read: Vec<Value>,
     },
     /// The participant votes no.
-    No {
-        /// The transaction.
-        tx: Tx,
-        /// Why.
-        why: Refusal,
-    },
+    No { tx: Tx, why: Refusal },
     /// It is decided: do it.
-    Commit {
-        /// The transaction.
-        tx: Tx,
-    },
+    Commit { tx: Tx },
     /// It is decided: take it back.
     Abort {
-        /// The transaction.
         tx: Tx,
         /// What the participant was to do, where that is a service that may never have heard of it; nothing otherwise.
         parts: Vec<MicroOp>,
     },
     /// 3PC: all voted yes.
-    PreCommit {
-        /// The transaction.
-        tx: Tx,
-    },
+    PreCommit { tx: Tx },
     /// 3PC: the transaction is about to be aborted by those who can reach each other.
-    PreAbort {
-        /// The transaction.
-        tx: Tx,
-    },
+    PreAbort { tx: Tx },
     /// The participant did as was decided, durably.
-    Done {
-        /// The transaction.
-        tx: Tx,
-    },
+    Done { tx: Tx },
     /// A producer tells of an event.
     Publish {
-        /// The event.
         tx: Tx,
         /// Who has to do what.
         steps: Steps,
     },
     /// The broker has the event.
-    Published {
-        /// The event.
-        tx: Tx,
-    },
+    Published { tx: Tx },
     /// A producer tells of an event that may not happen.
     Half {
-        /// The event.
         tx: Tx,
         /// Who would have to do what.
         steps: Steps,
     },
     /// The broker has that.
-    Kept {
-        /// The event.
-        tx: Tx,
-    },
+    Kept { tx: Tx },
     /// Producers are to take no new orders, and to say when their events are published.
     Close {
         /// The time that this is asked.
@@ -179,13 +152,9 @@ pub enum Message {
         round: u64,
     },
     /// A participant that voted yes and heard no more asks what was decided.
-    Ask {
-        /// The transaction.
-        tx: Tx,
-    },
+    Ask { tx: Tx },
     /// A participant that voted yes does not know the outcome either.
     Uncertain {
-        /// The transaction.
         tx: Tx,
         /// How far it is.
         stage: Stage,
@@ -262,28 +231,25 @@ pub struct Logged {
 
 /// What the write-ahead log holds. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
     /// The coordinator started for this time.
     Life(u64),
     /// The coordinator is about to ask for votes.
     Begun {
-        /// The transaction.
         tx: Tx,
         /// Whom it asks, for what.
         branches: Steps,
     },
     /// The coordinator decided.
     Decided {
-        /// The transaction.
         tx: Tx,
-        /// What.
         commit: bool,
         /// Who has to know.
         branches: Steps,
     },
     /// A saga begins, or is so far.
     Saga {
-        /// The transaction.
         tx: Tx,
         /// Its steps, and how far it is.
         saga: Saga,
@@ -304,7 +270,6 @@ pub enum Record {
     ),
     /// The broker keeps an event that may not happen.
     Half {
-        /// The event.
         tx: Tx,
         /// Who would have to do what.
         steps: Steps,
@@ -316,7 +281,6 @@ pub enum Record {
     ),
     /// A participant is about to vote yes.
     Prepared {
-        /// The transaction.
         tx: Tx,
         /// Every transaction before this one is over.
         floor: Tx,
@@ -325,14 +289,12 @@ pub enum Record {
     },
     /// 3PC: a participant is as far as this.
     Moved {
-        /// The transaction.
         tx: Tx,
         /// How far.
         stage: Stage,
     },
     /// A participant knows the outcome, or makes sure that it will never vote yes.
     Settled {
-        /// The transaction.
         tx: Tx,
         /// Whether it commits.
         commit: bool,
@@ -377,6 +339,7 @@ pub enum Because {
 
 /// What is worth recording of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started.
     Recovered {
@@ -392,115 +355,52 @@ pub enum Trace {
     },
     /// The coordinator asks for votes, or the broker has an event to deliver.
     Began {
-        /// The transaction.
         tx: Tx,
         /// Whom it asks.
         participants: Vec<NodeId>,
     },
     /// A participant voted yes: what it prepared is held until it knows the outcome.
     Prepared {
-        /// The transaction.
         tx: Tx,
         /// The rows that it holds.
         rows: Vec<Key>,
     },
     /// A participant voted no.
-    Refused {
-        /// The transaction.
-        tx: Tx,
-        /// Why.
-        why: Refusal,
-    },
+    Refused { tx: Tx, why: Refusal },
     /// The coordinator counted a vote of yes.
-    VoteCounted {
-        /// The transaction.
-        tx: Tx,
-        /// Whose.
-        participant: NodeId,
-    },
+    VoteCounted { tx: Tx, participant: NodeId },
     /// The coordinator decided.
-    Decided {
-        /// The transaction.
-        tx: Tx,
-        /// What.
-        commit: bool,
-        /// Why.
-        because: Because,
-    },
+    Decided { tx: Tx, commit: bool, because: Because },
     /// 3PC: a participant knows that all voted yes.
-    PreCommitted {
-        /// The transaction.
-        tx: Tx,
-    },
+    PreCommitted { tx: Tx },
     /// 3PC: a participant will not help to commit any more.
-    PreAborted {
-        /// The transaction.
-        tx: Tx,
-    },
+    PreAborted { tx: Tx },
     /// TCC: a participant froze what the transaction needs.
-    Tried {
-        /// The transaction.
-        tx: Tx,
-        /// The rows.
-        rows: Vec<Key>,
-    },
+    Tried { tx: Tx, rows: Vec<Key> },
     /// TCC: a participant spent what it had frozen, and did the rest.
-    Confirmed {
-        /// The transaction.
-        tx: Tx,
-    },
+    Confirmed { tx: Tx },
     /// TCC: a participant let go of what it had frozen.
-    Cancelled {
-        /// The transaction.
-        tx: Tx,
-    },
+    Cancelled { tx: Tx },
     /// Saga: a participant did its step.
-    Executed {
-        /// The transaction.
-        tx: Tx,
-        /// The rows.
-        rows: Vec<Key>,
-    },
+    Executed { tx: Tx, rows: Vec<Key> },
     /// Saga: a participant took its step back.
-    Compensated {
-        /// The transaction.
-        tx: Tx,
-    },
+    Compensated { tx: Tx },
     /// A participant did what it had prepared.
-    Committed {
-        /// The transaction.
-        tx: Tx,
-    },
+    Committed { tx: Tx },
     /// A participant took back what it had prepared.
-    Aborted {
-        /// The transaction.
-        tx: Tx,
-    },
+    Aborted { tx: Tx },
     /// A participant makes sure that it will never vote yes on what it has not voted on.
-    Barred {
-        /// The transaction.
-        tx: Tx,
-    },
+    Barred { tx: Tx },
     /// A participant voted yes, and has heard no more for so long that it asks.
-    InDoubt {
-        /// The transaction.
-        tx: Tx,
-    },
+    InDoubt { tx: Tx },
     /// A participant that was in doubt knows the outcome.
     Resolved {
-        /// The transaction.
         tx: Tx,
         /// How long its rows were held, in milliseconds.
         held_ms: u64,
     },
     /// Every participant has done as was decided: the coordinator forgets the transaction.
-    Forgotten {
-        /// The transaction.
-        tx: Tx,
-    },
+    Forgotten { tx: Tx },
     /// The node refuses to go on.
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Halted { reason: String },
 }

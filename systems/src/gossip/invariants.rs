@@ -26,7 +26,7 @@ use super::members::Admission;
 use super::types::Trace;
 use super::{Gossip, Settings};
 use crate::api::{Tag, Value};
-use crate::breach::{self, Breach, Judge};
+use crate::invariants::{self, Breach, Judge};
 use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
 
@@ -316,7 +316,7 @@ fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
     Ok(())
 }
 
-impl breach::Invariants<Gossip> for Invariants {
+impl invariants::Invariants<Gossip> for Invariants {
     fn observe(
         &mut self,
         node: NodeId,

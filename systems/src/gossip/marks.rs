@@ -1,6 +1,6 @@
 //! What a campaign against the store should reach.
 
-use crate::marks::marks;
+use crate::skeleton::marks::marks;
 
 marks! {
     OlderIgnored = "older-ignored": "a node was told something older than what it holds",

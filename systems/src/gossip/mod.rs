@@ -21,13 +21,13 @@ use std::time::Duration;
 use rand::RngExt as _;
 
 use crate::api::{Command, Failure, Reply, Request, Response, Tag, Value};
-use crate::breach::Judge;
 use crate::context::Context;
-use crate::marks::Marks;
+use crate::invariants::Judge;
 use crate::observation::{Health, Observation};
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role, Status,
 };
+use crate::skeleton::marks::Marks;
 
 mod compare;
 mod detect;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::detect::DOUBTED_PER_PERIOD;
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings};
+use crate::skeleton::settings::{setting, settings};
 
 /// Time that nodes have to agree beyond what their comparisons need.
 const AT_LEAST: Duration = Duration::from_secs(1);
@@ -129,6 +129,6 @@ mod tests {
             ("fanout=0", "1 to 64"),
             ("exchange=both", "push-pull"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

@@ -64,6 +64,7 @@ pub struct Update {
 
 /// What nodes say to each other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// Have you heard?
     Rumours {
@@ -79,7 +80,6 @@ pub enum Message {
     Digest {
         /// Of which keys.
         span: Span,
-        /// Their versions.
         known: Versions,
         /// Tell me only what is newer at yours, and do not ask for what is newer at mine.
         pull: bool,
@@ -92,15 +92,11 @@ pub enum Message {
         wanted: Vec<Arc<str>>,
     },
     /// This is what I hold.
-    Entries {
-        /// What.
-        entries: Vec<(Arc<str>, Entry)>,
-    },
+    Entries { entries: Vec<(Arc<str>, Entry)> },
     /// An operator asked the sender to admit the receiver.
     Meet {
         /// Matches the answer to this attempt.
         nonce: u64,
-        /// The sender's roster.
         roster: Box<Roster>,
     },
     /// The answer to `Meet`.
@@ -109,12 +105,10 @@ pub enum Message {
         nonce: u64,
         /// False if the attempt named an outdated admission.
         admitted: bool,
-        /// The sender's roster.
         roster: Box<Roster>,
     },
     /// The sender's roster, which differs from the receiver's or may.
     Members {
-        /// The roster.
         roster: Box<Roster>,
         /// Whether the sender wants the receiver's in return.
         pull: bool,
@@ -134,7 +128,6 @@ pub enum Message {
     ProbeFor {
         /// That of the sender's own probe.
         nonce: u64,
-        /// The member.
         target: NodeId,
     },
     /// The answer to `Probe`.
@@ -154,15 +147,9 @@ pub enum Message {
         about: Vec<(NodeId, Health)>,
     },
     /// The answer to `Ping`.
-    Pong {
-        /// The gossip section.
-        about: Vec<(NodeId, Health)>,
-    },
+    Pong { about: Vec<(NodeId, Health)> },
     /// A majority suspects this node.
-    Failed {
-        /// The node.
-        node: NodeId,
-    },
+    Failed { node: NodeId },
 }
 
 /// What the write-ahead log holds.
@@ -198,6 +185,7 @@ pub enum Timer {
 
 /// What a node records of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// It started.
     Recovered {
@@ -210,9 +198,7 @@ pub enum Trace {
     Held {
         /// The position of the record.
         at: Lsn,
-        /// The key.
         key: Arc<str>,
-        /// The version.
         tag: Tag,
         /// A hash of its value.
         value: u64,
@@ -223,7 +209,6 @@ pub enum Trace {
     },
     /// It kept its own version of a key instead of another one.
     Ignored {
-        /// The key.
         key: Arc<str>,
         /// The version that it was sent.
         tag: Tag,
@@ -239,16 +224,13 @@ pub enum Trace {
     Compared,
     /// A rumour is told no more.
     Cooled {
-        /// The key.
         key: Arc<str>,
-        /// The version.
         tag: Tag,
         /// How many had known it already.
         knew: u32,
     },
     /// Another node asked for what is newer here.
     Asked {
-        /// Who.
         peer: NodeId,
         /// For how many keys.
         wanted: u64,
@@ -256,15 +238,9 @@ pub enum Trace {
         sent: u64,
     },
     /// A removal is forgotten.
-    Forgot {
-        /// The key.
-        key: Arc<str>,
-        /// The removal.
-        tag: Tag,
-    },
+    Forgot { key: Arc<str>, tag: Tag },
     /// Its roster changed.
     Listed {
-        /// The member.
         peer: NodeId,
         /// What the roster says of it now.
         admission: Admission,
@@ -275,17 +251,9 @@ pub enum Trace {
         epoch: u64,
     },
     /// It raised its incarnation.
-    Incarnated {
-        /// The new one.
-        incarnation: u32,
-    },
+    Incarnated { incarnation: u32 },
     /// It learned a newer incarnation of a member.
-    Learned {
-        /// The member.
-        peer: NodeId,
-        /// The incarnation.
-        incarnation: u32,
-    },
+    Learned { peer: NodeId, incarnation: u32 },
     /// It sent a gossip section while it suspected somebody.
     Reported {
         /// Members that it suspects.
@@ -294,13 +262,9 @@ pub enum Trace {
         named: u64,
     },
     /// A node did not answer in time.
-    Suspected {
-        /// The node.
-        peer: NodeId,
-    },
+    Suspected { peer: NodeId },
     /// It found that a node has failed.
     Failed {
-        /// The node.
         peer: NodeId,
         /// Whether it does not answer here.
         suspected: bool,
@@ -312,13 +276,7 @@ pub enum Trace {
         told: u64,
     },
     /// It takes a node for dead.
-    Believed {
-        /// The node.
-        peer: NodeId,
-    },
+    Believed { peer: NodeId },
     /// It no longer suspects a node or takes it for dead.
-    TakenBack {
-        /// The node.
-        peer: NodeId,
-    },
+    TakenBack { peer: NodeId },
 }

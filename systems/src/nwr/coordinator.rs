@@ -464,7 +464,6 @@ impl Nwr {
 
     /// Asks again those that are silent, keeps for them what they miss, and gives up what takes too long.
     pub(super) fn retry(&mut self, cx: &mut Cx) {
-        self.retrying = false;
         let tickets: Vec<Ticket> = self.operations.keys().copied().collect();
         for ticket in tickets {
             let Some(operation) = self.operations.get(&ticket) else {

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use super::marks::Place;
 use super::types::{Disk, Message, Record, Trace, View};
 use super::{Cx, Nwr};
-use crate::identity::registration_quorum;
 use crate::replica::NodeId;
+use crate::skeleton::identity::registration_quorum;
 
 /// Asking to be known.
 #[derive(Clone, Debug, Default)]

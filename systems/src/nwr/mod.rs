@@ -14,17 +14,18 @@
 //! A node that lost its disk must not answer for what it acknowledged and forgot: it is told by the others that they know
 //! another disk of it, and comes back by a change of the ring that brings it what it has to hold.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::Judge;
 use crate::context::Context;
-use crate::marks::Marks;
+use crate::invariants::Judge;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
 use crate::ring::Ring;
+use crate::skeleton::Loopback;
+use crate::skeleton::marks::Marks;
 
 mod answers;
 mod coordinator;
@@ -98,11 +99,7 @@ pub struct Nwr {
     /// Keys of which it was told to hold what may be older than a removal that it forgot.
     doubts: BTreeMap<Arc<str>, Doubt>,
     steward: Steward,
-    durable: Lsn,
-    /// Messages to itself, each with what must be durable first.
-    loopback: VecDeque<(Lsn, Message)>,
-    retrying: bool,
-    changing: bool,
+    loopback: Loopback<Message>,
     /// How many writes this incarnation counted in version vectors, and the last version of each key among them: the next
     /// one has to include it, since it counts on.
     acted: u64,
@@ -166,7 +163,7 @@ impl Replica for Nwr {
             Event::Timer(Timer::Retry) => self.retry(cx),
             Event::Timer(Timer::Repair) => self.repair(cx),
             Event::Timer(Timer::Change) => self.go_on(cx),
-            Event::Durable(lsn) => self.durable = self.durable.max(lsn),
+            Event::Durable(_) => {}
         }
         self.settle(cx);
     }
@@ -297,19 +294,14 @@ impl Nwr {
 
     /// What a step leaves to be done: messages to itself whose time has come, timers, a snapshot.
     fn settle(&mut self, cx: &mut Cx) {
-        let me = self.me;
-        while let Some(place) = self.loopback.iter().position(|(after, _)| *after <= self.durable) {
-            if let Some((_, message)) = self.loopback.remove(place) {
-                self.receive(me, message, cx);
-            }
+        while let Some(message) = self.loopback.pop_ready(cx) {
+            self.receive(self.me, message, cx);
         }
-        if !self.retrying && !self.operations.is_empty() {
-            self.retrying = true;
-            cx.arm(Timer::Retry, self.settings.retry);
+        if !self.operations.is_empty() {
+            cx.ensure_armed(Timer::Retry, self.settings.retry);
         }
-        if !self.changing && self.has_change() {
-            self.changing = true;
-            cx.arm(Timer::Change, CHANGE_EVERY);
+        if self.has_change() {
+            cx.ensure_armed(Timer::Change, CHANGE_EVERY);
         }
         if self.settings.snapshot_every > 0 && self.records >= self.settings.snapshot_every {
             self.take_snapshot(cx);
@@ -318,21 +310,13 @@ impl Nwr {
 
     /// Sends a message once everything written so far is durable, to itself as well.
     fn send(&mut self, to: NodeId, message: Message, cx: &mut Cx) {
-        if to == self.me {
-            self.loopback.push_back((cx.written(), message));
-        } else {
-            cx.send(to, message);
-        }
+        self.loopback.send(to, message, cx);
     }
 
     /// Sends a message that depends on nothing durable, to itself as well. None that holds a view: whoever makes views
     /// would make another one under the same epoch, if it forgot this one.
     fn send_now(&mut self, to: NodeId, message: Message, cx: &mut Cx) {
-        if to == self.me {
-            self.loopback.push_back((Lsn(0), message));
-        } else {
-            cx.send_now(to, message);
-        }
+        self.loopback.send_now(to, message, cx);
     }
 
     fn append(&mut self, record: Record, cx: &mut Cx) -> Lsn {

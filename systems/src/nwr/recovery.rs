@@ -13,6 +13,7 @@ use super::{Cx, Nwr, mutants};
 use crate::digest::digest;
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
 use crate::ring::Ring;
+use crate::skeleton::Loopback;
 
 /// What a snapshot holds.
 #[derive(Serialize, Deserialize)]
@@ -63,10 +64,7 @@ impl Nwr {
             forgets: nonce,
             doubts: Default::default(),
             steward: Default::default(),
-            durable: durable.end,
-            loopback: Default::default(),
-            retrying: false,
-            changing: false,
+            loopback: Loopback::new(me),
             acted: 0,
             own: Default::default(),
             compared: 0,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::replica::ConfigError;
 use crate::ring::Shape;
-use crate::settings::{Setting, TypedSetting, number, setting, settings};
+use crate::skeleton::settings::{Setting, TypedSetting, number, setting, settings};
 
 /// How versions are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,6 +125,6 @@ mod tests {
             ("n=5,r=6", "1 to n"),
             ("token-bits=65", "4 to 64"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

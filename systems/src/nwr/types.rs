@@ -92,6 +92,7 @@ impl View {
 
 /// What nodes say to each other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// What do you hold of this key?
     Ask {
@@ -99,7 +100,6 @@ pub enum Message {
         ticket: Ticket,
         /// Under which view it is asked.
         epoch: Epoch,
-        /// The key.
         key: Arc<str>,
     },
     /// This.
@@ -121,9 +121,7 @@ pub enum Message {
         ticket: Ticket,
         /// Under which view.
         epoch: Epoch,
-        /// The key.
         key: Arc<str>,
-        /// What.
         cell: Cell,
         /// Under which view it was chosen.
         chosen: Epoch,
@@ -145,16 +143,13 @@ pub enum Message {
     Refused {
         /// Names the operation.
         ticket: Ticket,
-        /// The refuser's view.
         view: View,
     },
     /// What was kept for you.
     Hint {
         /// Names the hint.
         ticket: Ticket,
-        /// The key.
         key: Arc<str>,
-        /// What.
         cell: Cell,
     },
     /// A hint arrived.
@@ -163,17 +158,11 @@ pub enum Message {
         ticket: Ticket,
     },
     /// All replicas hold this removal.
-    Removed {
-        /// The key.
-        key: Arc<str>,
-        /// The removal.
-        tag: Tag,
-    },
+    Removed { key: Arc<str>, tag: Tag },
     /// I was told of a version that may be older than a removal which I have forgotten: do you hold one now?
     Doubt {
         /// Under which view.
         epoch: Epoch,
-        /// The key.
         key: Arc<str>,
         /// When it is asked: how often the sender has forgotten anything.
         forgets: u64,
@@ -182,7 +171,6 @@ pub enum Message {
     Sure {
         /// Under which view.
         epoch: Epoch,
-        /// The key.
         key: Arc<str>,
         /// When it was asked.
         forgets: u64,
@@ -195,7 +183,6 @@ pub enum Message {
     Change {
         /// Names the request.
         ticket: Ticket,
-        /// How.
         change: Reconfigure,
     },
     /// What came of it.
@@ -206,15 +193,9 @@ pub enum Message {
         refused: Option<String>,
     },
     /// I lost what I held: let me in again.
-    Renew {
-        /// The new disk.
-        disk: Disk,
-    },
+    Renew { disk: Disk },
     /// I hold all that I have to under this view.
-    Synced {
-        /// The view's.
-        epoch: Epoch,
-    },
+    Synced { epoch: Epoch },
     /// What do you hold that I have to, after this key?
     Pull {
         /// Under which view.
@@ -237,7 +218,6 @@ pub enum Message {
     },
     /// Is this my first disk?
     Hello {
-        /// The disk.
         disk: Disk,
         /// It holds all that it has to: know me by it from now on.
         again: bool,
@@ -255,16 +235,13 @@ pub enum Message {
     Tree {
         /// Under which view.
         epoch: Epoch,
-        /// Where.
         at: u8,
-        /// The hashes there.
         hashes: Vec<u64>,
     },
     /// What is held in a leaf of the tree.
     Leaf {
         /// Under which view.
         epoch: Epoch,
-        /// Which leaf.
         leaf: u8,
         /// All keys there.
         cells: Vec<(Arc<str>, Cell)>,
@@ -275,6 +252,7 @@ pub enum Message {
 
 /// What the write-ahead log holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
     /// This disk.
     Identity(Identity),
@@ -282,7 +260,6 @@ pub enum Record {
     View(View),
     /// What is held of a key.
     Cell {
-        /// The key.
         key: Arc<str>,
         /// All of it; nothing forgets it.
         cell: Cell,
@@ -295,18 +272,14 @@ pub enum Record {
     Hint {
         /// For whom.
         node: NodeId,
-        /// The key.
         key: Arc<str>,
-        /// What.
         cell: Cell,
     },
     /// It arrived, and is kept no longer.
     HandedOver {
         /// For whom it was kept.
         node: NodeId,
-        /// The key.
         key: Arc<str>,
-        /// What.
         cell: Cell,
     },
 }
@@ -346,10 +319,10 @@ pub enum Kind {
 
 /// What a node records of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// It started.
     Recovered {
-        /// Its view's epoch.
         epoch: Epoch,
         /// How many keys it holds.
         keys: u64,
@@ -358,20 +331,15 @@ pub enum Trace {
     },
     /// It took a client's operation.
     Began {
-        /// The request.
         id: RequestId,
-        /// The key.
         key: Arc<str>,
         /// What it does.
         kind: Kind,
     },
     /// It chose a version for a write.
     Tagged {
-        /// The request.
         id: RequestId,
-        /// The key.
         key: Arc<str>,
-        /// The version.
         tag: Tag,
         /// The versions that it takes the place of, where they may stand side by side.
         replaces: Vec<Tag>,
@@ -380,33 +348,24 @@ pub enum Trace {
     Wrote {
         /// The position of the record.
         at: Lsn,
-        /// The key.
         key: Arc<str>,
         /// All versions, each with a hash of its value.
         versions: Vec<(Tag, u64)>,
     },
     /// A replica's answer was counted for a write.
     Counted {
-        /// The request.
         id: RequestId,
-        /// The key.
         key: Arc<str>,
-        /// The version written.
         tag: Tag,
-        /// The replica.
         replica: NodeId,
     },
     /// An operation succeeded.
     Done {
-        /// The request.
         id: RequestId,
-        /// The key.
         key: Arc<str>,
         /// What it did.
         kind: Kind,
-        /// The ring's epoch.
         epoch: Epoch,
-        /// The key's replicas.
         of: Vec<NodeId>,
         /// Those that it had before, while the ring changes.
         before: Vec<NodeId>,
@@ -421,71 +380,42 @@ pub enum Trace {
     },
     /// An operation was given up.
     GaveUp {
-        /// The request.
         id: RequestId,
         /// How many replicas stored it, if any may have.
         stored: Option<u16>,
     },
     /// A reader brings a replica up to date.
-    Repaired {
-        /// The key.
-        key: Arc<str>,
-        /// The replica.
-        replica: NodeId,
-    },
+    Repaired { key: Arc<str>, replica: NodeId },
     /// Something is kept for a replica that is silent.
     Hinted {
         /// The position up to which the log has to be durable for it to be kept.
         at: Lsn,
-        /// The key.
         key: Arc<str>,
-        /// The replica.
         replica: NodeId,
         /// The newest version of what is kept.
         tag: Option<Tag>,
     },
     /// What was kept was handed over.
     HandedOver {
-        /// The key.
         key: Arc<str>,
-        /// The replica.
         replica: NodeId,
         /// The newest version of what was kept.
         tag: Option<Tag>,
     },
     /// Another replica holds other versions in this leaf of the tree.
-    Differed {
-        /// The replica.
-        peer: NodeId,
-        /// The leaf.
-        leaf: u8,
-    },
+    Differed { peer: NodeId, leaf: u8 },
     /// A key that was removed is forgotten.
-    Forgot {
-        /// The key.
-        key: Arc<str>,
-        /// The removal.
-        tag: Tag,
-    },
+    Forgot { key: Arc<str>, tag: Tag },
     /// It knows of another view, with where it places some keys under it.
     Adopted {
-        /// The view.
         view: View,
         /// The replicas of some keys under it, by the node's own ring.
         sample: Vec<Vec<NodeId>>,
     },
     /// A replica served a request of another view than its own.
-    ServedOther {
-        /// The request's.
-        epoch: Epoch,
-        /// Its own.
-        mine: Epoch,
-    },
+    ServedOther { epoch: Epoch, mine: Epoch },
     /// It holds all that it has to under a view.
-    CaughtUp {
-        /// The view's epoch.
-        epoch: Epoch,
-    },
+    CaughtUp { epoch: Epoch },
     /// Its disk is not the one that others know.
     Amnesiac,
 }

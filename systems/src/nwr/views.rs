@@ -269,7 +269,6 @@ impl Nwr {
 
     /// The change timer.
     pub(super) fn go_on(&mut self, cx: &mut Cx) {
-        self.changing = false;
         if self.is_registering() {
             self.ask_to_be_known(cx);
         }

@@ -13,9 +13,9 @@ use super::marks::Place as Mark;
 use super::settings::WINDOW_CHECKPOINTS;
 use super::types::{Checkpoint, Message, Record, Seq, Trace};
 use super::{Cx, Pbft};
-use crate::chunks::{Chunk, Incoming, Taken};
 use crate::machine::{Machine, Stored};
 use crate::replica::NodeId;
+use crate::snapshot_transfer::{Chunk, Incoming, Taken};
 
 /// A checkpoint with its encoded state.
 #[derive(Clone, Debug)]

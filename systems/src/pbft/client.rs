@@ -71,7 +71,6 @@ impl Pbft {
         match command {
             Command::Reconfigure(_) => Some(invalid("the members of this cluster do not change")),
             Command::Transfer { .. } => Some(invalid("a primary is only replaced if it fails")),
-            _ if self.halted.is_some() => self.halted.map(unavailable),
             _ if !self.start_is_durable => Some(unavailable("the node is starting")),
             _ if !self.hears_quorum() => Some(unavailable("too few nodes are in reach")),
             _ if self.calls.len() >= MAX_CALLS => Some(unavailable("too many requests are waiting")),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Pbft;
 use super::crypto::Digest;
 use super::types::{Seq, Timestamp, Trace, Vote};
-use crate::breach::{Breach, Invariants, Judge};
+use crate::invariants::{Breach, Invariants, Judge};
 use crate::node_map::NodeMap;
 use crate::replica::{Cluster, Lsn, NodeId};
 

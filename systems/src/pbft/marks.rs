@@ -1,6 +1,6 @@
 //! Places in the protocol's code that a campaign should reach.
 
-use crate::marks::marks;
+use crate::skeleton::marks::marks;
 
 marks! {
     SecondRefused = "second-proposal-refused": "a backup refuses a second proposal for a sequence number in one view",

@@ -13,15 +13,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::breach::Judge;
-use crate::chunks::Chunk;
 use crate::context::Context;
+use crate::invariants::Judge;
 use crate::machine::Machine;
-use crate::marks::Marks;
 use crate::node_map::NodeMap;
 use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status, not_started,
+    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
 };
+use crate::skeleton::marks::Marks;
+use crate::snapshot_transfer::Chunk;
 use crate::traitor::Forger;
 
 mod checkpoints;
@@ -82,7 +82,6 @@ pub struct Pbft {
     peers: NodeMap<Peer>,
     /// Heartbeats since the start. Time-outs count these, so that a node that was frozen does not blame the primary.
     ticks: u64,
-    halted: Option<&'static str>,
 
     view: View,
     /// False between the view-change message for `view` and its new-view message.
@@ -155,7 +154,6 @@ impl Replica for Pbft {
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
         match event {
             Event::Request { id, request } => self.call(id, request, cx),
-            _ if self.halted.is_some() => {}
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Timer(Timer::Tick) => self.tick(cx),
             Event::Durable(lsn) => {
@@ -195,12 +193,12 @@ impl Replica for Pbft {
 
     fn obstacle(&self) -> Option<String> {
         let (view, next) = (self.view, self.executed + 1);
-        match self.halted {
-            Some(reason) => Some(not_started(reason)),
-            None if !self.hears_quorum() => Some(format!("it hears fewer than {} nodes", self.quorum)),
-            None if !self.active => Some(format!("it waits for view {view} to begin")),
-            None if self.pending.is_empty() => None,
-            None => Some(format!("it waits for seq {next} to commit in view {view}")),
+        if !self.hears_quorum() {
+            Some(format!("it hears fewer than {} nodes", self.quorum))
+        } else if !self.active {
+            Some(format!("it waits for view {view} to begin"))
+        } else {
+            (!self.pending.is_empty()).then(|| format!("it waits for seq {next} to commit in view {view}"))
         }
     }
 

@@ -25,7 +25,6 @@ impl Pbft {
                 .map(|node| (*node, Default::default()))
                 .collect(),
             ticks: 0,
-            halted: None,
             view: 0,
             active: true,
             new_view: None,
@@ -49,7 +48,7 @@ impl Pbft {
         };
         match pbft.replay(durable) {
             Ok(()) => pbft.resume(cx),
-            Err(reason) => pbft.halted = Some(reason),
+            Err(reason) => cx.halt(reason),
         }
         pbft
     }

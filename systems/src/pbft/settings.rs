@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::types::Seq;
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings, shared};
+use crate::skeleton::settings::{setting, settings, shared};
 
 /// Checkpoint intervals between the water marks.
 pub(super) const WINDOW_CHECKPOINTS: u64 = 3;
@@ -65,6 +65,6 @@ mod tests {
             ("snapshot-every=0", "1 to 1000000"),
             ("heartbeat-ms=200", "four times heartbeat-ms"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

@@ -107,25 +107,14 @@ pub struct Progress {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// A client's request, to all replicas.
     Request(Authenticated),
     /// A replica's answer to a client.
-    Reply {
-        /// The request's timestamp.
-        timestamp: Timestamp,
-        /// Its result.
-        outcome: Outcome,
-    },
+    Reply { timestamp: Timestamp, outcome: Outcome },
     /// The primary's proposal, which counts as its prepare.
-    PrePrepare {
-        /// The view.
-        view: View,
-        /// The sequence number.
-        seq: Seq,
-        /// The requests.
-        batch: Batch,
-    },
+    PrePrepare { view: View, seq: Seq, batch: Batch },
     /// The sender has accepted a proposal.
     Prepare(Vote),
     /// The sender knows that a quorum has accepted it.
@@ -143,33 +132,20 @@ pub enum Message {
     /// The sender knows that these batches are committed.
     Decided(Vec<(Seq, Digest)>),
     /// A request for a committed batch of which the sender has only the digest.
-    FetchBatch {
-        /// The sequence number.
-        seq: Seq,
-        /// The batch's digest.
-        digest: Digest,
-    },
+    FetchBatch { seq: Seq, digest: Digest },
     /// The answer to it.
-    Batch {
-        /// The sequence number.
-        seq: Seq,
-        /// The requests.
-        batch: Batch,
-    },
+    Batch { seq: Seq, batch: Batch },
     /// A request for a chunk of a checkpoint.
     FetchState {
-        /// The sequence number.
         seq: Seq,
         /// The first byte that is wanted.
         offset: u64,
     },
     /// The answer to it.
     State {
-        /// The sequence number.
         seq: Seq,
         /// Where the chunk begins.
         offset: u64,
-        /// Its bytes.
         data: Vec<u8>,
         /// Whether it is the last one.
         done: bool,
@@ -202,10 +178,10 @@ pub enum Timer {
 
 /// A step that invariants, triggers and stories see.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started from its last checkpoint.
     Recovered {
-        /// The sequence number.
         seq: Seq,
         /// A hash of the state after it.
         hash: u64,
@@ -216,18 +192,13 @@ pub enum Trace {
     Prepared(Vote),
     /// A request took effect.
     Applied {
-        /// The sequence number.
         seq: Seq,
-        /// Its client.
         client: NodeId,
-        /// Its timestamp.
         timestamp: Timestamp,
     },
     /// A batch was executed.
     Executed {
-        /// The sequence number.
         seq: Seq,
-        /// The batch's digest.
         digest: Digest,
         /// A hash of the state after it.
         hash: u64,
@@ -238,25 +209,13 @@ pub enum Trace {
         for_view: View,
     },
     /// The replica entered a view.
-    EnteredView {
-        /// The view.
-        view: View,
-        /// Its primary.
-        primary: NodeId,
-    },
+    EnteredView { view: View, primary: NodeId },
     /// The replica took or fetched a checkpoint.
-    Checkpointed {
-        /// The sequence number.
-        seq: Seq,
-    },
+    Checkpointed { seq: Seq },
     /// A checkpoint became stable, and the log up to it was discarded.
-    Stable {
-        /// The sequence number.
-        seq: Seq,
-    },
+    Stable { seq: Seq },
     /// A fetched checkpoint replaced the replica's state.
     StateInstalled {
-        /// The sequence number.
         seq: Seq,
         /// A hash of the state after it.
         hash: u64,

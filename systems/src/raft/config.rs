@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::types::Index;
-use crate::identity::Disk;
 use crate::replica::NodeId;
+use crate::skeleton::identity::Disk;
 
 /// Who votes and who only receives the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

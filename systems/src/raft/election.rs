@@ -11,8 +11,8 @@ use super::rules::Rules;
 use super::rules::durability::Gate;
 use super::types::{HardState, Message, Payload, Position, Record, Term, Timer, Trace};
 use super::{Cx, Leader, Raft, State};
-use crate::identity::Disk;
 use crate::replica::{Lsn, NodeId};
+use crate::skeleton::identity::Disk;
 
 /// The answers that a candidate has got, by voter: how many granted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

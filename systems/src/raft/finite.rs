@@ -52,8 +52,7 @@ impl Raft {
             requests.reads,
             requests.reads_ready,
             requests.tickets()
-        )?;
-        write!(out, "|{:?}", self.halted)
+        )
     }
 
     fn write_role(&self, durable: Lsn, out: &mut dyn fmt::Write) -> fmt::Result {

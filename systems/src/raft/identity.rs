@@ -1,11 +1,11 @@
-//! Which disk a node has, and whether it may vote with it ([`crate::identity`]).
+//! Which disk a node has, and whether it may vote with it ([`crate::skeleton::identity`]).
 //!
 //! A candidate names the disk that it expects, so that a node which does not know its latest configuration can judge
 //! all the same.
 
 use super::types::{Message, Record, Timer, Trace};
 use super::{Cx, Raft};
-use crate::identity::{Disk, Registers, Standing};
+use crate::skeleton::identity::{Disk, Registers, Standing};
 
 impl Registers for Raft {
     const RETRY: Timer = Timer::Register;

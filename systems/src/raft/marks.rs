@@ -1,6 +1,6 @@
 //! What a campaign against Raft should reach.
 
-use crate::marks::marks;
+use crate::skeleton::marks::marks;
 
 marks! {
     SplitVote = "split-vote": "a candidate's election ended without a leader, and it campaigned again",

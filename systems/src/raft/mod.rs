@@ -8,16 +8,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::Judge;
-use crate::chunks::Incoming;
 use crate::context::Context;
-use crate::identity::{Identity, Registers, Registration};
+use crate::invariants::Judge;
 use crate::machine::Machine;
-use crate::marks::Marks;
 use crate::node_map::NodeMap;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
 };
+use crate::skeleton::identity::{Identity, Registers, Registration};
+use crate::skeleton::marks::Marks;
+use crate::snapshot_transfer::Incoming;
 
 mod apply;
 pub mod config;
@@ -93,7 +93,6 @@ pub struct Raft {
     /// The slow state machine is at work.
     applying: bool,
     requests: Requests,
-    halted: Option<Arc<str>>,
 }
 
 use log::Log;
@@ -196,13 +195,12 @@ impl Replica for Raft {
     }
 
     fn obstacle(&self) -> Option<String> {
-        match (&self.halted, &self.state) {
-            (Some(reason), _) => Some(crate::replica::not_started(reason)),
-            (None, State::PreCandidate(tally) | State::Candidate(tally)) => Some(self.lacks_votes(tally)),
-            (None, State::Follower) if !self.configs.latest().is_voter(self.me) => {
+        match &self.state {
+            State::PreCandidate(tally) | State::Candidate(tally) => Some(self.lacks_votes(tally)),
+            State::Follower if !self.configs.latest().is_voter(self.me) => {
                 Some("it is no voter, and hears no leader".to_owned())
             }
-            (None, State::Follower) if self.leader.is_none() && !self.has_a_vote() => {
+            State::Follower if self.leader.is_none() && !self.has_a_vote() => {
                 Some("it has no vote until the others know its disk".to_owned())
             }
             _ => None,
@@ -210,13 +208,6 @@ impl Replica for Raft {
     }
 
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
-        if let Some(reason) = &self.halted {
-            if let Event::Request { id, .. } = event {
-                let reason = format!("this node refuses to run: {reason}");
-                self.answer(id, Err(self.unavailable(&reason)), cx);
-            }
-            return;
-        }
         match event {
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Request { id, request } => self.request(id, request, cx),
@@ -357,11 +348,6 @@ impl Raft {
             State::Follower if config.learners.contains(&self.me) => Role::Learner,
             State::Follower => Role::Outsider,
         }
-    }
-
-    /// Why the node refuses to run, if it does.
-    pub fn halted(&self) -> Option<&str> {
-        self.halted.as_deref()
     }
 
     /// The node's term.

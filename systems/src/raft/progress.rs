@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::types::{Index, Position};
-use crate::identity::Disk;
+use crate::skeleton::identity::Disk;
 
 /// How a follower is being fed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -311,9 +311,7 @@ impl Raft {
             && self.agreed(self.configs.latest(), |_, voters| voters / 2 + 1, recent)
     }
 
-    pub(super) fn arm_sweep(&mut self, cx: &mut Cx) {
-        if !std::mem::replace(&mut self.requests.sweeping, true) {
-            cx.arm(Timer::Sweep, self.settings.election_timeout);
-        }
+    pub(super) fn arm_sweep(&self, cx: &mut Cx) {
+        cx.ensure_armed(Timer::Sweep, self.settings.election_timeout);
     }
 }

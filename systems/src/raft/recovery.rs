@@ -8,8 +8,8 @@ use super::snapshots::Contents;
 use super::types::{Entry, HardState, Record, Trace};
 use super::{Cx, Raft, State, mutants};
 use crate::digest::digest;
-use crate::identity::{Identity, Registers};
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
+use crate::skeleton::identity::{Identity, Registers};
 
 use super::settings::Settings;
 
@@ -44,7 +44,6 @@ impl Raft {
             last_at_tick: Default::default(),
             applying: false,
             requests: Requests::new(nonce),
-            halted: None,
         };
         let found = raft.replay(durable, cx);
         raft.last_at_tick = raft.log.last();
@@ -54,7 +53,7 @@ impl Raft {
             applied: raft.machine.applied(),
             hash: raft.machine.hash(),
         });
-        if raft.halted.is_some() {
+        if cx.halted.is_some() {
             return raft;
         }
         raft.start_identity(found, cx);
@@ -146,7 +145,7 @@ impl Raft {
     }
 
     fn halt(&mut self, reason: &str, cx: &mut Cx) {
-        self.halted = Some(reason.into());
+        cx.halt(reason);
         cx.trace(Trace::Halted {
             reason: reason.to_owned(),
         });

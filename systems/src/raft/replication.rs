@@ -7,8 +7,8 @@ use super::rules::durability::{Gate, Removal};
 use super::rules::replication::Splice;
 use super::types::{Appended, Entry, Index, Message, Payload, Position, Record, Term, Timer, Trace};
 use super::{Cx, Raft, State};
-use crate::identity::Disk;
 use crate::replica::NodeId;
+use crate::skeleton::identity::Disk;
 
 impl Raft {
     /// Adds an entry to the leader's log and sends it out, in parallel with writing it (thesis §10.2.1).

@@ -29,8 +29,6 @@ pub(crate) struct Requests {
     pub(crate) reads: BTreeMap<u64, LocalRead>,
     /// A read may be ready to be answered.
     pub(crate) reads_ready: bool,
-    /// The sweep timer is running.
-    pub(crate) sweeping: bool,
     /// It refuses all writes; only a planted mistake sets this.
     read_only: bool,
     tickets: u64,
@@ -163,7 +161,6 @@ impl Raft {
 
     /// Gives up on requests that waited too long: the outcome of a write is not known; a read has none.
     pub(super) fn sweep(&mut self, cx: &mut Cx) {
-        self.requests.sweeping = false;
         let now = cx.now;
         let late = self
             .requests

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings, shared};
+use crate::skeleton::settings::{setting, settings, shared};
 
 /// How linearizable reads are confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +104,6 @@ mod tests {
             ("heartbeat-ms=200", "twice heartbeat-ms"),
             ("reads=lease,prevote=off", "prevote=on"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

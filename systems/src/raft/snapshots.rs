@@ -7,10 +7,10 @@ use super::marks::Place;
 use super::progress::{Feed, Image};
 use super::types::{Message, Position, Record, Term, Trace};
 use super::{Cx, Raft, State};
-use crate::chunks::{Chunk, Incoming, Taken};
-use crate::identity::Disk;
 use crate::machine::{Machine, Stored};
 use crate::replica::NodeId;
+use crate::skeleton::identity::Disk;
+use crate::snapshot_transfer::{Chunk, Incoming, Taken};
 
 /// What a snapshot's bytes say.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

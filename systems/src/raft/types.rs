@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::config::Config;
 use crate::api::{Request, Session};
-use crate::identity::{Disk, Identity};
 use crate::machine::Place;
 use crate::replica::{NodeId, RequestId};
+use crate::skeleton::identity::{Disk, Identity};
 
 /// A term: at most one leader each.
 pub type Term = u64;
@@ -44,7 +44,7 @@ pub enum Payload {
 }
 
 /// A payload with its hash.
-pub type Sealed = crate::sealed::Sealed<Payload>;
+pub type Sealed = crate::hashed::Sealed<Payload>;
 
 impl From<Payload> for Arc<Sealed> {
     fn from(payload: Payload) -> Self {
@@ -86,12 +86,12 @@ impl Entry {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// Would you vote for me in this term? Changes nothing at the one who is asked (thesis §9.6).
     PreVote {
         /// The term that the sender would campaign in; it has not taken it on.
         term: Term,
-        /// Its last entry.
         last: Position,
         /// The disk by which its configuration knows the receiver.
         disk: Option<Disk>,
@@ -105,9 +105,7 @@ pub enum Message {
     },
     /// RequestVote (paper, figure 2).
     Vote {
-        /// The candidate's term.
         term: Term,
-        /// Its last entry.
         last: Position,
         /// The leader asked for this election: do not refuse because it is alive (thesis §4.2.3).
         transfer: bool,
@@ -116,18 +114,15 @@ pub enum Message {
     },
     /// The answer.
     VoteReply {
-        /// The voter's term.
         term: Term,
         /// Whether it voted for the candidate.
         granted: bool,
     },
     /// AppendEntries (paper, figure 2); a heartbeat if it has no entries.
     Append {
-        /// The leader's term.
         term: Term,
         /// What stands right before the entries.
         prev: Position,
-        /// The entries.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
@@ -136,26 +131,22 @@ pub enum Message {
     },
     /// The answer.
     AppendReply {
-        /// The follower's term.
         term: Term,
         /// The round that is answered.
         round: u64,
         /// What came of it.
         outcome: Appended,
-        /// The follower's disk.
         disk: Disk,
         /// Whether the follower may use its vote with that disk.
         votes: bool,
     },
     /// InstallSnapshot (paper, figure 13): one chunk.
     Snapshot {
-        /// The leader's term.
         term: Term,
         /// The last entry that the snapshot covers.
         last: Position,
         /// Where the chunk begins, in bytes.
         offset: u64,
-        /// The chunk.
         data: Vec<u8>,
         /// Whether it is the last one.
         done: bool,
@@ -164,9 +155,7 @@ pub enum Message {
     },
     /// The answer.
     SnapshotReply {
-        /// The follower's term.
         term: Term,
-        /// The snapshot.
         last: Position,
         /// The byte that it wants next.
         offset: u64,
@@ -174,40 +163,29 @@ pub enum Message {
         done: bool,
         /// The round that is answered.
         round: u64,
-        /// The follower's disk.
         disk: Disk,
         /// Whether the follower may use its vote with that disk.
         votes: bool,
     },
     /// Campaign now: the leader hands over (thesis §3.10).
-    TimeoutNow {
-        /// The leader's term.
-        term: Term,
-    },
+    TimeoutNow { term: Term },
     /// A follower asks for a read index on behalf of a client (thesis §6.4).
     ReadIndex {
-        /// The follower's term.
         term: Term,
         /// Names the request; the answer repeats it.
         ticket: u64,
     },
     /// The answer.
     ReadIndexReply {
-        /// The leader's term.
         term: Term,
-        /// The request.
         ticket: u64,
         /// Apply up to here, then read.
         index: Index,
     },
     /// An empty disk asks to be known as this node's.
-    Register {
-        /// The disk.
-        disk: Disk,
-    },
+    Register { disk: Disk },
     /// The answer.
     RegisterReply {
-        /// The disk.
         disk: Disk,
         /// No other disk was known as that node's before.
         first: bool,
@@ -302,12 +280,12 @@ pub enum Timer {
 
 /// What is worth recording of a step: for logs, triggers, marks and invariants.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started.
     Recovered {
         /// The last entry that was durable.
         last: Position,
-        /// The durable term.
         term: Term,
         /// The state at which it starts: position of the snapshot, or 0.
         applied: Index,
@@ -315,25 +293,16 @@ pub enum Trace {
         hash: u64,
     },
     /// The node refuses to go on.
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Halted { reason: String },
     /// It took on a later term.
-    TermChanged {
-        /// The term.
-        term: Term,
-    },
+    TermChanged { term: Term },
     /// It began to ask whether it could win.
     PreCampaigned {
         /// The term that it would campaign in.
         term: Term,
     },
     /// It became a candidate.
-    Campaigned {
-        /// The term.
-        term: Term,
-    },
+    Campaigned { term: Term },
     /// It voted.
     Voted {
         /// In which term.
@@ -342,17 +311,9 @@ pub enum Trace {
         candidate: NodeId,
     },
     /// A candidate counted a voter's grant.
-    VoteCounted {
-        /// The candidate's term.
-        term: Term,
-        /// The voter.
-        voter: NodeId,
-    },
+    VoteCounted { term: Term, voter: NodeId },
     /// It won an election.
-    BecameLeader {
-        /// The term.
-        term: Term,
-    },
+    BecameLeader { term: Term },
     /// It led and does no longer.
     SteppedDown {
         /// The term that it led.
@@ -360,9 +321,7 @@ pub enum Trace {
     },
     /// Entries were added.
     Appended {
-        /// The first place.
         first: Index,
-        /// The last place.
         last: Index,
         /// The term of the last.
         term: Term,
@@ -378,14 +337,12 @@ pub enum Trace {
         index: Index,
         /// The term of the entry there.
         entry_term: Term,
-        /// The node's term.
         term: Term,
         /// Whether the node counted replicas, as a leader, or was told.
         counted: bool,
     },
     /// An entry was applied.
     Applied {
-        /// Which.
         at: Position,
         /// A hash of the entry.
         digest: u64,
@@ -412,7 +369,6 @@ pub enum Trace {
     },
     /// A configuration came into force because it was appended.
     ConfigAppended {
-        /// Where.
         index: Index,
         /// Those who vote.
         voters: BTreeSet<NodeId>,
@@ -427,36 +383,19 @@ pub enum Trace {
         index: Index,
     },
     /// A client asked for a read.
-    ReadInvoked {
-        /// The request.
-        id: RequestId,
-    },
+    ReadInvoked { id: RequestId },
     /// A read was answered.
     ReadServed {
-        /// The request.
         id: RequestId,
         /// Everything up to here was applied.
         index: Index,
     },
     /// A client's command was appended.
-    Proposed {
-        /// The request.
-        id: RequestId,
-        /// Its entry.
-        at: Position,
-    },
+    Proposed { id: RequestId, at: Position },
     /// A write was answered as done.
-    Acked {
-        /// The request.
-        id: RequestId,
-        /// The entry's place.
-        index: Index,
-    },
+    Acked { id: RequestId, index: Index },
     /// The leader told another node to campaign.
-    HandedOver {
-        /// To whom.
-        to: NodeId,
-    },
+    HandedOver { to: NodeId },
     /// The disk is empty, and another one is known as this node's: it must not vote.
     Amnesiac,
 }

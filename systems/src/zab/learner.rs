@@ -10,7 +10,7 @@ use super::snapshots::Incoming;
 use super::types::{Epoch, Message, Record, Shared, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// How far a learner has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,6 +1,6 @@
 //! What a campaign against ZAB should reach.
 
-use crate::marks::marks;
+use crate::skeleton::marks::marks;
 
 marks! {
     LaterRound = "later-round": "a node took on a later round of election and forgot the votes of its own",

@@ -12,12 +12,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::breach::Judge;
 use crate::context::Context;
-use crate::marks::Marks;
+use crate::invariants::Judge;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
+use crate::skeleton::marks::Marks;
 
 mod apply;
 mod broadcast;
@@ -90,7 +90,6 @@ pub struct Zab {
     /// The slow state machine is at work.
     applying: bool,
     requests: Requests,
-    halted: Option<Arc<str>>,
 }
 
 /// What a node is at the moment.
@@ -137,16 +136,15 @@ impl Replica for Zab {
     }
 
     fn obstacle(&self) -> Option<String> {
-        match (&self.halted, &self.state) {
-            (Some(reason), _) => Some(crate::replica::not_started(reason)),
-            (None, State::Looking(_)) => Some(format!(
+        match &self.state {
+            State::Looking(_) => Some(format!(
                 "it votes for {} to lead, and no quorum does",
                 self.vote.leader
             )),
-            (None, State::Following(following)) if following.step != LearnerStage::Serving => {
+            State::Following(following) if following.step != LearnerStage::Serving => {
                 Some(format!("it waits for what {} has to tell it", following.leader))
             }
-            (None, State::Leading(leading)) if leading.phase != Phase::Broadcast => {
+            State::Leading(leading) if leading.phase != Phase::Broadcast => {
                 Some("it was elected, and no quorum follows it".to_owned())
             }
             _ => None,
@@ -154,13 +152,6 @@ impl Replica for Zab {
     }
 
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
-        if let Some(reason) = &self.halted {
-            if let Event::Request { id, .. } = event {
-                let reason = format!("this node refuses to run: {reason}");
-                self.answer(id, Err(self.unavailable(&reason)), cx);
-            }
-            return;
-        }
         match event {
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Request { id, request } => self.request(id, request, cx),
@@ -171,9 +162,6 @@ impl Replica for Zab {
     }
 
     fn disconnected(&mut self, peer: NodeId, cx: &mut Cx) {
-        if self.halted.is_some() {
-            return;
-        }
         match &mut self.state {
             State::Looking(_) => self.tell_vote(peer, cx),
             State::Following(following) if following.leader == peer => {
@@ -352,11 +340,6 @@ impl Zab {
     /// Whether it answers clients.
     fn serves(&self) -> bool {
         self.leader().is_some()
-    }
-
-    /// Why the node refuses to run, if it does.
-    pub fn halted(&self) -> Option<&str> {
-        self.halted.as_deref()
     }
 
     /// Who votes.

@@ -43,8 +43,7 @@ pub(super) struct PendingSync {
 
 impl Zab {
     pub(super) fn read(&mut self, id: RequestId, request: Request, cx: &mut Cx) {
-        let has_state =
-            self.halted.is_none() && self.machine.applied() > Zxid::default() && self.machine.is_whole();
+        let has_state = self.machine.applied() > Zxid::default() && self.machine.is_whole();
         if !(self.serves() || (self.settings.read_only && has_state)) {
             self.answer(id, Err(self.unavailable(NOT_SERVING)), cx);
             return;

@@ -1,7 +1,6 @@
 //! Starting from what was durable.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use rand::Rng;
 
@@ -42,7 +41,6 @@ impl Zab {
             closed: BTreeMap::new(),
             applying: false,
             requests: Requests::new(nonce),
-            halted: None,
             settings: settings.into(),
         };
         zab.replay(durable, cx);
@@ -53,7 +51,7 @@ impl Zab {
             hash: zab.machine.hash(),
             whole_from: zab.machine.whole_from(),
         });
-        if zab.halted.is_none() {
+        if cx.halted.is_none() {
             zab.look("it starts", cx);
         }
         zab
@@ -107,7 +105,7 @@ impl Zab {
     }
 
     fn halt(&mut self, reason: &str, cx: &mut Cx) {
-        self.halted = Some(Arc::from(reason));
+        cx.halt(reason);
         cx.trace(Trace::Halted {
             reason: reason.to_owned(),
         });

@@ -41,7 +41,6 @@ pub(super) struct Requests {
     pub(super) writes: BTreeMap<u64, Waiting>,
     /// By ticket.
     pub(super) reads: BTreeMap<u64, LocalRead>,
-    sweeping: bool,
     tickets: u64,
 }
 
@@ -194,15 +193,12 @@ impl Zab {
         }
     }
 
-    pub(super) fn arm_sweep(&mut self, cx: &mut Cx) {
-        if !std::mem::replace(&mut self.requests.sweeping, true) {
-            cx.arm(Timer::Sweep, self.settings.request_timeout / 4);
-        }
+    pub(super) fn arm_sweep(&self, cx: &mut Cx) {
+        cx.ensure_armed(Timer::Sweep, self.settings.request_timeout / 4);
     }
 
     /// Gives up on requests that waited too long.
     pub(super) fn sweep(&mut self, cx: &mut Cx) {
-        self.requests.sweeping = false;
         let now = cx.now;
         let late = |deadline: &Duration| *deadline <= now;
         let writes = self

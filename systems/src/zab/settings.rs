@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings, shared};
+use crate::skeleton::settings::{setting, settings, shared};
 
 /// Who says whom to elect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +105,6 @@ mod tests {
             ("tick-ms=200", "twice tick-ms"),
             ("notify-longest-ms=5", "notify-ms"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

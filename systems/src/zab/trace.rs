@@ -10,12 +10,12 @@ use crate::replica::{NodeId, RequestId};
 
 /// What is worth recording of a step: for logs, triggers, marks and invariants.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started.
     Recovered {
         /// The last transaction that was durable.
         last: Zxid,
-        /// The durable epochs.
         epochs: Epochs,
         /// The snapshot at which it starts.
         applied: Zxid,
@@ -25,31 +25,21 @@ pub enum Trace {
         whole_from: Zxid,
     },
     /// The node refuses to go on.
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Halted { reason: String },
     /// It began to look for a leader.
     Looking {
-        /// The election round.
         round: u64,
         /// The vote that it began with.
         vote: Vote,
     },
     /// It took on a later round of election.
     RoundAdopted {
-        /// The round.
         round: u64,
         /// What it has itself.
         vote: Vote,
     },
     /// It voted.
-    Voted {
-        /// The round.
-        round: u64,
-        /// The vote.
-        vote: Vote,
-    },
+    Voted { round: u64, vote: Vote },
     /// It was offered a vote and judged whether it is better.
     Compared {
         /// The vote that it was offered.
@@ -61,7 +51,6 @@ pub enum Trace {
     },
     /// It looks no further.
     Elected {
-        /// The round.
         round: u64,
         /// The vote that won.
         vote: Vote,
@@ -80,84 +69,47 @@ pub enum Trace {
         leader: NodeId,
     },
     /// It agreed to an epoch.
-    EpochAccepted {
-        /// The epoch.
-        epoch: Epoch,
-    },
+    EpochAccepted { epoch: Epoch },
     /// A leader counted an agreement.
-    EpochAckCounted {
-        /// The epoch.
-        epoch: Epoch,
-        /// Whose.
-        from: NodeId,
-    },
+    EpochAckCounted { epoch: Epoch, from: NodeId },
     /// A leader has found its epoch and its initial history.
     Discovered {
-        /// The epoch.
         epoch: Epoch,
         /// Its history ends here.
         last: Zxid,
     },
     /// A leader gave up, since somebody else has more.
-    Outdated {
-        /// Who.
-        by: NodeId,
-    },
+    Outdated { by: NodeId },
     /// A leader began to synchronise a learner.
     SyncBegun {
         /// Whom.
         with: NodeId,
-        /// How.
         how: SyncMode,
     },
     /// A learner adopted an epoch.
-    EpochAdopted {
-        /// The epoch.
-        epoch: Epoch,
-    },
+    EpochAdopted { epoch: Epoch },
     /// A leader counted the acknowledgement of its history.
-    NewLeaderAckCounted {
-        /// The epoch.
-        epoch: Epoch,
-        /// Whose.
-        from: NodeId,
-    },
+    NewLeaderAckCounted { epoch: Epoch, from: NodeId },
     /// A quorum has adopted the leader's history.
-    Established {
-        /// The epoch.
-        epoch: Epoch,
-    },
+    Established { epoch: Epoch },
     /// A learner serves.
-    Serving {
-        /// The epoch.
-        epoch: Epoch,
-    },
+    Serving { epoch: Epoch },
     /// It led and does no longer.
     SteppedDown {
         /// The epoch that it led.
         epoch: Epoch,
-        /// Why.
         reason: String,
     },
     /// It followed and does no longer.
     Left {
         /// Whom it followed.
         leader: NodeId,
-        /// Why.
         reason: String,
     },
     /// A leader proposed.
-    Proposed {
-        /// The transaction.
-        zxid: Zxid,
-        /// Its hash.
-        digest: u64,
-    },
+    Proposed { zxid: Zxid, digest: u64 },
     /// A transaction was added to the log.
-    Appended {
-        /// Which.
-        zxid: Zxid,
-    },
+    Appended { zxid: Zxid },
     /// Transactions were removed from the log because the leader does not have them.
     Truncated {
         /// The last that was kept.
@@ -174,9 +126,7 @@ pub enum Trace {
     },
     /// A transaction was applied.
     Applied {
-        /// Which.
         zxid: Zxid,
-        /// Its hash.
         digest: u64,
         /// A hash of the state afterwards, sessions included.
         hash: u64,
@@ -207,15 +157,9 @@ pub enum Trace {
         whole: bool,
     },
     /// A client's request that changes something was taken.
-    Submitted {
-        /// The request.
-        id: RequestId,
-        /// The client's session.
-        session: Option<Session>,
-    },
+    Submitted { id: RequestId, session: Option<Session> },
     /// It was answered, or given up.
     Settled {
-        /// The request.
         id: RequestId,
         /// Where it took its place, if the outcome is known.
         zxid: Option<Zxid>,
@@ -223,13 +167,9 @@ pub enum Trace {
         applied: Zxid,
     },
     /// A client asked for a linearizable read.
-    ReadInvoked {
-        /// The request.
-        id: RequestId,
-    },
+    ReadInvoked { id: RequestId },
     /// A read was answered.
     ReadServed {
-        /// The request.
         id: RequestId,
         /// Everything up to here was applied.
         applied: Zxid,

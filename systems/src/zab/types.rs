@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Command, Failure, Reply, Request, Session, Value};
+use crate::hashed::Sealed;
 use crate::kv::Versioned;
 use crate::machine::Place;
 use crate::replica::NodeId;
-use crate::sealed::Sealed;
 use crate::sessions::Known;
 
 pub use super::trace::{SyncMode, Trace};
@@ -118,12 +118,12 @@ pub enum Standing {
 /// A message between nodes. All but votes belong to one session of a learner with its leader, named by a number that
 /// the learner drew; a message of another session is void.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// A vote.
     Notification {
         /// The election round that the vote is of.
         round: u64,
-        /// The vote.
         vote: Vote,
         /// What the sender does.
         standing: Standing,
@@ -136,15 +136,9 @@ pub enum Message {
         accepted: Epoch,
     },
     /// The leader proposes its epoch.
-    NewEpoch {
-        /// The session.
-        session: u64,
-        /// The epoch.
-        epoch: Epoch,
-    },
+    NewEpoch { session: u64, epoch: Epoch },
     /// The learner agrees and tells what it has.
     AckEpoch {
-        /// The session.
         session: u64,
         /// The epoch whose history it has adopted.
         current: Epoch,
@@ -156,13 +150,9 @@ pub enum Message {
         fresh: bool,
     },
     /// Synchronisation: what follows continues the learner's log.
-    Diff {
-        /// The session.
-        session: u64,
-    },
+    Diff { session: u64 },
     /// Synchronisation: drop everything after this transaction; what follows continues from there.
     Trunc {
-        /// The session.
         session: u64,
         /// The last transaction to be kept.
         last: Zxid,
@@ -170,7 +160,6 @@ pub enum Message {
     /// Synchronisation: a part of the state as of `last`, which replaces the learner's; what follows continues from
     /// there.
     Snap {
-        /// The session.
         session: u64,
         /// Everything up to this transaction is in the state.
         last: Zxid,
@@ -184,71 +173,30 @@ pub enum Message {
         done: bool,
     },
     /// A transaction to be logged and acknowledged.
-    Propose {
-        /// The session.
-        session: u64,
-        /// The transaction.
-        txn: Shared,
-    },
+    Propose { session: u64, txn: Shared },
     /// Everything up to this transaction is durable at the participant.
-    Ack {
-        /// The session.
-        session: u64,
-        /// The transaction.
-        zxid: Zxid,
-    },
+    Ack { session: u64, zxid: Zxid },
     /// Everything up to this transaction is committed.
-    Commit {
-        /// The session.
-        session: u64,
-        /// The transaction.
-        zxid: Zxid,
-    },
+    Commit { session: u64, zxid: Zxid },
     /// A committed transaction, for an observer.
-    Inform {
-        /// The session.
-        session: u64,
-        /// The transaction.
-        txn: Shared,
-    },
+    Inform { session: u64, txn: Shared },
     /// The learner has the whole initial history of the epoch.
-    NewLeader {
-        /// The session.
-        session: u64,
-        /// The epoch.
-        epoch: Epoch,
-    },
+    NewLeader { session: u64, epoch: Epoch },
     /// The learner has adopted the history and the epoch, durably.
     AckNewLeader {
-        /// The session.
         session: u64,
-        /// The epoch.
         epoch: Epoch,
         /// The last transaction in its log.
         last: Zxid,
     },
     /// The epoch is established: serve.
-    UpToDate {
-        /// The session.
-        session: u64,
-    },
+    UpToDate { session: u64 },
     /// A round of heartbeats.
-    Ping {
-        /// The session.
-        session: u64,
-        /// The round.
-        round: u64,
-    },
+    Ping { session: u64, round: u64 },
     /// The answer.
-    Pong {
-        /// The session.
-        session: u64,
-        /// The round.
-        round: u64,
-    },
+    Pong { session: u64, round: u64 },
     /// A client's request that changes something, for the leader to order.
     Forward {
-        /// The session.
         session: u64,
         /// Names the request.
         ticket: u64,
@@ -256,33 +204,22 @@ pub enum Message {
         request: Box<Request>,
     },
     /// The leader does not take it: surely not applied.
-    Refused {
-        /// The session.
-        session: u64,
-        /// The request.
-        ticket: u64,
-    },
+    Refused { session: u64, ticket: u64 },
     /// What is committed by now? Answered once a quorum has confirmed that the leader still leads.
     Sync {
-        /// The session.
         session: u64,
         /// Names the question.
         ticket: u64,
     },
     /// The answer.
     Synced {
-        /// The session.
         session: u64,
-        /// The question.
         ticket: u64,
         /// Apply up to here, then read.
         zxid: Zxid,
     },
     /// The sender has left the session.
-    Close {
-        /// The session.
-        session: u64,
-    },
+    Close { session: u64 },
 }
 
 impl Message {

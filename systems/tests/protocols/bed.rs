@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
-use perjury_systems::breach::{Breach, Invariants};
 use perjury_systems::driver::Clocks;
+use perjury_systems::invariants::{Breach, Invariants};
 use perjury_systems::{Cluster, Driver, Durable, Event, Lsn, NodeId, Output, Replica, RequestId, Written};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

@@ -16,7 +16,7 @@ use perjury_results::{BreachRecord, Election, INVARIANTS, TracedStep};
 use perjury_simulator::datum::Datum;
 use perjury_simulator::story::{LOOKED_AT, prove_breach};
 use perjury_simulator::{Line, Setup};
-use perjury_systems::breach::Breach;
+use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{NodeId, Replica};
 use perjury_systems::with_system;
 use serde::Deserialize;

@@ -18,7 +18,7 @@ use perjury_generals::{
 use perjury_nemesis::menu::TRAITORS;
 use perjury_results::{AgreementRecord, MutantSeen, SCHEMA, Store, TestRecord, TriedRecord};
 use perjury_runner::{Summary, exit};
-use perjury_systems::settings::Setting;
+use perjury_systems::skeleton::settings::Setting;
 
 use super::args::TestArgs;
 use super::interrupt::Armed;

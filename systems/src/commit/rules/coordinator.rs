@@ -1,7 +1,7 @@
 //! What the coordinator may decide, say and forget.
 
 use super::super::types::Tx;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// What do the votes decide, if anything yet? To commit if every participant voted yes, to abort as soon as one voted no
 /// (BHG §7.2, AC3 and AC4).

@@ -4,7 +4,7 @@
 //! ([`super::mutants`]).
 
 use super::types::{Stage, Tx};
-use crate::rules::{Gate, rules};
+use crate::skeleton::rules::{Gate, rules};
 
 pub mod coordinator;
 pub mod events;

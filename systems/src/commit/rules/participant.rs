@@ -1,7 +1,7 @@
 //! What a participant that voted may do.
 
 use super::super::types::Stage;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// Is what a participant votes yes on written down first? Yes: it must be able to commit after a failure (BHG §7.4; Mohan,
 /// Lindsay and Obermarck 1986, §2).

@@ -1,6 +1,6 @@
 //! Mistakes about who is dead.
 
-crate::rules::planted_bugs! { "gossip":
+crate::skeleton::rules::planted_bugs! { "gossip":
     G13 core Easy "fail-on-own-suspicion": "declares a node dead as soon as it does not answer here",
         source: "Redis, markNodeAsFailingIfNeeded",
         test: "view" under "partition,pause" with "detector=majority", "node-timeout-ms=200", "ping-ms=50",

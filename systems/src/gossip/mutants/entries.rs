@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-crate::rules::planted_bugs! { "gossip":
+crate::skeleton::rules::planted_bugs! { "gossip":
     G01 core Easy "merge-takes-sender": "takes what it is told, though it holds something newer",
         source: "Demers et al., 1987, §1.1",
         test: "view" under "packets",

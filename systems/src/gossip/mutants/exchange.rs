@@ -1,6 +1,6 @@
 //! Mistakes about who is told what.
 
-crate::rules::planted_bugs! { "gossip":
+crate::skeleton::rules::planted_bugs! { "gossip":
     G06 core Medium "biased-peer-selection": "never draws the last of the others",
         source: "memberlist 4558696, 8c0d992: a shuffle that leaves one out",
         test: "view" under "none" with "exchange=push", "rumours=off", "partners=1",

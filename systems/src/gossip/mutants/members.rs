@@ -1,6 +1,6 @@
 //! Mistakes about who is a member.
 
-crate::rules::planted_bugs! { "gossip":
+crate::skeleton::rules::planted_bugs! { "gossip":
     G20 more Easy "meet-not-gossiped": "knows a new member only if it met it itself",
         source: "Redis Cluster specification, nodes handshake",
         test: "view" under "membership",

@@ -5,4 +5,4 @@ mod entries;
 mod exchange;
 mod members;
 
-crate::rules::mutants!("gossip": entries, exchange, detection, members);
+crate::skeleton::rules::mutants!("gossip": entries, exchange, detection, members);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::members::{Admission, Claim};
 use crate::api::Tag;
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod detection;
 pub mod entries;

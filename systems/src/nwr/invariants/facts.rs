@@ -10,7 +10,7 @@ use super::super::types::{Kind, Trace, View};
 use super::super::{Settings, views};
 use super::placement::Places;
 use crate::api::Tag;
-use crate::breach::{Breach, Judge};
+use crate::invariants::{Breach, Judge};
 use crate::replica::{Cluster, NodeId};
 
 pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "versions of a replica never fall");

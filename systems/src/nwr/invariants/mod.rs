@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use super::types::Trace;
 use super::{Nwr, Settings};
-use crate::breach::{self, Breach};
+use crate::invariants::{self, Breach};
 use crate::replica::{Cluster, Lsn, NodeId};
 
 mod durability;
@@ -43,7 +43,7 @@ pub struct Invariants {
     restarts: restarts::Restarts,
 }
 
-impl breach::Invariants<Nwr> for Invariants {
+impl invariants::Invariants<Nwr> for Invariants {
     fn observe(&mut self, node: NodeId, nwr: &Nwr, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         self.durability.durable(node, durable);

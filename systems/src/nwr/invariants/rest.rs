@@ -13,7 +13,7 @@ use super::super::{Nwr, Settings};
 use super::facts::told;
 use super::siblings::Siblings;
 use crate::api::Tag;
-use crate::breach::Breach;
+use crate::invariants::Breach;
 use crate::replica::{Lsn, NodeId};
 
 const NAME: (&str, &str) = ("Q-I5", "convergence");

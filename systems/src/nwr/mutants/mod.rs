@@ -6,4 +6,4 @@ mod removals;
 mod repair;
 mod versions;
 
-crate::rules::mutants!("nwr": quorums, versions, repair, removals, placement);
+crate::skeleton::rules::mutants!("nwr": quorums, versions, repair, removals, placement);

@@ -2,7 +2,7 @@
 
 use crate::ring::rules as ring;
 
-crate::rules::planted_bugs! { "nwr":
+crate::skeleton::rules::planted_bugs! { "nwr":
     H01 core Easy "ring-replicas-not-distinct": "takes the next N tokens instead of the next N nodes",
         source: "riak_core #913; Dynamo §4.3",
         test: "register" under "none",

@@ -2,7 +2,7 @@
 
 use super::super::rules::quorums::{Gate, Short};
 
-crate::rules::planted_bugs! { "nwr":
+crate::skeleton::rules::planted_bugs! { "nwr":
     Q05 core Easy "ack-on-send": "counts a replica as soon as the write was sent to it",
         source: "MongoDB 2.4 (Jepsen): an error counted as a success",
         test: "register" under "partition,packets",

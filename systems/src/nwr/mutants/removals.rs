@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-crate::rules::planted_bugs! { "nwr":
+crate::skeleton::rules::planted_bugs! { "nwr":
     Q20 core Medium "tombstone-gc-early": "forgets a removal before all replicas know of it",
         source: "Scylla #8970; riak_kv #1094",
         test: "delete" under "partition,pause" at "store" with "anti-entropy-ms=100",

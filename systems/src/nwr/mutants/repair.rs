@@ -1,6 +1,6 @@
 //! Mistakes about how replicas are brought up to date.
 
-crate::rules::planted_bugs! { "nwr":
+crate::skeleton::rules::planted_bugs! { "nwr":
     Q01 core Medium "no-write-back": "an atomic read returns without storing what it found",
         source: "ABD",
         test: "register" under "partition" at "half" with "reads=abd",

@@ -3,7 +3,7 @@
 use super::super::rules::versions::Order;
 use super::super::types::Clock;
 
-crate::rules::planted_bugs! { "nwr":
+crate::skeleton::rules::planted_bugs! { "nwr":
     Q03 core Easy "first-reply-wins": "returns the first of the answers, whichever is the newest",
         source: "Gifford §2",
         test: "register" under "packets",

@@ -10,7 +10,7 @@ use super::types::Clock;
 use crate::api::Tag;
 use crate::ring::Placement;
 use crate::ring::rules as ring;
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod quorums;
 pub mod removals;

@@ -86,7 +86,7 @@ impl BasicPaxos {
         if !acceptor.promise(ballot, &self.rules) {
             self.rules.reach(Place::LowBallotRefused as u8);
             let promised = acceptor.promised;
-            self.say(
+            self.loopback.send(
                 from,
                 Message::Nack {
                     key,
@@ -120,7 +120,7 @@ impl BasicPaxos {
             .get(&key)
             .and_then(|instance| instance.acceptor.accepted.clone());
         let accepted = accepted.filter(|_| self.rules.reports_vote(true));
-        self.say(
+        self.loopback.send(
             from,
             Message::Promise {
                 key,
@@ -140,7 +140,8 @@ impl BasicPaxos {
         if self.vote(&key, ballot, offer, cx) {
             for node in self.nodes.clone().iter() {
                 let (key, offer) = (key.clone(), offer.clone());
-                self.say(*node, Message::Accepted { key, ballot, offer }, cx);
+                self.loopback
+                    .send(*node, Message::Accepted { key, ballot, offer }, cx);
             }
         } else {
             self.rules.reach(Place::AcceptRefused as u8);
@@ -148,7 +149,7 @@ impl BasicPaxos {
                 .instances
                 .get(&key)
                 .map_or(Ballot::NONE, |instance| instance.acceptor.promised);
-            self.say(
+            self.loopback.send(
                 from,
                 Message::Nack {
                     key,
@@ -196,7 +197,7 @@ impl BasicPaxos {
         };
         self.rules.reach(Place::ChosenAnswersPrepare as u8);
         let key = key.clone();
-        self.say(to, Message::Chosen { key, ballot, offer }, cx);
+        self.loopback.send(to, Message::Chosen { key, ballot, offer }, cx);
         true
     }
 }

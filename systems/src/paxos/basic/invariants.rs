@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::BasicPaxos;
 use super::types::{Key, Trace};
-use crate::breach::{self, Breach, Judge};
+use crate::invariants::{self, Breach, Judge};
 use crate::paxos::Ballot;
 use crate::paxos::ledger::{
     ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority,
@@ -40,7 +40,7 @@ pub struct Invariants {
     lost: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
 }
 
-impl breach::Invariants<BasicPaxos> for Invariants {
+impl invariants::Invariants<BasicPaxos> for Invariants {
     fn observe(
         &mut self,
         node: NodeId,

@@ -1,6 +1,6 @@
 //! Places in the protocol's code that a campaign should reach.
 
-use crate::marks::marks;
+use crate::skeleton::marks::marks;
 
 marks! {
     LowBallotRefused = "low-ballot-refused": "an acceptor refuses a ballot below the one that it promised",

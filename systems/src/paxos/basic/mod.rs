@@ -4,17 +4,16 @@
 //! A client's write becomes a proposal. A read runs a ballot too: it finds that nothing can have been chosen before it
 //! asked, or it gets chosen what it found.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::Judge;
 use crate::context::Context;
-use crate::identity::{Identity, Registers, Registration};
-use crate::marks::Marks;
-use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
-};
+use crate::invariants::Judge;
+use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status};
+use crate::skeleton::Loopback;
+use crate::skeleton::identity::{Identity, Registers, Registration};
+use crate::skeleton::marks::Marks;
 
 mod acceptor;
 pub mod invariants;
@@ -60,10 +59,7 @@ pub struct BasicPaxos {
     decided: u64,
     /// Records since the last snapshot.
     records: u64,
-    /// What this node says to itself, each with what must be durable first.
-    loopback: VecDeque<(Lsn, Message)>,
-    durable: Lsn,
-    halted: Option<Arc<str>>,
+    loopback: Loopback<Message>,
 }
 
 /// One register.
@@ -133,18 +129,7 @@ impl Replica for BasicPaxos {
         BasicPaxos::start(cluster, me, durable, cx)
     }
 
-    fn obstacle(&self) -> Option<String> {
-        self.halted.as_deref().map(crate::replica::not_started)
-    }
-
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
-        if let Some(reason) = &self.halted {
-            if let Event::Request { id, .. } = event {
-                let reason = format!("this node refuses to run: {reason}");
-                self.answer(id, Err(requests::unavailable(&reason)), cx);
-            }
-            return;
-        }
         match event {
             Event::Message { from, message } => {
                 if from != self.me && self.nodes.contains(&from) {
@@ -154,12 +139,9 @@ impl Replica for BasicPaxos {
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Retry) => self.retry(cx),
             Event::Timer(Timer::Register) => self.ask_to_be_registered(cx),
-            Event::Durable(lsn) => self.durable = lsn,
+            Event::Durable(_) => {}
         }
-        while let Some((after, _)) = self.loopback.front()
-            && *after <= self.durable
-            && let Some((_, message)) = self.loopback.pop_front()
-        {
+        while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
         }
         self.snapshot_when_due(cx);
@@ -214,15 +196,6 @@ impl BasicPaxos {
             Message::Chosen { key, ballot, offer } => self.on_chosen(key, ballot, offer, cx),
             Message::Register { disk } => self.on_register(from, disk, cx),
             Message::RegisterReply { disk, first } => self.on_register_reply(from, disk, first, cx),
-        }
-    }
-
-    /// Sends, also to itself, once everything written so far is durable.
-    fn say(&mut self, to: NodeId, message: Message, cx: &mut Cx) {
-        if to == self.me {
-            self.loopback.push_back((cx.written(), message));
-        } else {
-            cx.send(to, message);
         }
     }
 

@@ -71,7 +71,8 @@ impl BasicPaxos {
         );
         for node in self.acceptors.clone().iter() {
             let (key, wish) = (key.clone(), wish.clone());
-            self.say(*node, Message::Prepare { key, ballot, wish }, cx);
+            self.loopback
+                .send(*node, Message::Prepare { key, ballot, wish }, cx);
         }
     }
 
@@ -229,7 +230,8 @@ impl BasicPaxos {
         });
         for node in self.acceptors.clone().iter() {
             let (key, offer) = (key.clone(), offer.clone());
-            self.say(*node, Message::Accept { key, ballot, offer }, cx);
+            self.loopback
+                .send(*node, Message::Accept { key, ballot, offer }, cx);
         }
     }
 

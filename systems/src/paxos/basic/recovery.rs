@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::settings::Settings;
 use super::types::{Key, Message, Record, Timer, Trace, Vote};
 use super::{BasicPaxos, Cx, mutants};
-use crate::identity::{Disk, Identity, Registers, Standing};
 use crate::paxos::Ballot;
 use crate::replica::{Cluster, Durable, NodeId};
+use crate::skeleton::Loopback;
+use crate::skeleton::identity::{Disk, Identity, Registers, Standing};
 
 /// The whole state, as a snapshot holds it.
 #[derive(Serialize, Deserialize)]
@@ -45,9 +46,7 @@ impl BasicPaxos {
             waiting: 0,
             decided: 0,
             records: 0,
-            loopback: Default::default(),
-            durable: durable.end,
-            halted: None,
+            loopback: Loopback::new(me),
         };
         let found = paxos.replay(durable);
         let keys = paxos.instances.len() as u64;
@@ -55,7 +54,7 @@ impl BasicPaxos {
         match found {
             Ok(identity) => paxos.start_identity(identity, cx),
             Err(reason) => {
-                paxos.halted = Some(reason.into());
+                cx.halt(reason);
                 cx.trace(Trace::Halted {
                     reason: reason.to_owned(),
                 });

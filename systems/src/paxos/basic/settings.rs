@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings, shared};
+use crate::skeleton::settings::{setting, settings, shared};
 
 settings! { "basic-paxos":
     ballot_timeout: Duration = setting!("ballot-timeout-ms", 100, milliseconds(1, 60_000),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Session, Value};
-use crate::identity::{Disk, Identity};
+use crate::hashed::Sealed;
 use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId, RequestId};
-use crate::sealed::Sealed;
+use crate::skeleton::identity::{Disk, Identity};
 
 /// The register that an instance decides.
 pub type Key = Arc<str>;
@@ -30,19 +30,17 @@ pub type Vote = (Ballot, Offer);
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// Phase 1a: promise not to accept anything below this ballot (Paxos Made Simple §2.2).
     Prepare {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
         /// What the proposer would like to propose; no acceptor makes use of it.
         wish: Option<Offer>,
     },
     /// Phase 1b: the promise, with the vote cast last.
     Promise {
-        /// The register.
         key: Key,
         /// The ballot that is promised.
         ballot: Ballot,
@@ -51,7 +49,6 @@ pub enum Message {
     },
     /// The ballot is refused: a higher one is promised.
     Nack {
-        /// The register.
         key: Key,
         /// The ballot that is refused.
         ballot: Ballot,
@@ -60,39 +57,29 @@ pub enum Message {
     },
     /// Phase 2a: accept this.
     Accept {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
         /// What to accept.
         offer: Offer,
     },
     /// Phase 2b: accepted, said to all learners.
     Accepted {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
         /// What was accepted.
         offer: Offer,
     },
     /// This is chosen.
     Chosen {
-        /// The register.
         key: Key,
         /// A ballot in which it was chosen.
         ballot: Ballot,
-        /// What.
         offer: Offer,
     },
     /// An empty disk asks to be known as this node's.
-    Register {
-        /// The disk.
-        disk: Disk,
-    },
+    Register { disk: Disk },
     /// The answer.
     RegisterReply {
-        /// The disk.
         disk: Disk,
         /// No other disk was known as that node's before.
         first: bool,
@@ -101,37 +88,19 @@ pub enum Message {
 
 /// What the write-ahead log holds. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
     /// A proposer used this round.
-    Began {
-        /// The register.
-        key: Key,
-        /// The round.
-        round: u64,
-    },
+    Began { key: Key, round: u64 },
     /// An acceptor's promise.
-    Promised {
-        /// The register.
-        key: Key,
-        /// The ballot.
-        ballot: Ballot,
-    },
+    Promised { key: Key, ballot: Ballot },
     /// An acceptor's vote, which is a promise too.
-    Accepted {
-        /// The register.
-        key: Key,
-        /// The ballot.
-        ballot: Ballot,
-        /// What.
-        offer: Offer,
-    },
+    Accepted { key: Key, ballot: Ballot, offer: Offer },
     /// What a learner knows to be chosen.
     Chosen {
-        /// The register.
         key: Key,
         /// A ballot in which it was chosen.
         ballot: Ballot,
-        /// What.
         offer: Offer,
     },
     /// Which disk this is.
@@ -149,6 +118,7 @@ pub enum Timer {
 
 /// What is worth recording of a step. Values are given by their hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started.
     Recovered {
@@ -156,98 +126,54 @@ pub enum Trace {
         keys: u64,
     },
     /// A client wants this value.
-    Requested {
-        /// The register.
-        key: Key,
-        /// The proposal.
-        value: u64,
-    },
+    Requested { key: Key, value: u64 },
     /// A proposer began a ballot.
-    Began {
-        /// The register.
-        key: Key,
-        /// The ballot.
-        ballot: Ballot,
-    },
+    Began { key: Key, ballot: Ballot },
     /// An acceptor promised.
     Promised {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
         /// Once this is durable the promise is.
         at: Lsn,
     },
     /// A proposer counted a promise.
     PromiseCounted {
-        /// The register.
         key: Key,
-        /// The proposer's ballot.
         ballot: Ballot,
         /// Whose promise.
         acceptor: NodeId,
     },
     /// A proposer has the promises of a quorum, and proposes.
-    Proposed {
-        /// The register.
-        key: Key,
-        /// The ballot.
-        ballot: Ballot,
-        /// The proposal.
-        value: u64,
-    },
+    Proposed { key: Key, ballot: Ballot, value: u64 },
     /// An acceptor accepted.
     Accepted {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
-        /// The proposal.
         value: u64,
         /// Once this is durable the vote is.
         at: Lsn,
     },
     /// A learner heard of a vote.
     VoteCounted {
-        /// The register.
         key: Key,
-        /// The ballot.
         ballot: Ballot,
-        /// The proposal.
         value: u64,
         /// Whose vote.
         acceptor: NodeId,
     },
     /// A learner knows what is chosen.
-    Learned {
-        /// The register.
-        key: Key,
-        /// The proposal.
-        value: u64,
-    },
+    Learned { key: Key, value: u64 },
     /// A proposer gave a ballot up, since a higher one is promised or nobody answers.
-    GaveUp {
-        /// The register.
-        key: Key,
-        /// The ballot.
-        ballot: Ballot,
-    },
+    GaveUp { key: Key, ballot: Ballot },
     /// A read was answered.
     ReadServed {
-        /// The request.
         id: RequestId,
-        /// The register.
         key: Key,
         /// The proposal that was read; none if the register is unwritten.
         value: Option<u64>,
     },
     /// A write was answered as done.
-    Acked {
-        /// The request.
-        id: RequestId,
-        /// The register.
-        key: Key,
-    },
+    Acked { id: RequestId, key: Key },
     /// The whole state was written anew.
     SnapshotTaken {
         /// How many registers it knows.
@@ -256,8 +182,5 @@ pub enum Trace {
     /// The disk is empty, and another one is known as this node's: it must not vote.
     Amnesiac,
     /// The node refuses to go on.
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Halted { reason: String },
 }

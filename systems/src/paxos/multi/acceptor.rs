@@ -6,9 +6,9 @@ use super::marks::Place;
 use super::settings::ReadMode;
 use super::types::{Message, Record, Slot, Trace, Value};
 use super::{Cx, Paxos};
-use crate::identity::Disk;
 use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId};
+use crate::skeleton::identity::Disk;
 
 /// What an acceptor accepted last in a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl Paxos {
         let votes = votes
             .map(|(slot, vote)| (*slot, vote.ballot, vote.value.clone()))
             .collect();
-        self.say(
+        self.loopback.send(
             to,
             Message::Promise {
                 ballot,

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::types::Slot;
-use crate::identity::Disk;
 use crate::replica::NodeId;
+use crate::skeleton::identity::Disk;
 
 /// Who votes and who only learns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use super::leader::{ROUNDS, Round};
 use super::settings::ReadMode;
 use super::types::{Clock, Grant, Message, Slot, Timer};
 use super::{Cx, Paxos, State};
-use crate::chunks::Incoming;
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
+use crate::snapshot_transfer::Incoming;
 
 impl Paxos {
     /// Begins a round of heartbeats.

@@ -14,7 +14,7 @@ use super::config::{Config, Configs};
 use super::settings::Settings;
 use super::types::{Slot, Trace};
 use crate::api::Session;
-use crate::breach::{self, Breach, Judge};
+use crate::invariants::{self, Breach, Judge};
 use crate::paxos::Ballot;
 use crate::paxos::ledger::{
     ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority,
@@ -135,7 +135,7 @@ pub struct Invariants {
     floors: FxHashMap<(NodeId, RequestId), Slot>,
 }
 
-impl breach::Invariants<Paxos> for Invariants {
+impl invariants::Invariants<Paxos> for Invariants {
     fn observe(&mut self, node: NodeId, paxos: &Paxos, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |(name, what): Broken| Breach::new(name, node, what);
         self.promote(node, durable).map_err(breach)?;

@@ -207,7 +207,8 @@ impl Paxos {
             && self.vote(slot, ballot, value, cx)
         {
             let slots = vec![slot];
-            self.say(self.me, Message::Accepted { ballot, slots }, cx);
+            self.loopback
+                .send(self.me, Message::Accepted { ballot, slots }, cx);
         }
     }
 

@@ -9,10 +9,10 @@ use super::types::{Decree, Message, Slot, Timer, Trace, Value};
 use super::{Cx, Paxos, State};
 use crate::api::Request;
 use crate::atomicity::Atomicity;
-use crate::chunks::{Chunk, Incoming, Taken};
 use crate::machine::Conduct;
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
+use crate::snapshot_transfer::{Chunk, Incoming, Taken};
 
 /// The most slots that one notice is held against.
 const MAX_NOTICED: Slot = 1_000;

@@ -5,19 +5,18 @@
 //! [`Paxos`] is one node; its parts are methods on it, a file each. What the proof rests on is gathered in [`rules`],
 //! what can be planted in [`mutants`], what must always hold in [`invariants`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::breach::Judge;
-use crate::chunks::{Chunk, Incoming};
 use crate::context::Context;
-use crate::identity::{Identity, Registers, Registration};
+use crate::invariants::Judge;
 use crate::machine::Machine;
-use crate::marks::Marks;
-use crate::replica::{
-    Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
-};
+use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status};
+use crate::skeleton::Loopback;
+use crate::skeleton::identity::{Identity, Registers, Registration};
+use crate::skeleton::marks::Marks;
+use crate::snapshot_transfer::{Chunk, Incoming};
 
 mod acceptor;
 pub mod config;
@@ -96,10 +95,7 @@ pub struct Paxos {
     read_lease: Option<ReadLease>,
     reads_ready: bool,
     requests: Requests,
-    /// What this node says to itself, each with what must be durable first.
-    loopback: VecDeque<(Lsn, Message)>,
-    durable: Lsn,
-    halted: Option<Arc<str>>,
+    loopback: Loopback<Message>,
 }
 
 /// What a node is at the moment, besides acceptor and replica.
@@ -134,9 +130,8 @@ impl Replica for Paxos {
     }
 
     fn obstacle(&self) -> Option<String> {
-        match (&self.halted, &self.state) {
-            (Some(reason), _) => Some(crate::replica::not_started(reason)),
-            (None, State::Candidate(candidate)) => {
+        match &self.state {
+            State::Candidate(candidate) => {
                 let acceptors = self.acceptors().into_keys();
                 let silent = acceptors.filter(|node| !candidate.reports.from.contains(node));
                 let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
@@ -147,13 +142,6 @@ impl Replica for Paxos {
     }
 
     fn step(&mut self, event: Event<Self>, cx: &mut Cx) {
-        if let Some(reason) = &self.halted {
-            if let Event::Request { id, .. } = event {
-                let reason = format!("this node refuses to run: {reason}");
-                self.answer(id, Err(self.unavailable(&reason)), cx);
-            }
-            return;
-        }
         match event {
             Event::Message { from, message } => {
                 if from != self.me && self.nodes.contains(&from) {
@@ -162,7 +150,7 @@ impl Replica for Paxos {
             }
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(timer) => self.tick(timer, cx),
-            Event::Durable(lsn) => self.durable = lsn,
+            Event::Durable(_) => {}
         }
         self.settle(cx);
     }
@@ -295,10 +283,7 @@ impl Paxos {
 
     /// What follows from a step, whatever it was: hear oneself, choose, execute, propose, carry on with changes, answer.
     fn settle(&mut self, cx: &mut Cx) {
-        while let Some((after, _)) = self.loopback.front()
-            && *after <= self.durable
-            && let Some((_, message)) = self.loopback.pop_front()
-        {
+        while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
         }
         self.choose(cx);
@@ -306,15 +291,6 @@ impl Paxos {
         self.advance_change(cx);
         self.pump(cx);
         self.answer_reads(cx);
-    }
-
-    /// Sends, also to itself, once everything written so far is durable.
-    fn say(&mut self, to: NodeId, message: Message, cx: &mut Cx) {
-        if to == self.me {
-            self.loopback.push_back((cx.written(), message));
-        } else {
-            cx.send(to, message);
-        }
     }
 
     /// What the acceptor has promised.

@@ -1,6 +1,6 @@
 //! Starting from what was durable, and registering the disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use rand::Rng;
 
@@ -10,9 +10,10 @@ use super::settings::Settings;
 use super::snapshots::{Contents, Image};
 use super::types::{Message, Record, Timer, Trace};
 use super::{Cx, Paxos, State, mutants};
-use crate::identity::{Disk, Identity, Registers, Standing};
 use crate::paxos::Ballot;
 use crate::replica::{Cluster, Durable, NodeId};
+use crate::skeleton::Loopback;
+use crate::skeleton::identity::{Disk, Identity, Registers, Standing};
 
 impl Paxos {
     pub(super) fn start(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
@@ -45,9 +46,7 @@ impl Paxos {
             read_lease: None,
             reads_ready: false,
             requests: Default::default(),
-            loopback: VecDeque::new(),
-            durable: durable.end,
-            halted: None,
+            loopback: Loopback::new(me),
         };
         let found = paxos.replay(durable);
         cx.trace(Trace::Recovered {
@@ -57,7 +56,7 @@ impl Paxos {
         match found {
             Ok(identity) => paxos.start_identity(identity, cx),
             Err(reason) => {
-                paxos.halted = Some(reason.into());
+                cx.halt(reason);
                 cx.trace(Trace::Halted {
                     reason: reason.to_owned(),
                 });

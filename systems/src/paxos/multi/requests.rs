@@ -52,7 +52,6 @@ pub(crate) struct Requests {
     pub(crate) proposals: BTreeMap<Slot, Proposal>,
     /// Reads of a replica that has a lease.
     pub(crate) local: Vec<Local>,
-    sweeping: bool,
 }
 
 impl Paxos {
@@ -168,15 +167,12 @@ impl Paxos {
         }
     }
 
-    pub(super) fn arm_sweep(&mut self, cx: &mut Cx) {
-        if !std::mem::replace(&mut self.requests.sweeping, true) {
-            cx.arm(Timer::Sweep, self.settings.heartbeat);
-        }
+    pub(super) fn arm_sweep(&self, cx: &mut Cx) {
+        cx.ensure_armed(Timer::Sweep, self.settings.heartbeat);
     }
 
     /// Gives up on requests that waited too long: the outcome of what was proposed is not known.
     pub(super) fn sweep(&mut self, cx: &mut Cx) {
-        self.requests.sweeping = false;
         let now = cx.now;
         let proposals = self.requests.proposals.iter();
         let late = proposals.filter(|(_, waits)| waits.deadline <= now);

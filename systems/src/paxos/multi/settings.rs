@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::types::Slot;
 use crate::replica::ConfigError;
-use crate::settings::{setting, settings, shared};
+use crate::skeleton::settings::{setting, settings, shared};
 
 /// How linearizable reads are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +92,6 @@ mod tests {
             ("reads=local", "quorum, slot, lease, replicas"),
             ("heartbeat-ms=200", "twice heartbeat-ms"),
         ];
-        crate::settings::assert_refused(Settings::parse, &cases);
+        crate::skeleton::settings::assert_refused(Settings::parse, &cases);
     }
 }

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::config::Config;
 use crate::api::{Request, Session};
-use crate::identity::{Disk, Identity};
+use crate::hashed::Sealed;
 use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId, RequestId};
-use crate::sealed::Sealed;
+use crate::skeleton::identity::{Disk, Identity};
 
 /// A place in the log, counted from 1: one instance of Paxos.
 pub type Slot = u64;
@@ -67,10 +67,10 @@ pub struct Grant {
 
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// Phase 1a, for every slot from one on: promise not to accept anything below this ballot.
     Prepare {
-        /// The ballot.
         ballot: Ballot,
         /// The first slot of which the sender does not know what is chosen.
         from: Slot,
@@ -81,11 +81,9 @@ pub enum Message {
     },
     /// Phase 1b: promised, with every vote from the slot on.
     Promise {
-        /// The ballot.
         ballot: Ballot,
         /// Up to here everything is chosen, and the votes are forgotten.
         trimmed: Slot,
-        /// The votes.
         votes: Vec<(Slot, Ballot, Value)>,
     },
     /// The ballot is refused: a higher one is promised.
@@ -97,7 +95,6 @@ pub enum Message {
     },
     /// Phase 2a: accept these.
     Accept {
-        /// The ballot.
         ballot: Ballot,
         /// Each with its slot.
         values: Vec<(Slot, Value)>,
@@ -107,22 +104,15 @@ pub enum Message {
         disk: Option<Disk>,
     },
     /// Phase 2b: accepted.
-    Accepted {
-        /// The ballot.
-        ballot: Ballot,
-        /// The slots.
-        slots: Vec<Slot>,
-    },
+    Accepted { ballot: Ballot, slots: Vec<Slot> },
     /// Everything up to here is chosen; whoever accepted it in this ballot knows what.
     Commit {
         /// The ballot of the leader that says so.
         ballot: Ballot,
-        /// The slot.
         commit: Slot,
     },
     /// The leader is alive.
     Heartbeat {
-        /// Its ballot.
         ballot: Ballot,
         /// As in [`Message::Commit`].
         commit: Slot,
@@ -133,22 +123,18 @@ pub enum Message {
     },
     /// The answer.
     HeartbeatReply {
-        /// The ballot.
         ballot: Ballot,
-        /// The round.
         round: u64,
         /// The sender's own clock.
         clock: Clock,
         /// What it has executed.
         executed: Slot,
-        /// Its disk.
         disk: Disk,
         /// Whether it may vote as a member from the start.
         registered: bool,
     },
     /// What is chosen from this slot on?
     Fetch {
-        /// The slot.
         from: Slot,
         /// The snapshot that is arriving, by its last slot, and the byte that is wanted next.
         snapshot: Option<(Slot, u64)>,
@@ -166,24 +152,16 @@ pub enum Message {
         last: Slot,
         /// Where the piece begins, in bytes.
         offset: u64,
-        /// The piece.
         data: Vec<u8>,
         /// Whether it is the last one.
         done: bool,
     },
     /// Lead now: the leader hands over.
-    TakeOver {
-        /// The leader's ballot.
-        ballot: Ballot,
-    },
+    TakeOver { ballot: Ballot },
     /// An empty disk asks to be known as this node's.
-    Register {
-        /// The disk.
-        disk: Disk,
-    },
+    Register { disk: Disk },
     /// The answer.
     RegisterReply {
-        /// The disk.
         disk: Disk,
         /// No other disk was known as that node's before.
         first: bool,
@@ -225,6 +203,7 @@ pub enum Timer {
 
 /// What is worth recording of a step. Decrees are given by their hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {
     /// The node started.
     Recovered {
@@ -234,32 +213,23 @@ pub enum Trace {
         hash: u64,
     },
     /// The node refuses to go on.
-    Halted {
-        /// Why.
-        reason: String,
-    },
+    Halted { reason: String },
     /// A client's command came to a leader.
-    Requested {
-        /// The decree.
-        value: u64,
-    },
+    Requested { value: u64 },
     /// A node wants to lead.
     Prepared {
-        /// Its ballot.
         ballot: Ballot,
         /// From this slot on.
         from: Slot,
     },
     /// An acceptor promised.
     Promised {
-        /// The ballot.
         ballot: Ballot,
         /// Once this is durable the promise is.
         at: Lsn,
     },
     /// An acceptor answered a Prepare.
     Reported {
-        /// The ballot.
         ballot: Ballot,
         /// From this slot on.
         from: Slot,
@@ -267,49 +237,30 @@ pub enum Trace {
         trimmed: Slot,
     },
     /// A quorum has promised.
-    BecameLeader {
-        /// The ballot.
-        ballot: Ballot,
-    },
+    BecameLeader { ballot: Ballot },
     /// A leader gave its place up.
-    SteppedDown {
-        /// The ballot.
-        ballot: Ballot,
-    },
+    SteppedDown { ballot: Ballot },
     /// A leader proposed.
     Proposed {
-        /// The slot.
         slot: Slot,
-        /// The ballot.
         ballot: Ballot,
-        /// The decree.
         value: u64,
         /// Whether it says which command, or that there is none.
         noop: bool,
     },
     /// An acceptor accepted.
     Accepted {
-        /// The slot.
         slot: Slot,
-        /// The ballot.
         ballot: Ballot,
-        /// The decree.
         value: u64,
         /// Once this is durable the vote is.
         at: Lsn,
     },
     /// A node knows what is chosen.
-    Learned {
-        /// The slot.
-        slot: Slot,
-        /// The decree.
-        value: u64,
-    },
+    Learned { slot: Slot, value: u64 },
     /// A decree was executed.
     Executed {
-        /// The slot.
         slot: Slot,
-        /// The decree.
         value: u64,
         /// A hash of the state afterwards, sessions included.
         hash: u64,
@@ -318,7 +269,6 @@ pub enum Trace {
     },
     /// A decree that sets the members was executed.
     ConfigExecuted {
-        /// The slot.
         slot: Slot,
         /// From this slot on they are the members.
         effective: Slot,
@@ -342,13 +292,9 @@ pub enum Trace {
         hash: u64,
     },
     /// A client asked for a read.
-    ReadInvoked {
-        /// The request.
-        id: RequestId,
-    },
+    ReadInvoked { id: RequestId },
     /// A read was answered.
     ReadServed {
-        /// The request.
         id: RequestId,
         /// Everything up to here was executed.
         slot: Slot,
@@ -356,17 +302,9 @@ pub enum Trace {
         lease: Option<Ballot>,
     },
     /// A write was answered as done.
-    Acked {
-        /// The request.
-        id: RequestId,
-        /// The slot.
-        slot: Slot,
-    },
+    Acked { id: RequestId, slot: Slot },
     /// The leader told another node to lead.
-    HandedOver {
-        /// To whom.
-        to: NodeId,
-    },
+    HandedOver { to: NodeId },
     /// The disk is empty, and another one is known as this node's: it must not vote.
     Amnesiac,
 }

@@ -1,6 +1,6 @@
 //! Mistakes in checkpoints and state transfer.
 
-crate::rules::planted_bugs! { "pbft":
+crate::skeleton::rules::planted_bugs! { "pbft":
     B27 more Easy "checkpoint-minority":
         "takes a checkpoint for stable when f + 1 replicas hold it",
         source: "Castro and Liskov 2002, §4.4",

@@ -1,6 +1,6 @@
 //! Mistakes in requests and replies.
 
-crate::rules::planted_bugs! { "pbft":
+crate::skeleton::rules::planted_bugs! { "pbft":
     B26 more Easy "client-accepts-one-reply":
         "believes the first reply instead of waiting for f + 1 equal ones",
         source: "Castro and Liskov 2002, §4.2",

@@ -5,4 +5,4 @@ mod clients;
 mod ordering;
 mod views;
 
-crate::rules::mutants!("pbft": ordering, clients, checkpoints, views);
+crate::skeleton::rules::mutants!("pbft": ordering, clients, checkpoints, views);

@@ -1,6 +1,6 @@
 //! Mistakes in the three phases.
 
-crate::rules::planted_bugs! { "pbft":
+crate::skeleton::rules::planted_bugs! { "pbft":
     B23 more Medium "second-preprepare-accepted":
         "accepts a second proposal for a sequence number in the same view",
         source: "Castro and Liskov 2002, §4.3",

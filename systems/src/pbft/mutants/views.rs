@@ -1,6 +1,6 @@
 //! Mistakes in view changes.
 
-crate::rules::planted_bugs! { "pbft":
+crate::skeleton::rules::planted_bugs! { "pbft":
     B33 more Easy "reports-last-view-only":
         "reports in a view change only what it prepared in the view just before",
         source: "Castro and Liskov 2002, §4.5",

@@ -3,7 +3,7 @@
 //! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
 //! ([`super::mutants`]).
 
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod checkpoints;
 pub mod clients;

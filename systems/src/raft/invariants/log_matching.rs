@@ -9,8 +9,8 @@ use std::hash::{Hash, Hasher};
 use rustc_hash::FxHashMap;
 
 use super::NodeStep;
-use crate::breach::Breach;
 use crate::digest::hash_unordered;
+use crate::invariants::Breach;
 use crate::raft::Raft;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position, Term, Trace};

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::Raft;
 use super::config::Config;
 use super::types::{Index, Term, Trace};
-use crate::breach::{self, Breach};
+use crate::invariants::{self, Breach};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
@@ -143,7 +143,7 @@ pub struct Invariants {
     effects: effects::Effects,
 }
 
-impl breach::Invariants<Raft> for Invariants {
+impl invariants::Invariants<Raft> for Invariants {
     fn observe(&mut self, node: NodeId, raft: &Raft, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let step = NodeStep {
             node,

@@ -2,10 +2,10 @@
 //! leader's commit index is at most its durable index (paper figure 2; thesis §10.2.1).
 
 use super::NodeStep;
-use crate::identity::Disk;
 use crate::node_map::NodeMap;
 use crate::raft::types::{Index, Term};
 use crate::replica::NodeId;
+use crate::skeleton::identity::Disk;
 
 pub(super) const NAME: (&str, &str) = ("R-I8", "monotone indexes");
 

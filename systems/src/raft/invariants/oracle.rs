@@ -11,8 +11,8 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::NodeStep;
-use crate::breach::Breach;
 use crate::digest::hash_unordered;
+use crate::invariants::Breach;
 use crate::raft::Raft;
 use crate::raft::config::Config;
 use crate::raft::types::{Index, Position, Term, Trace};

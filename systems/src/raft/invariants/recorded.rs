@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{effects, election_safety, oracle, own_term, state_hash, votes};
-use crate::breach::{Breach, Judge};
+use crate::invariants::{Breach, Judge};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
 

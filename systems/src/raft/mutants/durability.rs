@@ -3,7 +3,7 @@
 use super::super::rules::durability::{Gate, Removal};
 use crate::replica::Lsn;
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R44 core Medium "append-ack-before-fsync": "acknowledges entries before they are durable",
         source: "Jepsen: NATS 2.12.1; paper figure 2",
         test: "set" under "kill,disk-crash" at "acknowledge",

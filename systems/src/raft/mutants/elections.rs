@@ -2,7 +2,7 @@
 
 use super::super::types::HardState;
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R01 core Hard "vote-not-durable": "persists the term but not votedFor, which is empty after a restart",
         source: "paper figure 2; Apache Kafka's quorum state (confluentinc/kafka #302)",
         test: "append" under "kill,partition-flapping" at "vote"

@@ -1,6 +1,6 @@
 //! Mistakes about changing the members.
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R78 core Medium "direct-switch": "changes several voters in one step",
         source: "paper §6, figure 10",
         test: "append" under "membership,partition" at "members",

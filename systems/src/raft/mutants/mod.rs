@@ -13,4 +13,4 @@ mod snapshots;
 mod state;
 mod transactions;
 
-crate::rules::mutants!("raft": elections, replication, durability, snapshots, reads, state, transactions, membership, partitions);
+crate::skeleton::rules::mutants!("raft": elections, replication, durability, snapshots, reads, state, transactions, membership, partitions);

@@ -1,6 +1,6 @@
 //! Mistakes of a node that is cut off from the majority.
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     K01 core Easy "minority-accepts-writes": "acknowledges writes on its own while it knows no leader",
         source: "Gilbert and Lynch, 2002",
         test: "register" under "partition",

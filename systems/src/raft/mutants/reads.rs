@@ -1,6 +1,6 @@
 //! Mistakes about reads.
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R63 core Easy "read-local-at-leader": "as leader answers reads without asking anybody",
         source: "etcd #741; Hoverbear/raft-rs #107",
         test: "register" under "partition-leader" with "check-quorum=off",

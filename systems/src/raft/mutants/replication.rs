@@ -3,7 +3,7 @@
 use super::super::rules::replication::{Loss, Splice};
 use super::super::types::Term;
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R22 core Hard "commit-old-term-by-count": "commits an entry of an earlier term by counting replicas (figure 8)",
         source: "paper §5.4.2; LogCabin #44; PySyncObj #169",
         test: "append" under "partition-minority,kill" at "lead"

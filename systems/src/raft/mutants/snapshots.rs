@@ -1,6 +1,6 @@
 //! Mistakes about snapshots.
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R52 core Medium "snapshot-omits-sessions": "leaves the clients' sessions out of snapshots",
         source: "thesis §6.3; RedisRaft RR-185",
         test: "counter" under "partition-one,kill" with "snapshot-every=10", "snapshot-keep=0",

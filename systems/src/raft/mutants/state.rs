@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R73 core Easy "no-dedup": "applies a request again that is sent again",
         source: "RedisRaft #52 and #13",
         test: "counter" under "partition-leader,kill",

@@ -2,7 +2,7 @@
 
 use crate::atomicity::Atomicity;
 
-crate::rules::planted_bugs! { "raft":
+crate::skeleton::rules::planted_bugs! { "raft":
     R85 more Easy "txn-in-two-steps": "leaves the second half of a transaction's writes until the next command",
         source: "Papadimitriou, The Serializability of Concurrent Database Updates (1979)",
         test: "bank" under "none",

@@ -3,7 +3,7 @@
 use super::super::types::{HardState, Index, Term};
 use crate::replica::{Lsn, NodeId};
 
-pub use crate::rules::Gate;
+pub use crate::skeleton::rules::Gate;
 
 /// How entries are taken out of the log on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

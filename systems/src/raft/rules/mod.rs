@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::types::{HardState, Index, Position, Term};
 use crate::atomicity::Atomicity;
 use crate::replica::{Lsn, NodeId};
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod durability;
 pub mod elections;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::breach::Breach;
+use crate::invariants::Breach;
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Vote};
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::NodeStep;
-use crate::breach::Breach;
+use crate::invariants::Breach;
 use crate::replica::NodeId;
 use crate::zab::types::{Epoch, Epochs, Trace, Zxid};
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::types::{Epochs, Trace};
 use super::{Zab, Zxid};
-use crate::breach::{self, Breach};
+use crate::invariants::{self, Breach};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
@@ -73,7 +73,7 @@ pub struct Invariants {
     reads: sessions::Barriers,
 }
 
-impl breach::Invariants<Zab> for Invariants {
+impl invariants::Invariants<Zab> for Invariants {
     fn observe(&mut self, node: NodeId, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let step = NodeStep {
             node,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use super::{epochs, oracle, sessions, states};
-use crate::breach::{Breach, Judge};
+use crate::invariants::{Breach, Judge};
 use crate::replica::NodeId;
 use crate::zab::types::{Epochs, Trace, Zxid};
 

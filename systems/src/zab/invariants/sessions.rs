@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use crate::api::Session;
-use crate::breach::Breach;
+use crate::invariants::Breach;
 use crate::replica::{NodeId, RequestId};
 use crate::zab::types::{Trace, Zxid};
 

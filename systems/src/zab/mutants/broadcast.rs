@@ -2,9 +2,9 @@
 
 use super::super::rules::broadcast::next;
 use super::super::types::Zxid;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
-crate::rules::planted_bugs! { "zab":
+crate::skeleton::rules::planted_bugs! { "zab":
     Z32 core Medium "ack-before-fsync": "acknowledges transactions before they are durable",
         source: "paper, step f.3.1",
         test: "set" under "kill,disk-crash" at "acknowledge",

@@ -1,6 +1,6 @@
 //! Mistakes about what clients are promised.
 
-crate::rules::planted_bugs! { "zab":
+crate::skeleton::rules::planted_bugs! { "zab":
     Z36 core Medium "sync-without-quorum": "answers a sync without asking whether it still leads",
         source: "ZOOKEEPER-1675",
         test: "register" under "partition-minority,partition-leader,pause" at "read" with "reads=sync",

@@ -1,6 +1,6 @@
 //! Mistakes about epochs and about who may begin to lead.
 
-crate::rules::planted_bugs! { "zab":
+crate::skeleton::rules::planted_bugs! { "zab":
     Z08 core Medium "observer-votes-counted": "counts observers' votes, agreements and adopted histories",
         source: "ZOOKEEPER-764; ZOOKEEPER-2959",
         test: "register" under "partition" at "discovery" with "observers=2",

@@ -1,6 +1,6 @@
 //! Mistakes about whom to elect.
 
-crate::rules::planted_bugs! { "zab":
+crate::skeleton::rules::planted_bugs! { "zab":
     Z01 core Hard "fle-ignores-peer-epoch": "compares votes by transaction and name, not by epoch",
         source: "ZOOKEEPER-335; ZOOKEEPER-1082",
         test: "register" under "kill,partition" at "sync" with "election=fast",

@@ -9,4 +9,4 @@ mod discovery;
 mod election;
 mod synchronisation;
 
-crate::rules::mutants!("zab": election, discovery, synchronisation, broadcast, clients);
+crate::skeleton::rules::mutants!("zab": election, discovery, synchronisation, broadcast, clients);

@@ -2,9 +2,9 @@
 
 use super::super::rules::synchronisation::{Moment, Place, how};
 use super::super::types::SyncMode;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
-crate::rules::planted_bugs! { "zab":
+crate::skeleton::rules::planted_bugs! { "zab":
     Z16 more Medium "current-epoch-set-at-uptodate":
         "adopts the epoch when it is told to serve, after it has acknowledged the history",
         source: "ZOOKEEPER-1282",

@@ -2,7 +2,7 @@
 
 use super::super::types::{Epoch, Zxid};
 use crate::replica::Lsn;
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// When may a follower acknowledge a transaction? When it is durable (paper, step f.3.1: "f appends … and sends").
 pub fn ack_gate() -> Gate {

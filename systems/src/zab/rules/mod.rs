@@ -9,7 +9,7 @@
 
 use super::types::{Epoch, SyncMode, Vote, Zxid};
 use crate::replica::Lsn;
-use crate::rules::{Gate, rules};
+use crate::skeleton::rules::{Gate, rules};
 
 pub mod broadcast;
 pub mod clients;

@@ -1,7 +1,7 @@
 //! How a learner comes to have the leader's history (paper, phase 2; ZooKeeper's `LearnerHandler` and `Learner`).
 
 use super::super::types::{SyncMode, Zxid};
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
 /// What a leader knows of a learner that is to be synchronised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

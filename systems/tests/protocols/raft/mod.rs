@@ -8,7 +8,7 @@ mod requests;
 mod smoke;
 
 use perjury_systems::api::{Command, Reconfigure};
-use perjury_systems::breach::Invariants;
+use perjury_systems::invariants::Invariants;
 use perjury_systems::raft::{Raft, Timer, invariants};
 use perjury_systems::{Cluster, RequestId};
 

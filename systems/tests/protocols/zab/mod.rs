@@ -9,7 +9,7 @@ mod sync;
 use std::collections::BTreeSet;
 
 use perjury_systems::Cluster;
-use perjury_systems::breach::Invariants;
+use perjury_systems::invariants::Invariants;
 use perjury_systems::zab::{Zab, invariants};
 
 use crate::bed::{self, Tested};

@@ -1,6 +1,6 @@
 //! Mistakes about half messages.
 
-crate::rules::planted_bugs! { "mq":
+crate::skeleton::rules::planted_bugs! { "mq":
     T48 core Easy "half-message-visible": "delivers a message of which nobody knows yet whether it happens",
         source: "RocketMQ, half messages; lecture notes on transactional messages",
         test: "orders" under "none",

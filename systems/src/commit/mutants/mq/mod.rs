@@ -2,4 +2,4 @@
 
 mod halves;
 
-crate::rules::mutants!("mq": halves);
+crate::skeleton::rules::mutants!("mq": halves);

@@ -1,8 +1,8 @@
 //! Mistakes of producers, relays and consumers.
 
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
-crate::rules::planted_bugs! { "outbox":
+crate::skeleton::rules::planted_bugs! { "outbox":
     T40 core Easy "dual-write": "keeps the event in memory when its transaction commits, and publishes it then",
         source: "the dual-write problem; lecture notes on the local message table",
         test: "orders" under "kill" at "commit",

@@ -2,4 +2,4 @@
 
 mod events;
 
-crate::rules::mutants!("outbox": events);
+crate::skeleton::rules::mutants!("outbox": events);

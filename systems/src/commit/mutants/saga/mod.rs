@@ -2,4 +2,4 @@
 
 mod steps;
 
-crate::rules::mutants!("saga": steps);
+crate::skeleton::rules::mutants!("saga": steps);

@@ -1,6 +1,6 @@
 //! Mistakes about steps and compensations.
 
-crate::rules::planted_bugs! { "saga":
+crate::skeleton::rules::planted_bugs! { "saga":
     T21 core Easy "compensation-not-idempotent": "compensates again what it is told again to compensate",
         source: "Richardson, Microservices Patterns, §4.2",
         test: "transfers" under "packets" at "undo",

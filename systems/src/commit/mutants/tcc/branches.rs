@@ -1,6 +1,6 @@
 //! Mistakes about the phases of a branch.
 
-crate::rules::planted_bugs! { "tcc":
+crate::skeleton::rules::planted_bugs! { "tcc":
     T31 core Easy "empty-cancel-releases": "lets go of money that it never froze, when it is told to cancel",
         source: "Seata, empty rollback",
         test: "transfers" under "packets" with "silence-percent=10",

@@ -2,4 +2,4 @@
 
 mod branches;
 
-crate::rules::mutants!("tcc": branches);
+crate::skeleton::rules::mutants!("tcc": branches);

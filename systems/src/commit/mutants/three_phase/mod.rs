@@ -2,4 +2,4 @@
 
 mod termination;
 
-crate::rules::mutants!("3pc": termination);
+crate::skeleton::rules::mutants!("3pc": termination);

@@ -2,7 +2,7 @@
 
 use super::super::super::types::Stage;
 
-crate::rules::planted_bugs! { "3pc":
+crate::skeleton::rules::planted_bugs! { "3pc":
     T15 core Easy "timeout-commits-in-wait": "commits what it voted yes on when it hears no more, before it knows that all did",
         source: "lecture notes on 3PC, read literally; Skeen 1981",
         test: "commit" under "kill,partition" at "vote",

@@ -1,8 +1,8 @@
 //! Mistakes of coordinators.
 
-use crate::rules::Gate;
+use crate::skeleton::rules::Gate;
 
-crate::rules::planted_bugs! { "2pc":
+crate::skeleton::rules::planted_bugs! { "2pc":
     T01 core Easy "commit-without-all-votes": "commits once a majority voted yes",
         source: "lecture notes on 2PC; BHG §7.2, AC3",
         test: "commit" under "none" at "many",

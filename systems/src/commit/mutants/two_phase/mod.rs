@@ -3,4 +3,4 @@
 mod coordinator;
 mod participant;
 
-crate::rules::mutants!("2pc": coordinator, participant);
+crate::skeleton::rules::mutants!("2pc": coordinator, participant);

@@ -1,6 +1,6 @@
 //! Mistakes of participants.
 
-crate::rules::planted_bugs! { "2pc":
+crate::skeleton::rules::planted_bugs! { "2pc":
     T04 core Medium "prepare-not-durable": "votes yes on what it has only in memory",
         source: "BHG §7.4; prepared state that was kept in memory",
         test: "commit" under "kill,disk-crash" at "vote",

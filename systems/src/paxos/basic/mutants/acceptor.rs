@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-crate::rules::planted_bugs! { "basic-paxos":
+crate::skeleton::rules::planted_bugs! { "basic-paxos":
     P05 core Medium "prepare-sets-accepted": "takes what a Prepare wishes as accepted",
         source: "lecture notes on Paxos, where Prepare carries a value",
         test: "once" under "packets" at "accept",

@@ -1,6 +1,6 @@
 //! Mistakes of learners.
 
-crate::rules::planted_bugs! { "basic-paxos":
+crate::skeleton::rules::planted_bugs! { "basic-paxos":
     P15 core Easy "learner-minority":
         "takes a value for chosen that half of the acceptors have accepted, rounded down",
         source: "Paxos Made Simple §2.2; MultiPaxos-SMR specification",

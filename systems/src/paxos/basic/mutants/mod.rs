@@ -7,4 +7,4 @@ mod acceptor;
 mod learner;
 mod proposer;
 
-crate::rules::mutants!("basic-paxos": proposer, acceptor, learner);
+crate::skeleton::rules::mutants!("basic-paxos": proposer, acceptor, learner);

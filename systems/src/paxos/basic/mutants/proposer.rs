@@ -3,7 +3,7 @@
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
-crate::rules::planted_bugs! { "basic-paxos":
+crate::skeleton::rules::planted_bugs! { "basic-paxos":
     P01 core Easy "own-value-always": "proposes what its own client wants, whatever acceptors report",
         source: "Paxos Made Simple §2.2, P2c",
         test: "once" under "packets" at "accept",

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod acceptor;
 pub mod learner;

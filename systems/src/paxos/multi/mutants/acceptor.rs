@@ -2,7 +2,7 @@
 
 use crate::paxos::Ballot;
 
-crate::rules::planted_bugs! { "paxos":
+crate::skeleton::rules::planted_bugs! { "paxos":
     P28 core Medium "promise-per-slot": "promises only for the slots in which it has accepted something",
         source: "Paxos Made Simple §3; lecture notes on Paxos",
         test: "register" under "partition-leader,pause" at "lead",

@@ -2,7 +2,7 @@
 
 use super::super::rules::leader::Preempted;
 
-crate::rules::planted_bugs! { "paxos":
+crate::skeleton::rules::planted_bugs! { "paxos":
     P24 core Medium "gap-filled-without-phase1-value":
         "as a new leader fills every gap of its own log with a no-op, whatever promises reported",
         source: "PMMC §3.2; Paxos Made Simple §3",

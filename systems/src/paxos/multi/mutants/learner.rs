@@ -1,6 +1,6 @@
 //! Mistakes of replicas.
 
-crate::rules::planted_bugs! { "paxos":
+crate::skeleton::rules::planted_bugs! { "paxos":
     P27 core Easy "execute-past-holes": "executes what is chosen without waiting for the slots before it",
         source: "PMMC §2",
         test: "append" under "packets",

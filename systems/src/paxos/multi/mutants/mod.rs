@@ -8,4 +8,4 @@ mod learner;
 mod reads;
 mod transactions;
 
-crate::rules::mutants!("paxos": leader, acceptor, learner, reads, transactions);
+crate::skeleton::rules::mutants!("paxos": leader, acceptor, learner, reads, transactions);

@@ -1,6 +1,6 @@
 //! Mistakes about reads.
 
-crate::rules::planted_bugs! { "paxos":
+crate::skeleton::rules::planted_bugs! { "paxos":
     P35 more Medium "lease-drift-ignored": "takes the whole time of its lease, though clocks drift",
         source: "TiKV #964",
         test: "register" under "clock,partition-leader" at "lease" with "reads=lease", "lease-drift-ppm=200000",

@@ -2,7 +2,7 @@
 
 use crate::atomicity::Atomicity;
 
-crate::rules::planted_bugs! { "paxos":
+crate::skeleton::rules::planted_bugs! { "paxos":
     P42 more Easy "txn-keeps-last-write": "of several writes of a transaction to one key carries out only the last",
         source: "common knowledge: writes are merged as if each replaced the one before",
         test: "txn-append" under "none",

@@ -9,7 +9,7 @@ use super::types::Slot;
 use crate::atomicity::Atomicity;
 use crate::paxos::Ballot;
 use crate::replica::Lsn;
-use crate::rules::rules;
+use crate::skeleton::rules::rules;
 
 pub mod acceptor;
 pub mod leader;

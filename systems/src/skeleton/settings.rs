@@ -30,14 +30,14 @@ pub(crate) struct TypedSetting<T> {
 /// maximum if there is more to say; or the words that there are, `words("on" = true, "off" = false)`.
 macro_rules! setting {
     ($name:literal, $default:literal, $kind:ident($($values:tt)+), $help:literal $(,)?) => {
-        $crate::settings::TypedSetting {
-            setting: $crate::settings::Setting {
+        $crate::skeleton::settings::TypedSetting {
+            setting: $crate::skeleton::settings::Setting {
                 name: $name,
-                values: $crate::settings::setting!(@list $kind $($values)+),
+                values: $crate::skeleton::settings::setting!(@list $kind $($values)+),
                 default: concat!($default),
                 help: $help,
             },
-            read: |text| $crate::settings::setting!(@read text $kind $($values)+),
+            read: |text| $crate::skeleton::settings::setting!(@read text $kind $($values)+),
         }
     };
     (@list words $first:literal = $_first:expr $(, $word:literal = $_value:expr)*) => {
@@ -53,7 +53,7 @@ macro_rules! setting {
         }
     };
     (@read $text:ident $kind:ident $min:literal, $max:literal $(, $remark:literal)?) => {
-        $crate::settings::$kind($text, $min, $max)
+        $crate::skeleton::settings::$kind($text, $min, $max)
     };
 }
 pub(crate) use setting;
@@ -80,16 +80,16 @@ macro_rules! settings {
         }
 
         /// All options, for help.
-        pub const SETTINGS: &[$crate::settings::Setting] = &[$({
-            const TYPED: $crate::settings::TypedSetting<$type> = $setting;
+        pub const SETTINGS: &[$crate::skeleton::settings::Setting] = &[$({
+            const TYPED: $crate::skeleton::settings::TypedSetting<$type> = $setting;
             TYPED.setting
         }),+];
 
         impl Settings {
             fn read(given: &BTreeMap<String, String>) -> Result<Self, $crate::replica::ConfigError> {
-                $crate::settings::refuse_unknown($system, SETTINGS, given)?;
+                $crate::skeleton::settings::refuse_unknown($system, SETTINGS, given)?;
                 Ok(Settings {
-                    $($field: $crate::settings::read::<$type>($system, &$setting, given)?,)+
+                    $($field: $crate::skeleton::settings::read::<$type>($system, &$setting, given)?,)+
                 })
             }
         }

@@ -5,8 +5,8 @@
 
 use std::cell::Cell;
 
-use crate::marks::Marks;
 use crate::replica::{ConfigError, MutantCounts, MutantInfo};
+use crate::skeleton::marks::Marks;
 
 /// When a message may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +143,7 @@ pub(crate) fn find<S: Copy>(
 macro_rules! rules {
     ($($file:ident :: $name:ident = $swap:ident ($($arg:ident: $type:ty),*) -> $out:ty;)*) => {
         /// The rules as one node follows them.
-        pub type Rules = $crate::rules::Rules<Swap>;
+        pub type Rules = $crate::skeleton::rules::Rules<Swap>;
 
         /// A mistake, and the rule that it replaces.
         #[derive(Clone, Copy, Debug)]
@@ -163,7 +163,7 @@ macro_rules! rules {
             }
         }
 
-        impl $crate::rules::Rules<Swap> {
+        impl $crate::skeleton::rules::Rules<Swap> {
             $(
                 #[doc = concat!("See [`", stringify!($file), "::", stringify!($name), "`].")]
                 #[inline]
@@ -185,20 +185,20 @@ macro_rules! mutants {
     ($system:literal: $($file:ident),+ $(,)?) => {
         use super::rules::{Rules, Swap};
 
-        type Mutant = $crate::rules::Mutant<Swap>;
+        type Mutant = $crate::skeleton::rules::Mutant<Swap>;
 
         const FILES: &[&[Mutant]] = &[$($file::MUTANTS),+];
 
         /// All planted bugs, as `list mutants` shows them.
         pub const MUTANTS: &[$crate::replica::MutantInfo] =
-            &$crate::rules::infos::<Swap, { $crate::rules::count(FILES) }>(FILES);
+            &$crate::skeleton::rules::infos::<Swap, { $crate::skeleton::rules::count(FILES) }>(FILES);
 
         #[doc = concat!("A planted bug by its name, with or without `", $system, "/`; none for the correct build.")]
         ///
         /// # Errors
         /// If there is no such bug.
         pub(crate) fn find(name: Option<&str>) -> Result<Option<Swap>, $crate::replica::ConfigError> {
-            $crate::rules::find($system, FILES, name)
+            $crate::skeleton::rules::find($system, FILES, name)
         }
 
         /// The rules as a node follows them, with a mistake planted if there is one of that name.
@@ -238,7 +238,7 @@ macro_rules! planted_bugs {
             info: $crate::replica::MutantInfo {
                 name: concat!($system, "/", $name),
                 id: stringify!($id),
-                core: $crate::rules::planted_bugs!(@is_core $set),
+                core: $crate::skeleton::rules::planted_bugs!(@is_core $set),
                 change: $change,
                 source: $source,
                 workload: $workload,
