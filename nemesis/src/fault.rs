@@ -108,6 +108,7 @@ pub enum Target {
 /// Something that breaks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Fault {
     /// Links are cut as the shape says.
     Partition {
@@ -127,31 +128,17 @@ pub enum Fault {
         target: Target,
     },
     /// Clocks are bent; healing sets them right.
-    Clock {
-        /// Whose.
-        target: Target,
-        /// How.
-        bend: ClockFault,
-    },
+    Clock { target: Target, bend: ClockFault },
     /// Packets on all links from and to the target are mistreated.
     Packets {
         /// Whose links.
         target: Target,
-        /// How.
         packets: Packets,
     },
     /// Disks fail their nodes; healing repairs them, and starts again the nodes that stopped for it.
-    Disk {
-        /// Whose.
-        target: Target,
-        /// How.
-        defect: DiskFault,
-    },
+    Disk { target: Target, defect: DiskFault },
     /// Nodes leave the cluster by its own means; healing lets them join again.
-    Leave {
-        /// Who.
-        target: Target,
-    },
+    Leave { target: Target },
 }
 
 /// Who is cut off from whom.
@@ -331,12 +318,10 @@ impl Resolved {
 /// processes, clocks and disks never overlap with their like on a node (see [`Situation`](crate::Situation)).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Resolved {
     /// Cut these directed links.
-    Cut {
-        /// The links.
-        links: BTreeSet<Link>,
-    },
+    Cut { links: BTreeSet<Link> },
     /// Kill these nodes.
     Kill {
         /// Whom.
@@ -350,29 +335,14 @@ pub enum Resolved {
         nodes: BTreeSet<Node>,
     },
     /// Bend these nodes' clocks.
-    Clock {
-        /// Whose.
-        nodes: BTreeSet<Node>,
-        /// How.
-        bend: ClockFault,
-    },
+    Clock { nodes: BTreeSet<Node>, bend: ClockFault },
     /// Mistreat packets on these links.
-    Packets {
-        /// The links.
-        links: BTreeSet<Link>,
-        /// How.
-        packets: Packets,
-    },
+    Packets { links: BTreeSet<Link>, packets: Packets },
     /// Break these nodes' disks.
     Disk {
-        /// Whose.
         nodes: BTreeSet<Node>,
-        /// How.
         defect: DiskFault,
     },
     /// Make these nodes leave the cluster.
-    Leave {
-        /// Who.
-        nodes: BTreeSet<Node>,
-    },
+    Leave { nodes: BTreeSet<Node> },
 }

@@ -7,14 +7,11 @@ use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
 use crate::clients::Next;
-use crate::options::RETRIED_TIMEOUTS;
+use crate::options::{MS, RETRIED_TIMEOUTS};
 use crate::record::End;
-use crate::runner::{MS, Runner};
+use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase};
 use crate::timers::Timer;
-
-/// Pause before final calls are tried again after one failed.
-const FINAL_PAUSE_NS: u64 = 50 * MS;
 
 impl Runner {
     /// Begins an operation.
@@ -113,12 +110,9 @@ impl Runner {
             state.retire(self.options.concurrency);
         }
         if open.last && outcome != Outcome::Ok {
-            self.final_calls.push_back((open.node, open.call));
-            self.final_pause_ns = self.now_ns + FINAL_PAUSE_NS;
-            self.timers.set(self.final_pause_ns, Timer::Final);
-            if let Some(error) = &end.error {
-                self.final_error = error.to_string();
-            }
+            let (read, error) = ((open.node, open.call), end.error.as_deref());
+            self.final_reads
+                .retry_later(read, error, self.now_ns, &mut self.timers);
         }
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.completed(operation);

@@ -5,6 +5,9 @@ use std::fmt;
 use perjury_nemesis::{Plan, PlanError};
 use serde::{Deserialize, Serialize};
 
+/// Nanoseconds in a millisecond.
+pub(crate) const MS: u64 = 1_000_000;
+
 /// An operation that is retried has this many request time-outs, all attempts together.
 pub const RETRIED_TIMEOUTS: u64 = 4;
 

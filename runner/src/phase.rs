@@ -8,12 +8,11 @@
 //!   └─too late───────▶ heal                 done                 final, or done           done
 //! ```
 
-use std::collections::VecDeque;
-
 use perjury_nemesis::Node;
-use perjury_workloads::Call;
 
-use crate::runner::{MS, Runner};
+use crate::final_reads::FinalReads;
+use crate::options::MS;
+use crate::runner::Runner;
 use crate::step::{Action, Answer, Notice, Phase};
 use crate::summary::{Failure, Recovery};
 use crate::timers::Timer;
@@ -25,12 +24,6 @@ const RECOVER_PAUSE: u64 = 20;
 
 /// What a node says itself that runs and does not serve.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
-
-/// So many of the final calls are carried out at every node.
-const READ_EVERYWHERE: usize = 8;
-
-/// Where clients stay at their nodes: the most final reads that are spent on asking every node.
-const FINAL_READS: usize = 20_000;
 
 /// How long an environment may take to report an attempt beyond its time-out.
 const GRACE_MS: u64 = 2_000;
@@ -50,12 +43,15 @@ impl Runner {
 
     fn enter(&mut self, phase: Phase, out: &mut Vec<Action>) {
         self.phase = phase;
-        self.phase_began_ns = self.now_ns;
         self.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
             phase,
             at: self.now_ns,
         }));
+    }
+
+    pub(crate) fn phase_began_ns(&self) -> u64 {
+        self.phases.last().map_or(0, |(_, at)| *at)
     }
 
     /// When the phase ends at the latest; `u64::MAX` for not at all.
@@ -71,7 +67,7 @@ impl Runner {
             Phase::Recover => options.recovery_limit_ms,
             Phase::Done => return u64::MAX,
         };
-        self.phase_began_ns.saturating_add(lasts_ms.saturating_mul(MS))
+        self.phase_began_ns().saturating_add(lasts_ms.saturating_mul(MS))
     }
 
     /// The time-out of a probe or a final read: the usual one at first, and a fifth of the remaining time once a third of the
@@ -139,7 +135,7 @@ impl Runner {
             // Nothing to go by yet.
         } else if self.scripted.is_some() || self.probes.all_serve(self.faults.dead()) {
             self.enter(Phase::Main, out);
-            self.restart_pace();
+            self.pace.start_at(self.now_ns);
         } else if self.due() {
             let waiting = self.probes.waiting(self.faults.dead());
             let limit_ms = self.options.start_limit_ms;
@@ -168,7 +164,7 @@ impl Runner {
     }
 
     fn main(&mut self, out: &mut Vec<Action>) {
-        let elapsed_ms = (self.now_ns - self.phase_began_ns) / MS;
+        let elapsed_ms = (self.now_ns - self.phase_began_ns()) / MS;
         self.stopping |= self.recorder.proves_a_violation();
         while !self.stopping && self.faults.next_ms().is_some_and(|at_ms| at_ms <= elapsed_ms) {
             self.with_faults(out, |faults, out| faults.step(out));
@@ -212,7 +208,7 @@ impl Runner {
 
     fn recover(&mut self, out: &mut Vec<Action>) {
         for node in self.probes.newly_serving() {
-            let after = self.now_ns - self.phase_began_ns;
+            let after = self.now_ns - self.phase_began_ns();
             self.recovery.push(Recovery {
                 node,
                 after: Some(after),
@@ -235,11 +231,12 @@ impl Runner {
             // A final read is one that begins after the last acknowledgement.
             self.end_all("unanswered", out);
             self.enter(Phase::Final, out);
-            self.final_calls = self.final_reads();
+            let alive = self.alive();
+            self.final_reads = FinalReads::plan(&mut *self.workload, &alive);
             let rests_ms = self.workload.rests_ms();
             if rests_ms > 0 {
-                self.final_pause_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
-                self.timers.set(self.final_pause_ns, Timer::Final);
+                let until_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
+                self.final_reads.pause_until(until_ns, &mut self.timers);
             }
         }
     }
@@ -254,50 +251,21 @@ impl Runner {
         self.failures.push(Failure::DidNotRecover { nodes, limit_ms });
     }
 
-    /// The workload's final calls, the newest of them at every node: where nodes came to differ, some answer shows it.
-    /// The others go round. Where clients stay at their nodes, all calls are for every node, unless the cluster is huge.
-    fn final_reads(&mut self) -> VecDeque<(Node, Call)> {
-        let alive = self.alive();
-        let calls = self.workload.final_calls();
-        let everywhere = if self.workload.stays() {
-            (FINAL_READS / alive.len().max(1)).max(READ_EVERYWHERE)
-        } else {
-            READ_EVERYWHERE
-        };
-        let old = calls.len().saturating_sub(everywhere);
-        let mut reads = VecDeque::new();
-        for (place, call) in calls.into_iter().enumerate() {
-            if place < old {
-                reads.extend(alive.get(place % alive.len().max(1)).map(|node| (*node, call)));
-            } else {
-                reads.extend(alive.iter().map(|node| (*node, call.clone())));
-            }
-        }
-        reads
-    }
-
     fn read_finally(&mut self, out: &mut Vec<Action>) {
         if self.interrupted || !self.trouble.is_empty() {
             self.done(out);
             return;
         }
-        if self.final_calls.is_empty() && !self.busy() {
+        if self.final_reads.is_empty() && !self.busy() {
             self.done(out);
         } else if self.due() {
             let open = self.clients.len() - self.idle.len();
-            self.failures.push(Failure::FinalReadsFailed {
-                reads: (self.final_calls.len() + open) as u64,
-                limit_ms: self.options.recovery_limit_ms,
-                error: if self.final_error.is_empty() {
-                    "no answer".to_owned()
-                } else {
-                    self.final_error.clone()
-                },
-            });
+            self.failures
+                .push(self.final_reads.to_failure(open, self.options.recovery_limit_ms));
             self.done(out);
-        } else if self.now_ns >= self.final_pause_ns {
+        } else {
             for _ in 0..self.idle.len() {
-                let Some((node, call)) = self.final_calls.pop_front() else {
+                let Some((node, call)) = self.final_reads.pop_due(self.now_ns) else {
                     return;
                 };
                 let Some(client) = self.idle.pop_front() else {

@@ -3,27 +3,21 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use perjury_nemesis::{Node, Plan, stream};
-use perjury_workloads::{Call, Workload};
-use rand::RngExt;
-use rand_chacha::ChaCha8Rng;
+use perjury_nemesis::{Node, Plan};
+use perjury_workloads::Workload;
 
 use crate::clients::Client;
 use crate::coverage::Counter;
 use crate::faults::{Faults, Healed, Out};
-use crate::options::{Options, OptionsError};
+use crate::final_reads::FinalReads;
+use crate::options::{MS, Options, OptionsError};
+use crate::pace::Pace;
 use crate::probes::Probes;
 use crate::record::Recorder;
 use crate::script::Scripted;
 use crate::step::{Action, Answer, Input, Notice, Phase, View};
 use crate::summary::{Failure, Finished, Recovery};
 use crate::timers::{Timer, Timers};
-
-pub(crate) const MS: u64 = 1_000_000;
-
-/// How late an operation may come and still be made up for, when a rate is kept; a tenth of clients' patience if that
-/// is more.
-const LATENESS_MS: u64 = 100;
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;
@@ -39,9 +33,8 @@ pub struct Runner {
     pub(crate) now_ns: u64,
     pub(crate) phase: Phase,
     pub(crate) started: bool,
-    pub(crate) phase_began_ns: u64,
     pub(crate) phases: Vec<(Phase, u64)>,
-    /// Why the main phase ends before its time.
+    /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
     pub(crate) interrupted: bool,
     pub(crate) trouble: Vec<String>,
@@ -56,14 +49,9 @@ pub struct Runner {
     pub(crate) recorder: Recorder,
     pub(crate) counter: Counter,
     pub(crate) timers: Timers,
-    /// What is still to be read in the end, and at which node.
-    pub(crate) final_calls: VecDeque<(Node, Call)>,
-    pub(crate) final_error: String,
-    /// Final calls wait until then.
-    pub(crate) final_pause_ns: u64,
+    pub(crate) final_reads: FinalReads,
+    pub(crate) pace: Pace,
     next_attempt: u64,
-    next_due_ns: u64,
-    pace: ChaCha8Rng,
     view: View,
     leader: Option<(Node, u64)>,
     wake_ns: Option<u64>,
@@ -100,7 +88,6 @@ impl Runner {
             now_ns: 0,
             phase: Phase::Start,
             started: false,
-            phase_began_ns: 0,
             phases: Vec::new(),
             stopping: false,
             interrupted: false,
@@ -115,12 +102,9 @@ impl Runner {
             recorder,
             counter: Counter::default(),
             timers: Timers::default(),
-            final_calls: VecDeque::new(),
-            final_error: String::new(),
-            final_pause_ns: 0,
+            final_reads: FinalReads::default(),
+            pace: Pace::new(&options),
             next_attempt: 0,
-            next_due_ns: 0,
-            pace: stream(options.seed, "pace"),
             view: View::default(),
             leader: None,
             wake_ns: None,
@@ -298,23 +282,10 @@ impl Runner {
         if self.scripted.is_some() {
             return self.follow_script(out);
         }
-        let interval_ns = if self.options.rate > 0.0 {
-            (1e9 / self.options.rate) as u64
-        } else {
-            0
-        };
-        let lateness_ns = LATENESS_MS
-            .max(self.options.request_timeout_ms / 10)
-            .saturating_mul(MS);
         // An instant answer must not keep this going for ever: each client gets one turn.
         for _ in 0..self.idle.len() {
-            if interval_ns > 0 {
-                if self.next_due_ns > self.now_ns {
-                    return;
-                }
-                let jittered_ns = interval_ns * self.pace.random_range(50..=150) / 100;
-                let earliest_ns = self.now_ns.saturating_sub(lateness_ns);
-                self.next_due_ns = self.next_due_ns.max(earliest_ns) + jittered_ns.max(1);
+            if !self.pace.take_turn(self.now_ns) {
+                return;
             }
             let Some(client) = self.idle.pop_front() else {
                 return;
@@ -332,12 +303,12 @@ impl Runner {
         let mut next_ns = self.timers.next().unwrap_or(u64::MAX).min(self.phase_ends_ns());
         if self.phase == Phase::Main {
             if let Some(at_ms) = self.faults.next_ms() {
-                next_ns = next_ns.min(self.phase_began_ns.saturating_add(at_ms.saturating_mul(MS)));
+                next_ns = next_ns.min(self.phase_began_ns().saturating_add(at_ms.saturating_mul(MS)));
             }
             if self.scripted.is_some() {
                 next_ns = next_ns.min(self.script_due_ns().unwrap_or(u64::MAX));
-            } else if self.options.rate > 0.0 && !self.idle.is_empty() {
-                next_ns = next_ns.min(self.next_due_ns);
+            } else if !self.idle.is_empty() {
+                next_ns = next_ns.min(self.pace.due_ns().unwrap_or(u64::MAX));
             }
         }
         let next_ns = next_ns.max(self.now_ns);
@@ -345,10 +316,6 @@ impl Runner {
             self.wake_ns = Some(next_ns);
             out.push(Action::Wake(next_ns));
         }
-    }
-
-    pub(crate) fn restart_pace(&mut self) {
-        self.next_due_ns = self.now_ns;
     }
 
     /// Everything that the test left behind. May be asked for at any time, also when an environment has failed

@@ -86,12 +86,12 @@ pub struct FaultEffect {
 
 /// What the runner is told.
 #[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Input {
     /// All node processes were started: the runner may begin to probe. The first input.
     Started,
     /// An attempt came to its end.
     Answer {
-        /// The attempt.
         attempt: u64,
         /// What came of it.
         answer: Answer,
@@ -102,14 +102,12 @@ pub enum Input {
     View(View),
     /// A fault was carried out, or could not be.
     Injected {
-        /// The fault.
         id: u32,
         /// What is known of its effect so far, or why it could not be carried out.
         result: Result<FaultEffect, String>,
     },
     /// A fault was healed, or could not be.
     Healed {
-        /// The fault.
         id: u32,
         /// What is known of its effect in the end, or why healing failed: a harness failure.
         result: Result<FaultEffect, String>,
@@ -117,7 +115,6 @@ pub enum Input {
     /// A node's process ended though nobody asked it to: a failure of the system under test. The main phase ends
     /// at once; the node is expected to stay down.
     NodeDied {
-        /// The node.
         node: Node,
         /// How, with the last lines that it wrote.
         reason: String,
@@ -157,10 +154,10 @@ pub enum Action {
 /// One stream for the terminal, the history file, the report and all other listeners.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "notice")]
+#[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Notice {
     /// A phase begins.
     Phase {
-        /// Which.
         phase: Phase,
         /// When, in nanoseconds since the start.
         at: u64,
@@ -173,12 +170,10 @@ pub enum Notice {
     View {
         /// When, in nanoseconds since the start.
         at: u64,
-        /// How.
         view: View,
     },
     /// A node serves again after healing.
     Recovered {
-        /// The node.
         node: Node,
         /// How long after everything was healed, in nanoseconds.
         after: u64,
@@ -187,16 +182,13 @@ pub enum Notice {
     NodeDied {
         /// When, in nanoseconds since the start.
         at: u64,
-        /// The node.
         node: Node,
-        /// How.
         reason: String,
     },
     /// The harness itself is in trouble.
     Trouble {
         /// When, in nanoseconds since the start.
         at: u64,
-        /// What.
         problem: String,
     },
 }
