@@ -85,7 +85,7 @@ impl Budget {
 
     /// A budget apart, for what is told besides a verdict: it neither waits for what is left of this one nor takes from it.
     /// Where nobody measures time, this one's end is its end.
-    pub(crate) fn aside(&self, states: u64, bytes: u64, time: Duration) -> Budget {
+    pub(crate) fn side_budget(&self, states: u64, bytes: u64, time: Duration) -> Budget {
         let small = self
             .clone()
             .with_states(self.states.min(states))
@@ -188,12 +188,12 @@ impl<'a> Meter<'a> {
     }
 
     /// Charges one configuration, given the bytes held at present.
-    pub(crate) fn charge(&mut self, bytes: u64) -> Result<(), Spent> {
+    pub(crate) fn charge_configuration(&mut self, bytes: u64) -> Result<(), Spent> {
         self.states += 1;
         if self.states > self.budget.states {
             return Err(Spent::States(self.budget.states));
         }
-        self.holds(bytes)?;
+        self.may_hold(bytes)?;
         if !self.states.is_multiple_of(self.between) {
             return Ok(());
         }
@@ -201,7 +201,7 @@ impl<'a> Meter<'a> {
     }
 
     /// Whether so many bytes may be held.
-    pub(crate) fn holds(&self, bytes: u64) -> Result<(), Spent> {
+    pub(crate) fn may_hold(&self, bytes: u64) -> Result<(), Spent> {
         if bytes + self.elsewhere > self.budget.bytes {
             return Err(Spent::Bytes(self.budget.bytes));
         }
@@ -232,12 +232,12 @@ mod tests {
         let mut meter = Meter::new(&budget);
         assert_eq!(
             (0..3)
-                .map(|_| meter.charge(0))
+                .map(|_| meter.charge_configuration(0))
                 .collect::<Result<Vec<_>, _>>()
                 .map(|charged| charged.len()),
             Ok(3)
         );
-        assert_eq!(meter.charge(0), Err(Spent::States(3)));
+        assert_eq!(meter.charge_configuration(0), Err(Spent::States(3)));
     }
 
     #[test]
@@ -248,8 +248,8 @@ mod tests {
             Duration::from_secs(clock.load(Ordering::Relaxed))
         });
         let mut meter = Meter::new(&budget);
-        assert!((0..5000).all(|_| meter.charge(0).is_ok()));
+        assert!((0..5000).all(|_| meter.charge_configuration(0).is_ok()));
         ticks.store(6, Ordering::Relaxed);
-        assert!((0..5000).any(|_| meter.charge(0) == Err(Spent::Time)));
+        assert!((0..5000).any(|_| meter.charge_configuration(0) == Err(Spent::Time)));
     }
 }

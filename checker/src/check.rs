@@ -2,7 +2,7 @@
 
 use crate::history::History;
 use crate::levels;
-use crate::linearizability::{Options, check_keys, in_parallel, partition};
+use crate::linearizability::{Options, check_keys, in_parallel, partition_by_key};
 use crate::models::Model;
 use crate::verdict::Finding;
 
@@ -15,9 +15,9 @@ pub fn check<M: Model>(history: &History, model: &M, options: &Options) -> Findi
     if !options.levels || checked.invalid.is_empty() {
         return checked.finding;
     }
-    let mut keys = partition(history, model.partitioned());
+    let mut keys = partition_by_key(history, model.partitioned());
     keys.retain(|(key, _)| checked.invalid.binary_search(key).is_ok());
-    let budget = levels::budget(&options.budget);
+    let budget = levels::side_budget(&options.budget);
     let judged = in_parallel(options.threads.get(), keys.len(), |place| {
         let (key, operations) = &keys[place];
         let name = key.map(|key| format!("{key}: ")).unwrap_or_default();

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cap::{missed, reads, written};
+use crate::cap::{missed_writes, reads, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
@@ -35,7 +35,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
     let mut keys: BTreeMap<&Key, (Vec<&Operation>, Vec<&Operation>)> = BTreeMap::new();
     for operation in &history.operations {
         let Some(key) = &operation.key else { continue };
-        if written(operation).is_some() {
+        if written_value(operation).is_some() {
             keys.entry(key).or_default().0.push(operation);
         } else if reads(&operation)
             && operation.completion.outcome == Outcome::Ok
@@ -51,11 +51,14 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
             continue;
         }
         judged += last.len() as u64;
-        if let Some((operations, why)) = violation(&writes, &last) {
+        if let Some((operations, why)) = find_violation(&writes, &last) {
             broken += 1;
             if witnesses.len() < WITNESSES {
-                let mut story: Vec<String> = operations.iter().map(|one| words::did(one)).collect();
-                story.push(words::sentence(&why));
+                let mut story: Vec<String> = operations
+                    .iter()
+                    .map(|one| words::describe_operation(one))
+                    .collect();
+                story.push(words::capitalize(&why));
                 witnesses.push(Witness {
                     key: Some(key.clone()),
                     culprit: operations.last().map(|one| one.id),
@@ -89,27 +92,32 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
 }
 
 /// What is wrong with what is read of a key in the end.
-fn violation<'h>(writes: &[&'h Operation], last: &[&'h Operation]) -> Option<(Vec<&'h Operation>, String)> {
+fn find_violation<'h>(
+    writes: &[&'h Operation],
+    last: &[&'h Operation],
+) -> Option<(Vec<&'h Operation>, String)> {
     // Writes at one node are in order there.
     let nodes = |write: &Operation| (write.node.clone(), write.completion.node.clone());
     let lost = last.iter().find_map(|read| {
         let sources = || {
             writes
                 .iter()
-                .filter(|write| written(write) == Some(&read.completion.value))
+                .filter(|write| written_value(write) == Some(&read.completion.value))
         };
         let overwrites = |write: &&Operation| sources().all(|source| nodes(source) == nodes(write));
         Some((
-            missed(read, writes, u64::MAX).into_iter().rfind(overwrites)?,
+            missed_writes(read, writes, u64::MAX)
+                .into_iter()
+                .rfind(overwrites)?,
             *read,
         ))
     });
     if let Some((write, read)) = lost {
         let why = format!(
             "{} returned {} in the end, though {} had replaced that and was acknowledged.",
-            words::brief(read),
-            words::short(&read.completion.value),
-            words::brief(write)
+            words::name_operation(read),
+            words::short_value(&read.completion.value),
+            words::name_operation(write)
         );
         return Some((vec![write, read], why));
     }
@@ -121,10 +129,10 @@ fn violation<'h>(writes: &[&'h Operation], last: &[&'h Operation]) -> Option<(Ve
     other.filter(|_| settled).map(|other| {
         let why = format!(
             "{} returned {} in the end, and {} returned {}: nodes that do not agree.",
-            words::brief(last[0]),
-            words::short(&last[0].completion.value),
-            words::brief(other),
-            words::short(&other.completion.value)
+            words::name_operation(last[0]),
+            words::short_value(&last[0].completion.value),
+            words::name_operation(other),
+            words::short_value(&other.completion.value)
         );
         (vec![last[0], *other], why)
     })

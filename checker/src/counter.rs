@@ -41,7 +41,7 @@ pub fn check(history: &History, initial: i64) -> Finding {
     let mut violated = Vec::new();
     for (key, counter) in &keys {
         for read in &counter.reads {
-            let bound = counter.violated(read, initial);
+            let bound = counter.violated_bound(read, initial);
             violated.extend(bound.map(|bound| (*key, counter, read, bound)));
         }
     }
@@ -64,7 +64,7 @@ pub fn check(history: &History, initial: i64) -> Finding {
     };
     let sentence = match verdict {
         Verdict::Valid => format!("All {reads} reads lie within what the increments allow."),
-        Verdict::Unknown => words::undecided(&unknown),
+        Verdict::Unknown => words::describe_undecided(&unknown),
         Verdict::Invalid => {
             let first = witnesses
                 .first()
@@ -115,14 +115,14 @@ fn parts(delta: i128) -> [i128; 2] {
 }
 
 /// The sums over entries strictly before `at`.
-fn before(sums: &[(u64, [i128; 2])], at: u64) -> [i128; 2] {
+fn sums_before(sums: &[(u64, [i128; 2])], at: u64) -> [i128; 2] {
     match sums.partition_point(|(position, _)| *position < at) {
         0 => [0, 0],
         count => sums[count - 1].1,
     }
 }
 
-fn running(mut entries: Vec<(u64, i128)>) -> Vec<(u64, [i128; 2])> {
+fn running_sums(mut entries: Vec<(u64, i128)>) -> Vec<(u64, [i128; 2])> {
     entries.sort_unstable();
     let mut sum = [0, 0];
     let add = |(at, delta): (u64, i128)| {
@@ -172,12 +172,12 @@ impl<'h> Counter<'h> {
         let known = self.strange.unwrap_or(u64::MAX);
         self.reads.retain(|read| read.operation.returned() < known);
         let entry = |increment: &Increment| (increment.operation.invoked.index, increment.delta);
-        self.invoked = running(self.increments.iter().map(entry).collect());
+        self.invoked = running_sums(self.increments.iter().map(entry).collect());
         let acknowledged = self
             .increments
             .iter()
             .filter(|increment| increment.operation.returned() != u64::MAX);
-        self.returned = running(
+        self.returned = running_sums(
             acknowledged
                 .map(|increment| (increment.operation.returned(), increment.delta))
                 .collect(),
@@ -192,9 +192,9 @@ impl<'h> Counter<'h> {
     }
 
     /// The bound that the read breaks, if any.
-    fn violated(&self, read: &Read<'h>, initial: i64) -> Option<Bound<'h>> {
-        let sure = before(&self.returned, read.operation.invoked.index);
-        let possible = before(&self.invoked, read.operation.returned());
+    fn violated_bound(&self, read: &Read<'h>, initial: i64) -> Option<Bound<'h>> {
+        let sure = sums_before(&self.returned, read.operation.invoked.index);
+        let possible = sums_before(&self.invoked, read.operation.returned());
         let start = i128::from(initial);
         let base = Bound {
             since: None,
@@ -214,13 +214,13 @@ impl<'h> Counter<'h> {
             .finished
             .partition_point(|(at, _)| *at < read.operation.invoked.index);
         let earlier = &self.reads[self.finished[count.checked_sub(1)?].1];
-        let sure = self.between(earlier.operation, read.operation);
+        let sure = self.increments_between(earlier.operation, read.operation);
         let sums = sure.iter().fold([0, 0], |sum, increment| {
             let [low, high] = parts(increment.delta);
             [sum[0] + low, sum[1] + high]
         });
-        let old = before(&self.returned, earlier.operation.invoked.index);
-        let possible = before(&self.invoked, read.operation.returned());
+        let old = sums_before(&self.returned, earlier.operation.invoked.index);
+        let possible = sums_before(&self.invoked, read.operation.returned());
         Some(Bound {
             since: Some((earlier.operation, earlier.value)),
             low: earlier.value + sums[1] + possible[0] - old[0],
@@ -229,7 +229,7 @@ impl<'h> Counter<'h> {
     }
 
     /// The acknowledged increments that lie wholly between two reads.
-    fn between(&self, earlier: &Operation, later: &Operation) -> Vec<&Increment<'h>> {
+    fn increments_between(&self, earlier: &Operation, later: &Operation) -> Vec<&Increment<'h>> {
         let from = self
             .increments
             .partition_point(|increment| increment.operation.invoked.index < earlier.returned());
@@ -245,7 +245,7 @@ impl<'h> Counter<'h> {
     fn explain(&self, key: Option<&Key>, read: &Read, bound: &Bound, initial: i64) -> Witness {
         let too_low = read.value < bound.low;
         let mut sure: Vec<&Increment> = match bound.since {
-            Some((earlier, _)) => self.between(earlier, read.operation),
+            Some((earlier, _)) => self.increments_between(earlier, read.operation),
             None => {
                 let before =
                     |increment: &&Increment| increment.operation.returned() < read.operation.invoked.index;
@@ -278,12 +278,12 @@ impl<'h> Counter<'h> {
         let mut story = Vec::new();
         let counted = match bound.since {
             Some((earlier, value)) => {
-                story.push(words::did(earlier));
+                story.push(words::describe_operation(earlier));
                 format!("from the {value} of that read on")
             }
             None => format!("from the initial {initial} on"),
         };
-        story.push(words::did(read.operation));
+        story.push(words::describe_operation(read.operation));
         story.push(if too_low {
             format!(
                 "Increments acknowledged {} add up to {total}; {counted} the counter was at least {} when the read \

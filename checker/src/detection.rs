@@ -82,13 +82,13 @@ impl<'o> Episode<'o> {
     }
 
     /// Whether a node may be taken for dead. Nodes that were down may miss it too, until they are connected again.
-    fn excuses(&self, node: u16, detector: &Detector) -> bool {
+    fn may_seem_dead(&self, node: u16, detector: &Detector) -> bool {
         let missing = self.cut_from.get(&node).map_or(0, BTreeSet::len) + self.down.len();
         self.unknown || self.down.contains(&node) || missing >= detector.quorum
     }
 
     /// The nodes that a list has to name as failed, and since when they are down.
-    fn overdue(&self, list: &Operation, detector: &Detector) -> Option<(&'o BTreeSet<u16>, u64)> {
+    fn find_overdue(&self, list: &Operation, detector: &Detector) -> Option<(&'o BTreeSet<u16>, u64)> {
         let (last, before) = self.outages.split_last()?;
         let Effect::Down(nodes) = &last.effect else {
             return None;
@@ -102,7 +102,7 @@ impl<'o> Episode<'o> {
 }
 
 /// The nodes that a list names under one of these headings.
-fn listed(list: &Operation, headings: &[&str]) -> BTreeSet<u16> {
+fn listed_nodes(list: &Operation, headings: &[&str]) -> BTreeSet<u16> {
     let mut nodes = BTreeSet::new();
     let Value::List(groups) = &list.completion.value else {
         return nodes;
@@ -143,31 +143,31 @@ pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Opti
             continue;
         }
         let observer = list.node.as_deref().unwrap_or("a node");
-        if let Some((down, since)) = episode.overdue(list, detector) {
+        if let Some((down, since)) = episode.find_overdue(list, detector) {
             complete += 1;
-            if let Some(node) = down.difference(&listed(list, &["failed"])).next() {
+            if let Some(node) = down.difference(&listed_nodes(list, &["failed"])).next() {
                 let (down, bound) = (
-                    words::span(list.invoked.time - since),
-                    words::span(detector.bound_ns),
+                    words::duration(list.invoked.time - since),
+                    words::duration(detector.bound_ns),
                 );
                 let why = format!(
                     "Node n{node} had been down for {down}, and {observer} did not list it as failed; the bound is {bound}."
                 );
-                return Some(finding(why, accurate + complete, Some(list)));
+                return Some(build_finding(why, accurate + complete, Some(list)));
             }
         }
         let mut healthy = (1..=detector.nodes)
-            .filter(|node| !episode.excuses(*node, detector))
+            .filter(|node| !episode.may_seem_dead(*node, detector))
             .peekable();
         accurate += usize::from(healthy.peek().is_some());
-        let living = listed(list, &["alive", "suspected"]);
+        let living = listed_nodes(list, &["alive", "suspected"]);
         if let Some(node) = healthy.find(|node| !living.contains(node)) {
             let why =
                 format!("Node n{node} ran and could be reached, and {observer} took it for dead or gone.");
-            return Some(finding(why, accurate + complete, Some(list)));
+            return Some(build_finding(why, accurate + complete, Some(list)));
         }
     }
-    let bound = words::span(detector.bound_ns);
+    let bound = words::duration(detector.bound_ns);
     let accuracy = match accurate {
         0 => "Accuracy was not tested: faults excuse every list.".to_owned(),
         _ => format!("None of {accurate} members' lists took a reachable node for dead."),
@@ -179,15 +179,15 @@ pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Opti
         ),
     };
     (accurate + complete > 0)
-        .then(|| finding(format!("{accuracy} {completeness}"), accurate.max(complete), None))
+        .then(|| build_finding(format!("{accuracy} {completeness}"), accurate.max(complete), None))
 }
 
-fn finding(sentence: String, lists: usize, wrong: Option<&Operation>) -> Finding {
+fn build_finding(sentence: String, lists: usize, wrong: Option<&Operation>) -> Finding {
     let witness = wrong.map(|list| Witness {
         key: list.key.clone(),
         operations: vec![list.clone()],
         culprit: Some(list.id),
-        story: vec![words::did(list), sentence.clone()],
+        story: vec![words::describe_operation(list), sentence.clone()],
         orders: Vec::new(),
     });
     let verdict = if wrong.is_some() {

@@ -182,10 +182,10 @@ fn by_keys(reading: &Reading, question: &Question, options: &Options) -> Result<
         told(&whole),
         told(&by_key)
     );
-    Ok(undecided(whole, sentence))
+    Ok(mark_undecided(whole, sentence))
 }
 
-fn undecided(judgement: Judgement, sentence: String) -> Judgement {
+fn mark_undecided(judgement: Judgement, sentence: String) -> Judgement {
     Judgement {
         finding: Finding {
             verdict: Verdict::Unknown,
@@ -229,7 +229,7 @@ impl<'a> Judge<'a> {
         })
     }
 
-    fn meaning(&self, nil_read: NilRead) -> ModelOptions {
+    fn model_options(&self, nil_read: NilRead) -> ModelOptions {
         let initial = self.question.initial.clone();
         ModelOptions {
             initial: initial.or_else(|| self.reading.initial.clone()),
@@ -243,7 +243,7 @@ impl<'a> Judge<'a> {
         let (mut finding, nil_read) = match known {
             Some(meaning) => (self.by_model(meaning), Some(meaning)),
             None if silent == 0 => (self.by_model(NilRead::Absent), None),
-            None => self.both(silent),
+            None => self.judge_both_meanings(silent),
         };
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
             finding.verdict = Verdict::Unknown;
@@ -255,8 +255,10 @@ impl<'a> Judge<'a> {
             );
         }
         if finding.verdict == Verdict::Invalid {
-            let meaning = self.meaning(nil_read.unwrap_or_default());
-            if let Some(hint) = hints::better(self.history, self.model, &meaning, &finding, self.options) {
+            let meaning = self.model_options(nil_read.unwrap_or_default());
+            if let Some(hint) =
+                hints::find_better_explanation(self.history, self.model, &meaning, &finding, self.options)
+            {
                 finding.sentence = match hint.first {
                     true => format!("{} {}", hint.sentence, finding.sentence),
                     false => format!("{} {}", finding.sentence, hint.sentence),
@@ -287,7 +289,7 @@ impl<'a> Judge<'a> {
     }
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
-    fn both(&self, silent: usize) -> (Finding, Option<NilRead>) {
+    fn judge_both_meanings(&self, silent: usize) -> (Finding, Option<NilRead>) {
         let strict = self.by_model(NilRead::Absent);
         if strict.verdict == Verdict::Valid {
             return (strict, None);
@@ -317,7 +319,7 @@ impl<'a> Judge<'a> {
 
     /// Judges by the model, or by what may have been promised instead if nobody said.
     fn by_model(&self, nil_read: NilRead) -> Finding {
-        let meaning = self.meaning(nil_read);
+        let meaning = self.model_options(nil_read);
         let finding = self.model.check(self.history, &meaning, self.options);
         let weaker = match self.model {
             ModelName::FifoQueue if self.question.model.is_none() => ModelName::UnorderedQueue,

@@ -46,7 +46,7 @@ pub fn check(history: &History) -> Finding {
     }
     let (mut violations, mut witnesses) = (0u64, Vec::new());
     for (key, lease) in &mut keys {
-        for (first, second) in lease.overlaps() {
+        for (first, second) in lease.find_overlaps() {
             violations += 1;
             if witnesses.len() < WITNESSES {
                 witnesses.push(explain(*key, &first, &second));
@@ -60,7 +60,7 @@ pub fn check(history: &History) -> Finding {
     };
     let sentence = match verdict {
         Verdict::Valid => format!("No two processes held a lease at the same time in {grants} grants."),
-        Verdict::Unknown => words::undecided(&unknown),
+        Verdict::Unknown => words::describe_undecided(&unknown),
         Verdict::Invalid => {
             let first: Option<&Witness> = witnesses.first();
             let story = first.and_then(|witness| witness.story.last().cloned());
@@ -139,7 +139,7 @@ impl<'h> Lease<'h> {
     }
 
     /// Pairs of grants to different processes that overlap, one for each grant that overlaps an earlier one.
-    fn overlaps(&mut self) -> Vec<(Grant<'h>, Grant<'h>)> {
+    fn find_overlaps(&mut self) -> Vec<(Grant<'h>, Grant<'h>)> {
         for grant in &mut self.grants {
             let releases = self
                 .releases
@@ -192,7 +192,10 @@ fn explain(key: Option<&Key>, first: &Grant, second: &Grant) -> Witness {
     operations.extend(first.released.into_iter().chain(second.released));
     operations.sort_by_key(|operation| operation.id);
     operations.dedup_by_key(|operation| operation.id);
-    let mut story: Vec<String> = operations.iter().map(|operation| words::did(operation)).collect();
+    let mut story: Vec<String> = operations
+        .iter()
+        .map(|operation| words::describe_operation(operation))
+        .collect();
     let end = |grant: &Grant| match grant.released {
         Some(_) => "when it asked to release it",
         None => "when its length had passed since it asked",
@@ -206,7 +209,7 @@ fn explain(key: Option<&Key>, first: &Grant, second: &Grant) -> Witness {
         second.operation.process,
         words::seconds(second.from),
         words::seconds(second.until),
-        words::span(first.until.min(second.until) - second.from),
+        words::duration(first.until.min(second.until) - second.from),
     ));
     Witness {
         key: key.cloned(),

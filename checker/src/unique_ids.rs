@@ -51,16 +51,23 @@ pub fn check(history: &History) -> Finding {
                 1 => ", and so was another".to_owned(),
                 others => format!(", and so were {others} others"),
             };
-            let sentence = format!("{} was given out {} times{others}.", words::short(id), by.len());
+            let sentence = format!(
+                "{} was given out {} times{others}.",
+                words::short_value(id),
+                by.len()
+            );
             (Verdict::Invalid, sentence)
         }
     };
     let explain = |(id, by): &(&Value, &Vec<&Operation>)| {
         let pair = &by[..2];
-        let mut story: Vec<String> = pair.iter().map(|operation| words::did(operation)).collect();
+        let mut story: Vec<String> = pair
+            .iter()
+            .map(|operation| words::describe_operation(operation))
+            .collect();
         story.push(format!(
             "The id {} was given out {} times, first to processes {} and {}.",
-            words::short(id),
+            words::short_value(id),
             by.len(),
             pair[0].process,
             pair[1].process

@@ -138,7 +138,7 @@ impl Witness {
 
     /// The sentences of its story that say more than what one of its operations did.
     pub fn argument(&self) -> impl Iterator<Item = &String> {
-        let accounts: Vec<String> = self.operations.iter().map(words::did).collect();
+        let accounts: Vec<String> = self.operations.iter().map(words::describe_operation).collect();
         self.story
             .iter()
             .filter(move |sentence| !accounts.contains(sentence))
@@ -148,22 +148,22 @@ impl Witness {
     pub fn orders_in_words(&self) -> Vec<String> {
         let name = |id: usize| {
             let operation = self.operations.iter().find(|operation| operation.id == id);
-            operation.map_or_else(|| format!("operation {id}"), words::brief)
+            operation.map_or_else(|| format!("operation {id}"), words::name_operation)
         };
         let told = |order: &Order| {
             let mut line = match &order.start {
-                Some(state) => format!("If earlier operations left {}: ", words::short(state)),
+                Some(state) => format!("If earlier operations left {}: ", words::short_value(state)),
                 None => String::new(),
             };
             for (place, step) in order.steps.iter().enumerate() {
                 let then = if place == 0 { "first " } else { ", then " };
-                let (name, state) = (name(step.operation), words::short(&step.state));
+                let (name, state) = (name(step.operation), words::short_value(&step.state));
                 line += &format!("{then}{name} (leaves {state})");
             }
             let stuck: Vec<&str> = order.stuck.iter().map(|stuck| stuck.reason.as_str()).collect();
             line += if order.steps.is_empty() { "" } else { "; but " };
             line += &stuck.join("; ");
-            format!("{}.", words::sentence(&line))
+            format!("{}.", words::capitalize(&line))
         };
         self.orders.iter().map(told).collect()
     }
@@ -214,7 +214,7 @@ impl Linearization {
     /// The order in words, a line for each operation of the history that it is of.
     pub fn in_words<'a>(&'a self, history: &'a History) -> impl Iterator<Item = String> + 'a {
         let operations = self.order.iter().filter_map(|&id| history.operations.get(id));
-        operations.map(words::did)
+        operations.map(words::describe_operation)
     }
 }
 

@@ -61,10 +61,10 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
         if let CellAction::Contradiction(value) = &step.action {
             return Err(Some(Refutation {
                 core: vec![operation.id],
-                what: format!("{} contradicts itself", words::brief(operation)),
+                what: format!("{} contradicts itself", words::name_operation(operation)),
                 sentence: format!(
                     "{} was told that the value differs from {value}, and at once that it is {value}.",
-                    words::brief(operation)
+                    words::name_operation(operation)
                 ),
             }));
         }
@@ -78,10 +78,10 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
         }
     }
     for (version, cluster) in &clusters {
-        cluster.agree(*version)?;
+        cluster.check_agreement(*version)?;
     }
-    let writers = writers(model, &clusters, &pending)?;
-    chained(model, &clusters, !pending.is_empty())?;
+    let writers = find_writers(model, &clusters, &pending)?;
+    is_chained(model, &clusters, !pending.is_empty())?;
     in_time(&clusters, &writers)?;
     Ok(Decision::Legal)
 }
@@ -109,7 +109,7 @@ impl<'h> Cluster<'h> {
         expected: Option<Value>,
     ) -> Result<(), Option<Refutation>> {
         if let Some(other) = self.writer {
-            let (one, other) = (words::brief(other), words::brief(write));
+            let (one, other) = (words::name_operation(other), words::name_operation(write));
             return Err(refutation(
                 &[self.writer.unwrap_or(write), write],
                 "one version was made twice".to_owned(),
@@ -131,24 +131,24 @@ impl<'h> Cluster<'h> {
             format!("one version has two values, {known} and {value}"),
             format!(
                 "{} and {} tell the same version, but not the same value: {known} and {value}.",
-                words::brief(other),
-                words::brief(operation)
+                words::name_operation(other),
+                words::name_operation(operation)
             ),
         ))
     }
 
     /// Whether those that saw another value than one did.
-    fn agree(&self, version: u64) -> Result<(), Option<Refutation>> {
+    fn check_agreement(&self, version: u64) -> Result<(), Option<Refutation>> {
         for (denial, unwanted) in &self.denials {
             let value = self.value.as_ref().ok_or(None)?;
             if value == unwanted {
                 let other = self.writer.or(self.reads.first().copied()).unwrap_or(denial);
                 return Err(refutation(
                     &[other, denial],
-                    format!("{} was told a lie", words::brief(denial)),
+                    format!("{} was told a lie", words::name_operation(denial)),
                     format!(
                         "{} was told that the value is not {unwanted} in version {version}, but so it is.",
-                        words::brief(denial)
+                        words::name_operation(denial)
                     ),
                 ));
             }
@@ -165,13 +165,13 @@ impl<'h> Cluster<'h> {
     }
 
     /// Whether it can be the initial version.
-    fn initial(&self, model: &VersionedRegister) -> bool {
+    fn is_initial(&self, model: &VersionedRegister) -> bool {
         self.writer.is_none() && self.value.as_ref() == Some(&model.cell().init())
     }
 }
 
 /// Who made each version that nobody told to have made; the initial one is left out.
-fn writers<'h>(
+fn find_writers<'h>(
     model: &VersionedRegister,
     clusters: &BTreeMap<u64, Cluster<'h>>,
     pending: &[(&'h Operation, CellAction)],
@@ -197,7 +197,7 @@ fn writers<'h>(
     }
     let mut made: BTreeMap<u64, &'h Operation> = BTreeMap::new();
     for (place, (&version, cluster)) in clusters.iter().enumerate() {
-        if cluster.writer.is_some() || (place == 0 && cluster.initial(model)) {
+        if cluster.writer.is_some() || (place == 0 && cluster.is_initial(model)) {
             continue;
         }
         let value = cluster.value.as_ref().ok_or(None)?;
@@ -252,7 +252,7 @@ fn from_nowhere<'h>(
     let told = late.and_then(|late| clusters.get(&late.completion.version?));
     core.extend(told.and_then(|told| told.writer));
     let by_then = late.map_or("by then".to_owned(), |late| {
-        format!("before {} completed", words::brief(late))
+        format!("before {} completed", words::name_operation(late))
     });
     let spent = match others {
         0 => String::new(),
@@ -261,16 +261,16 @@ fn from_nowhere<'h>(
     };
     refutation(
         &core,
-        format!("{} comes from nowhere", words::brief(first)),
+        format!("{} comes from nowhere", words::name_operation(first)),
         format!(
             "{} saw {value} in version {version}, which no operation can have made {by_then}{spent}.",
-            words::brief(first)
+            words::name_operation(first)
         ),
     )
 }
 
 /// Whether each compare-and-set found what was there before. Left open where an unknown write may have been.
-fn chained(
+fn is_chained(
     model: &VersionedRegister,
     clusters: &BTreeMap<u64, Cluster<'_>>,
     unknown: bool,
@@ -291,10 +291,13 @@ fn chained(
             let core: Vec<&Operation> = other.into_iter().chain([writer]).collect();
             return Err(refutation(
                 &core,
-                format!("{} succeeded although the value differed", words::brief(writer)),
+                format!(
+                    "{} succeeded although the value differed",
+                    words::name_operation(writer)
+                ),
                 format!(
                     "{} succeeded, but the value of the version before the one that it made is {value}.",
-                    words::brief(writer)
+                    words::name_operation(writer)
                 ),
             ));
         }
@@ -315,7 +318,7 @@ fn in_time(
         else {
             return Ok(());
         };
-        let (brief, other) = (words::brief(operation), words::brief(earlier));
+        let (brief, other) = (words::name_operation(operation), words::name_operation(earlier));
         Err(refutation(
             &[operation, earlier],
             "versions went backwards".to_owned(),
@@ -334,20 +337,20 @@ fn in_time(
         let writer = cluster.writer.or(made.get(&version).copied());
         if let Some(writer) = writer {
             backwards(writer, version, latest)?;
-            latest = later(writer, version, latest);
+            latest = last_invoked(writer, version, latest);
         }
         for operation in cluster.operations() {
             backwards(operation, version, latest)?;
         }
         for operation in cluster.operations() {
-            latest = later(operation, version, latest);
+            latest = last_invoked(operation, version, latest);
         }
     }
     Ok(())
 }
 
 /// What was invoked last, with its version.
-fn later<'h>(
+fn last_invoked<'h>(
     operation: &'h Operation,
     version: u64,
     latest: Option<(&'h Operation, u64)>,

@@ -6,7 +6,7 @@ use crate::history::{Function, Operation, Outcome, Value};
 const LONGEST: usize = 60;
 
 /// A value, cut where it is long.
-pub(crate) fn short(value: &Value) -> String {
+pub(crate) fn short_value(value: &Value) -> String {
     let text = value.to_string();
     if text.chars().count() <= LONGEST {
         return text;
@@ -22,7 +22,7 @@ pub(crate) fn seconds(nanoseconds: u64) -> String {
 }
 
 /// A stretch of time, in the unit in which a person would say it.
-pub(crate) fn span(nanoseconds: u64) -> String {
+pub(crate) fn duration(nanoseconds: u64) -> String {
     let (amount, unit) = match nanoseconds {
         0..1_000 => return format!("{nanoseconds} ns"),
         1_000..1_000_000 => (nanoseconds as f64 / 1e3, "µs"),
@@ -37,7 +37,7 @@ pub(crate) fn span(nanoseconds: u64) -> String {
 }
 
 /// `Process 3 read x on n1 (4.2990 s – 4.3050 s) and saw 4.`
-pub(crate) fn did(operation: &Operation) -> String {
+pub(crate) fn describe_operation(operation: &Operation) -> String {
     let completion = &operation.completion;
     let on = match operation.key.as_deref() {
         Some(key) => format!(" {key}"),
@@ -47,7 +47,7 @@ pub(crate) fn did(operation: &Operation) -> String {
         Some(key) => format!(" to {key}"),
         None => String::new(),
     };
-    let argument = short(&operation.argument);
+    let argument = short_value(&operation.argument);
     let act = match operation.f {
         Function::Read => format!("read{on}"),
         Function::Write => format!("wrote {argument}{to}"),
@@ -55,8 +55,8 @@ pub(crate) fn did(operation: &Operation) -> String {
             Value::List(pair) if pair.len() == 2 => {
                 format!(
                     "compared{on} with {} to set it to {}",
-                    short(&pair[0]),
-                    short(&pair[1])
+                    short_value(&pair[0]),
+                    short_value(&pair[1])
                 )
             }
             _ => format!("compared and set{on} with {argument}"),
@@ -75,12 +75,12 @@ pub(crate) fn did(operation: &Operation) -> String {
     };
     let node = completion.node.as_ref().or(operation.node.as_ref());
     let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
-    let when = window(operation);
+    let when = describe_window(operation);
     let result = match completion.outcome {
         Outcome::Ok => match operation.f {
-            Function::Read | Function::Txn => format!("and saw {}", short(&completion.value)),
+            Function::Read | Function::Txn => format!("and saw {}", short_value(&completion.value)),
             Function::Other(_) if completion.value != operation.argument => {
-                format!("and was told {}", short(&completion.value))
+                format!("and was told {}", short_value(&completion.value))
             }
             Function::Other(ref name) if matches!(&**name, "dequeue" | "pop") => {
                 "and was told that there is nothing".to_owned()
@@ -91,7 +91,7 @@ pub(crate) fn did(operation: &Operation) -> String {
             None if !matches!(operation.f, Function::Cas) => {
                 "and was told that its condition was not met".to_owned()
             }
-            Some(observed) => format!("and was told that it differs, being {}", short(observed)),
+            Some(observed) => format!("and was told that it differs, being {}", short_value(observed)),
             None => "and was told that it differs".to_owned(),
         },
         Outcome::Fail => "and was told that it failed".to_owned(),
@@ -101,7 +101,7 @@ pub(crate) fn did(operation: &Operation) -> String {
 }
 
 /// When it ran: times where they were recorded, positions otherwise.
-pub(crate) fn window(operation: &Operation) -> String {
+pub(crate) fn describe_window(operation: &Operation) -> String {
     let from = operation.invoked;
     match operation
         .completion
@@ -116,8 +116,8 @@ pub(crate) fn window(operation: &Operation) -> String {
 }
 
 /// `the read of x by process 3`, for the middle of a sentence.
-pub(crate) fn brief(operation: &Operation) -> String {
-    let argument = short(&operation.argument);
+pub(crate) fn name_operation(operation: &Operation) -> String {
+    let argument = short_value(&operation.argument);
     let of = match operation.key.as_deref() {
         Some(key) => format!(" of {key}"),
         None => String::new(),
@@ -129,8 +129,8 @@ pub(crate) fn brief(operation: &Operation) -> String {
             Value::List(pair) if pair.len() == 2 => {
                 format!(
                     "compare-and-set{of} from {} to {}",
-                    short(&pair[0]),
-                    short(&pair[1])
+                    short_value(&pair[0]),
+                    short_value(&pair[1])
                 )
             }
             _ => format!("compare-and-set{of} with {argument}"),
@@ -142,7 +142,7 @@ pub(crate) fn brief(operation: &Operation) -> String {
         Function::Txn => format!("transaction {argument}"),
         Function::Other(ref name) => match (&operation.argument, &operation.completion.value) {
             (Value::Nil, Value::Nil) => name.to_string(),
-            (Value::Nil, _) => format!("{name} of {}", short(&operation.completion.value)),
+            (Value::Nil, _) => format!("{name} of {}", short_value(&operation.completion.value)),
             _ => format!("{name} of {argument}"),
         },
     };
@@ -165,7 +165,7 @@ pub(crate) fn list<T: AsRef<str>>(items: &[T]) -> String {
 }
 
 /// The sentence with a capital letter at its head.
-pub(crate) fn sentence(text: &str) -> String {
+pub(crate) fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     match letters.next() {
         Some(first) => first.to_uppercase().chain(letters).collect(),
@@ -177,7 +177,7 @@ pub(crate) fn sentence(text: &str) -> String {
 const REASONS: usize = 3;
 
 /// Why nothing was decided, in a sentence.
-pub(crate) fn undecided(reasons: &[String]) -> String {
+pub(crate) fn describe_undecided(reasons: &[String]) -> String {
     let mut told = reasons[..reasons.len().min(REASONS)].join("; ");
     if reasons.len() > REASONS {
         told += &format!("; {} more", reasons.len() - REASONS);

@@ -11,7 +11,7 @@ use crate::oral::{self, Oral};
 use crate::order::Order;
 use crate::rounds::{self, General, Script, Slot, Talk, Traitors};
 use crate::rules::Rules;
-use crate::signed::{self, Signed};
+use crate::signed::{self, SignedGeneral};
 use crate::traitors::{Liars, OralLiars, SignedLiars, Strategy};
 
 /// How the generals speak.
@@ -87,7 +87,7 @@ impl fmt::Display for Condition {
 
 /// A message as a report shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct ReportedMessage {
     /// The round, from 1.
     pub round: usize,
     /// Who speaks.
@@ -108,7 +108,7 @@ pub struct Outcome {
     /// What each loyal lieutenant decided; none for one who waits for ever.
     pub decisions: BTreeMap<Node, Option<Order>>,
     /// Everything that was said.
-    pub told: Vec<Told>,
+    pub told: Vec<ReportedMessage>,
     /// The promises that were broken.
     pub broken: Vec<Condition>,
     /// How many messages loyal generals sent.
@@ -154,7 +154,7 @@ impl Agreement {
     }
 
     /// What a general would do if it were for him: half of them would attack.
-    fn opinion(&self, node: Node) -> Order {
+    fn own_opinion(&self, node: Node) -> Order {
         if node == self.commander {
             self.order
         } else {
@@ -170,26 +170,26 @@ impl Agreement {
             Messages::Oral => self.oral(&mut OralLiars { liars, held }),
             Messages::Signed => {
                 let held = BTreeMap::new();
-                self.signed(&mut SignedLiars { liars, held })
+                self.run_signed(&mut SignedLiars { liars, held })
             }
         }
     }
 
     /// Carries it out with traitors who say what they said before.
-    pub fn repeat(&self, speech: &Speech) -> (Outcome, Speech) {
+    pub fn replay_lies(&self, speech: &Speech) -> (Outcome, Speech) {
         match speech {
             Speech::Oral(script) => self.oral(&mut Script(script.clone())),
-            Speech::Signed(script) => self.signed(&mut Script(script.clone())),
+            Speech::Signed(script) => self.run_signed(&mut Script(script.clone())),
         }
     }
 
     /// Carries out one of all agreements that there can be with these traitors.
-    pub fn exhaust(&self, traitors: &mut Exhaustive) -> (Outcome, Speech) {
+    pub fn run_enumerated(&self, traitors: &mut Exhaustive) -> (Outcome, Speech) {
         match self.messages {
             Messages::Oral => self.oral(traitors),
             Messages::Signed => {
                 let (liars, held) = (self.liars(Strategy::Contradict), BTreeMap::new());
-                self.signed(&mut ExhaustiveSigned(traitors, SignedLiars { liars, held }))
+                self.run_signed(&mut ExhaustiveSigned(traitors, SignedLiars { liars, held }))
             }
         }
     }
@@ -197,12 +197,12 @@ impl Agreement {
     fn oral(&self, traitors: &mut dyn Traitors<oral::Message>) -> (Outcome, Speech) {
         let nodes = self.everyone();
         let general = |me: &Node| {
-            let opinion = self.opinion(*me);
+            let opinion = self.own_opinion(*me);
             let oral = Oral::new(*me, &nodes, self.commander, opinion, self.bears, self.rules);
             (*me, oral)
         };
         let mut generals = nodes.iter().map(general).collect();
-        let talk = rounds::talk(&mut generals, self.rounds(), &self.traitors, traitors);
+        let talk = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
         let through = |message: &oral::Message| {
             let before = message.path.split_last().map(|(_, before)| before);
             (before.unwrap_or_default().to_vec(), message.order)
@@ -211,16 +211,17 @@ impl Agreement {
         (outcome, Speech::Oral(talk.script))
     }
 
-    fn signed(&self, traitors: &mut dyn Traitors<signed::Message>) -> (Outcome, Speech) {
+    fn run_signed(&self, traitors: &mut dyn Traitors<signed::Message>) -> (Outcome, Speech) {
         let nodes = self.everyone();
         let war = (self.instance(), self.seed);
         let general = |me: &Node| {
-            let opinion = self.opinion(*me);
-            let signed = Signed::new(*me, &nodes, self.commander, opinion, self.bears, war, self.rules);
+            let opinion = self.own_opinion(*me);
+            let signed =
+                SignedGeneral::new(*me, &nodes, self.commander, opinion, self.bears, war, self.rules);
             (*me, signed)
         };
         let mut generals = nodes.iter().map(general).collect();
-        let talk = rounds::talk(&mut generals, self.rounds(), &self.traitors, traitors);
+        let talk = rounds::run_rounds(&mut generals, self.rounds(), &self.traitors, traitors);
         let through = |message: &signed::Message| {
             let signers: Vec<Node> = message.chain.iter().map(|signature| signature.signer).collect();
             let before = signers.split_last().map(|(_, before)| before.to_vec());
@@ -242,12 +243,12 @@ impl Agreement {
             .filter(|(node, _)| **node != self.commander && loyal(node))
             .map(|(node, general)| (*node, general.decide()))
             .collect();
-        let mut told: Vec<Told> = Vec::new();
+        let mut told: Vec<ReportedMessage> = Vec::new();
         let kept = talk.withheld.iter().map(|said| (said, false));
         for (said, heard) in talk.said.iter().map(|said| (said, true)).chain(kept) {
             let (through, order) = through(&said.message);
             // A changed order shows as such; only real silence counts as withheld.
-            let another = |other: &Told| {
+            let another = |other: &ReportedMessage| {
                 (other.round, other.from, other.to) == (said.slot.round, said.slot.from, said.slot.to)
             };
             if !heard
@@ -257,7 +258,7 @@ impl Agreement {
             {
                 continue;
             }
-            told.push(Told {
+            told.push(ReportedMessage {
                 round: said.slot.round,
                 from: said.slot.from,
                 to: said.slot.to,
@@ -279,7 +280,7 @@ impl Agreement {
         if decisions.values().any(Option::is_none) {
             broken.push(Condition::Termination);
         }
-        if !self.economical(messages) {
+        if !self.is_economical(messages) {
             broken.push(Condition::Economy);
         }
         Outcome {
@@ -292,7 +293,7 @@ impl Agreement {
 
     /// Whether loyal generals sent what the protocol has them send: exactly so many oral messages, whatever traitors do,
     /// and of signed ones each order at most once to everyone.
-    fn economical(&self, messages: u64) -> bool {
+    fn is_economical(&self, messages: u64) -> bool {
         let loyal = |node: &Node| !self.traitors.contains(node);
         let lieutenants = self
             .everyone()
@@ -304,7 +305,7 @@ impl Agreement {
         match self.messages {
             Messages::Signed => messages <= commands * others + lieutenants * 2 * others.saturating_sub(1),
             Messages::Oral => {
-                let relayed = oral::messages(self.generals, self.bears) - others;
+                let relayed = oral::message_count(self.generals, self.bears) - others;
                 // Every lieutenant relays as much as every other.
                 messages == commands * others + lieutenants * relayed / others.max(1)
             }

@@ -37,7 +37,7 @@ pub struct Campaign {
 
 /// A promise that was broken, with the smallest agreement that shows it.
 #[derive(Clone, Debug)]
-pub struct Broken {
+pub struct Counterexample {
     /// Which.
     pub condition: Condition,
     /// In how many agreements.
@@ -68,14 +68,14 @@ pub struct Tally {
     /// How many agreements each strategy was tried in.
     pub strategies: BTreeMap<Strategy, u64>,
     /// What was broken, the gravest first.
-    pub broken: Vec<Broken>,
+    pub broken: Vec<Counterexample>,
     /// One that held though its commander was a traitor who told half of the others to attack, if there was such.
-    pub example: Option<Held>,
+    pub example: Option<CleanAgreement>,
 }
 
 /// An agreement that kept its promises.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct CleanAgreement {
     /// The agreement.
     pub agreement: Agreement,
     /// How the traitors lied; none if all they could say was tried.
@@ -99,7 +99,7 @@ impl Campaign {
         if self.generals <= 5 && self.traitors == 1 && self.strategies.is_empty() {
             for (traitors, order) in pairs(&sets) {
                 for &commander in &commanders {
-                    self.exhaust(&self.agreement(commander, order, traitors, self.seed), &mut tally);
+                    self.try_all_lies(&self.agreement(commander, order, traitors, self.seed), &mut tally);
                 }
             }
         }
@@ -159,10 +159,10 @@ impl Campaign {
     }
 
     /// Tries everything that the traitors can say.
-    fn exhaust(&self, agreement: &Agreement, tally: &mut Tally) {
+    fn try_all_lies(&self, agreement: &Agreement, tally: &mut Tally) {
         let mut next = Some(Exhaustive::default());
         while let Some(mut traitors) = next {
-            let (outcome, _) = agreement.exhaust(&mut traitors);
+            let (outcome, _) = agreement.run_enumerated(&mut traitors);
             tally.exhausted += 1;
             tally.exhausted_failed +=
                 u64::from(outcome.broken.iter().any(|broken| *broken != Condition::Economy));
@@ -191,14 +191,14 @@ impl Tally {
             Some(held) => divides && held.strategy != strategy,
         };
         if outcome.broken.is_empty() && tells_more {
-            self.example = Some(Held {
+            self.example = Some(CleanAgreement {
                 agreement: agreement.clone(),
                 strategy,
                 outcome: outcome.clone(),
             });
         }
         for &condition in &outcome.broken {
-            let found = Broken {
+            let found = Counterexample {
                 condition,
                 times: 1,
                 agreement: agreement.clone(),
@@ -227,7 +227,7 @@ fn lies(outcome: &Outcome) -> u64 {
     outcome.told.iter().filter(|told| told.lie).count() as u64
 }
 
-impl Broken {
+impl Counterexample {
     /// Fewer traitors are a smaller story than fewer lies.
     fn size(&self) -> (usize, u64) {
         (self.agreement.traitors.len(), lies(&self.outcome))
@@ -248,7 +248,7 @@ impl Broken {
                     Speech::Oral(script) => drop(script.remove(&slot)),
                     Speech::Signed(script) => drop(script.remove(&slot)),
                 }
-                let (outcome, _) = self.agreement.repeat(&fewer);
+                let (outcome, _) = self.agreement.replay_lies(&fewer);
                 if outcome.broken.contains(&self.condition) && lies(&outcome) <= lies(&self.outcome) {
                     self.outcome = outcome;
                     speech = fewer;
@@ -267,7 +267,7 @@ impl Broken {
             None => {
                 let mut next = Some(Exhaustive::default());
                 while let Some(mut traitors) = next {
-                    let (outcome, speech) = self.agreement.exhaust(&mut traitors);
+                    let (outcome, speech) = self.agreement.run_enumerated(&mut traitors);
                     if outcome.told == self.outcome.told {
                         return Some(speech);
                     }

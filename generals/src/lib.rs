@@ -30,7 +30,7 @@ pub mod signed;
 mod story;
 pub mod traitors;
 
-pub use agreement::{Agreement, Condition, Messages, Outcome, Told};
-pub use campaign::{Broken, Campaign, Tally};
+pub use agreement::{Agreement, Condition, Messages, Outcome, ReportedMessage};
+pub use campaign::{Campaign, Counterexample, Tally};
 pub use order::Order;
 pub use traitors::Strategy;

@@ -65,7 +65,7 @@ impl Oral {
     }
 
     /// Everyone to whom a value with this path can still be told.
-    fn others<'a>(&'a self, path: &'a [Node]) -> impl Iterator<Item = Node> + 'a {
+    fn receivers_for<'a>(&'a self, path: &'a [Node]) -> impl Iterator<Item = Node> + 'a {
         self.generals
             .iter()
             .copied()
@@ -73,19 +73,22 @@ impl Oral {
     }
 
     /// All paths of this length on which something can reach me.
-    fn paths(&self, length: usize) -> Vec<Path> {
+    fn paths_to_me(&self, length: usize) -> Vec<Path> {
         let mut paths = vec![vec![self.commander]];
         for _ in 1..length {
             paths = paths
                 .iter()
-                .flat_map(|path| self.others(path).map(move |next| [path, &[next][..]].concat()))
+                .flat_map(|path| {
+                    self.receivers_for(path)
+                        .map(move |next| [path, &[next][..]].concat())
+                })
                 .collect();
         }
         paths
     }
 
     /// What was said on a path: the first that came counts, and silence means the default.
-    fn told(&self, path: &[Node]) -> Order {
+    fn order_on_path(&self, path: &[Node]) -> Order {
         let heard = self.heard.get(path).map(Vec::as_slice).unwrap_or_default();
         let counts = if self.rules.err(Mistake::LastValueWins) {
             heard.last()
@@ -96,15 +99,15 @@ impl Oral {
     }
 
     /// What the instance that this path leads to comes to, as I see it.
-    fn outcome(&self, path: &[Node]) -> Order {
-        let own = self.told(path);
+    fn outcome_of_path(&self, path: &[Node]) -> Order {
+        let own = self.order_on_path(path);
         let innermost = path.len() + 1 == self.rounds;
         if path.len() >= self.rounds || (innermost && self.rules.err(Mistake::TrustsCommander)) {
             return own;
         }
         let relayed: Vec<Order> = self
-            .others(path)
-            .map(|next| self.outcome(&[path, &[next][..]].concat()))
+            .receivers_for(path)
+            .map(|next| self.outcome_of_path(&[path, &[next][..]].concat()))
             .collect();
         self.rules.vote(own, &relayed)
     }
@@ -122,7 +125,7 @@ impl General for Oral {
                 path: vec![self.me],
                 order: self.opinion,
             };
-            let everyone = self.others(&[]).map(|to| (to, message.clone()));
+            let everyone = self.receivers_for(&[]).map(|to| (to, message.clone()));
             return if round == 1 {
                 everyone.collect()
             } else {
@@ -131,7 +134,7 @@ impl General for Oral {
         }
         let mut spoken = Vec::new();
         for path in if round > 1 {
-            self.paths(round - 1)
+            self.paths_to_me(round - 1)
         } else {
             Vec::new()
         } {
@@ -143,7 +146,7 @@ impl General for Oral {
                 path: [&path[..], &[self.me]].concat(),
                 order,
             };
-            spoken.extend(self.others(&path).map(|to| (to, message.clone())));
+            spoken.extend(self.receivers_for(&path).map(|to| (to, message.clone())));
         }
         spoken
     }
@@ -159,19 +162,21 @@ impl General for Oral {
         if self.me == self.commander {
             return Some(self.opinion);
         }
-        let all: Vec<Path> = (1..=self.rounds).flat_map(|length| self.paths(length)).collect();
+        let all: Vec<Path> = (1..=self.rounds)
+            .flat_map(|length| self.paths_to_me(length))
+            .collect();
         if self.rules.err(Mistake::NoDefault) && all.iter().any(|path| !self.heard.contains_key(path)) {
             return None;
         }
         if self.rules.err(Mistake::FlatMajority) {
-            return Some(majority(all.iter().map(|path| self.told(path))).unwrap_or_default());
+            return Some(majority(all.iter().map(|path| self.order_on_path(path))).unwrap_or_default());
         }
-        Some(self.outcome(&[self.commander]))
+        Some(self.outcome_of_path(&[self.commander]))
     }
 }
 
 /// How many messages loyal generals send in OM(m), if all are loyal: (n-1) + (n-1)(n-2) + … with m+1 terms.
-pub fn messages(generals: u16, traitors: usize) -> u64 {
+pub fn message_count(generals: u16, traitors: usize) -> u64 {
     let mut product = 1;
     (1..=traitors as u64 + 1)
         .map(|round| {

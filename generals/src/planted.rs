@@ -10,7 +10,7 @@ use crate::rules::Mistake::{self, *};
 
 /// A planted bug with the war in which it shows.
 #[derive(Clone, Copy, Debug)]
-pub struct Planted {
+pub struct PlantedBug {
     /// What `list mutants` shows.
     pub info: MutantInfo,
     /// How the generals speak.
@@ -64,14 +64,14 @@ const ROWS: [Row; 20] = [
     ("B21", "sm/signature-not-bound-to-instance", NotBoundToInstance, (4, 1), "accepts signatures of an earlier agreement", "Lamport, Shostak and Pease 1982; replay attacks", "obedience (IC2)", Easy, false),
 ];
 
-const fn planted(row: &Row) -> Planted {
+const fn from_row(row: &Row) -> PlantedBug {
     let (id, name, mistake, (generals, traitors), change, source, finding, difficulty, core) = *row;
     let messages = if name.as_bytes()[0] == b'o' {
         Messages::Oral
     } else {
         Messages::Signed
     };
-    Planted {
+    PlantedBug {
         info: MutantInfo {
             name,
             id,
@@ -93,11 +93,11 @@ const fn planted(row: &Row) -> Planted {
 }
 
 /// Every planted bug.
-pub const PLANTED: [Planted; ROWS.len()] = {
-    let mut all = [planted(&ROWS[0]); ROWS.len()];
+pub const PLANTED: [PlantedBug; ROWS.len()] = {
+    let mut all = [from_row(&ROWS[0]); ROWS.len()];
     let mut place = 0;
     while place < ROWS.len() {
-        all[place] = planted(&ROWS[place]);
+        all[place] = from_row(&ROWS[place]);
         place += 1;
     }
     all

@@ -46,7 +46,7 @@ pub trait Traitors<M> {
 
 /// A message as it was delivered.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Said<M> {
+pub struct DeliveredMessage<M> {
     /// When, by whom and to whom.
     pub slot: Slot,
     /// What.
@@ -59,15 +59,15 @@ pub struct Said<M> {
 #[derive(Clone, Debug)]
 pub struct Talk<M> {
     /// Everything that was said, in the order in which it was heard.
-    pub said: Vec<Said<M>>,
+    pub said: Vec<DeliveredMessage<M>>,
     /// What traitors kept to themselves though the protocol has them say it.
-    pub withheld: Vec<Said<M>>,
+    pub withheld: Vec<DeliveredMessage<M>>,
     /// What traitors said, with what they said where they were to be silent: enough to repeat it.
     pub script: BTreeMap<Slot, Vec<M>>,
 }
 
 /// Lets the generals talk for `rounds` rounds, and the traitors for one more.
-pub fn talk<G: General>(
+pub fn run_rounds<G: General>(
     generals: &mut BTreeMap<Node, G>,
     rounds: usize,
     traitors: &BTreeSet<Node>,
@@ -102,7 +102,7 @@ pub fn talk<G: General>(
         }
         for (slot, messages) in spoken {
             for message in messages {
-                talk.said.push(Said {
+                talk.said.push(DeliveredMessage {
                     slot,
                     message: message.clone(),
                     lie: false,
@@ -121,7 +121,7 @@ fn deliver<G: General>(generals: &mut BTreeMap<Node, G>, slot: Slot, message: G:
 }
 
 fn record<M: Clone + PartialEq>(talk: &mut Talk<M>, slot: Slot, honest: &[M], told: &[M]) {
-    let said = |message: &M, lie| Said {
+    let said = |message: &M, lie| DeliveredMessage {
         slot,
         message: message.clone(),
         lie,

@@ -86,7 +86,7 @@ impl Message {
     }
 
     /// Whether all signatures are of whom they claim to be, on this order in this instance.
-    fn verifies(&self, war: u64) -> bool {
+    fn signatures_are_valid(&self, war: u64) -> bool {
         self.chain.iter().enumerate().all(|(place, signature)| {
             let seal = Seal::of(signature.signer, war);
             signature.mark == seal.mark(self.instance, self.order, &self.chain[..place])
@@ -96,7 +96,7 @@ impl Message {
 
 /// A general in SM(m).
 #[derive(Clone, Debug)]
-pub struct Signed {
+pub struct SignedGeneral {
     me: Node,
     generals: Vec<Node>,
     commander: Node,
@@ -111,7 +111,7 @@ pub struct Signed {
     rules: Rules,
 }
 
-impl Signed {
+impl SignedGeneral {
     /// A general who bears `traitors` traitors, in one agreement of a war.
     #[allow(clippy::too_many_arguments)]
     pub fn new(
@@ -123,7 +123,7 @@ impl Signed {
         (instance, war): (u32, u64),
         rules: Rules,
     ) -> Self {
-        Signed {
+        SignedGeneral {
             me,
             generals: generals.to_vec(),
             commander,
@@ -138,8 +138,8 @@ impl Signed {
     }
 
     /// Whether a message counts in this round.
-    fn accepts(&self, round: usize, message: &Message) -> bool {
-        let Signed { rules, .. } = *self;
+    fn accepts_message(&self, round: usize, message: &Message) -> bool {
+        let SignedGeneral { rules, .. } = *self;
         let signers: Vec<Node> = message.chain.iter().map(|signature| signature.signer).collect();
         let mut distinct = signers.clone();
         distinct.sort_unstable();
@@ -156,11 +156,11 @@ impl Signed {
             && (signers[0] == self.commander || rules.err(Mistake::ChainNotFromCommander))
             && (distinct.len() == signers.len() || rules.err(Mistake::DuplicateSigners))
             && !signers.contains(&self.me)
-            && (message.verifies(self.war) || rules.err(Mistake::SignaturesNotVerified))
+            && (message.signatures_are_valid(self.war) || rules.err(Mistake::SignaturesNotVerified))
     }
 }
 
-impl General for Signed {
+impl General for SignedGeneral {
     type Message = Message;
 
     fn speak(&mut self, round: usize) -> Vec<(Node, Message)> {
@@ -187,7 +187,9 @@ impl General for Signed {
     }
 
     fn hear(&mut self, round: usize, _: Node, message: Message) {
-        if self.me == self.commander || !self.accepts(round, &message) || self.heard.contains(&message.order)
+        if self.me == self.commander
+            || !self.accepts_message(round, &message)
+            || self.heard.contains(&message.order)
         {
             return;
         }

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use perjury_nemesis::Node;
 
-use crate::agreement::{Agreement, Condition, Outcome, Told};
-use crate::campaign::Broken;
+use crate::agreement::{Agreement, Condition, Outcome, ReportedMessage};
+use crate::campaign::Counterexample;
 use crate::order::Order;
 
 /// So many lines at most tell what was said; what is left out is counted.
 const LINES: usize = 14;
 
-impl Broken {
+impl Counterexample {
     /// One sentence that says what went wrong.
     pub fn sentence(&self) -> String {
-        let Broken {
+        let Counterexample {
             agreement, outcome, ..
         } = self;
         let waiting = names(
@@ -25,12 +25,12 @@ impl Broken {
                 .map(|(node, _)| *node),
         );
         match self.condition {
-            Condition::Agreement => format!("Loyal generals do not agree: {}.", verdicts(outcome)),
+            Condition::Agreement => format!("Loyal generals do not agree: {}.", describe_verdicts(outcome)),
             Condition::Obedience => format!(
                 "{} is loyal and orders to {}, and loyal generals do not follow: {}.",
                 agreement.commander,
                 agreement.order,
-                verdicts(outcome)
+                describe_verdicts(outcome)
             ),
             Condition::Termination => {
                 format!("After the last round {waiting} still waits for a message that never comes.")
@@ -64,7 +64,7 @@ impl Broken {
                 "are the traitors"
             }
         )];
-        let lines = said(&self.outcome.told);
+        let lines = describe_messages(&self.outcome.told);
         let all = lines.len() <= LINES;
         let shown = lines.iter().filter(|(_, matters)| all || *matters).take(LINES);
         story.extend(shown.map(|(line, _)| line.clone()));
@@ -78,7 +78,7 @@ impl Broken {
 }
 
 /// `n2 retreats, n3 and n4 attack`.
-fn verdicts(outcome: &Outcome) -> String {
+fn describe_verdicts(outcome: &Outcome) -> String {
     let mut by_order: BTreeMap<Option<Order>, Vec<Node>> = BTreeMap::new();
     for (node, order) in &outcome.decisions {
         by_order.entry(*order).or_default().push(*node);
@@ -105,7 +105,7 @@ fn names(nodes: impl IntoIterator<Item = Node>) -> String {
 
 /// What was said, one line for each speaker, order and claim, and whether the rest follows from it: the commander's orders
 /// and lies do.
-fn said(told: &[Told]) -> Vec<(String, bool)> {
+fn describe_messages(told: &[ReportedMessage]) -> Vec<(String, bool)> {
     type Speech<'a> = (usize, Node, &'a [Node], Option<Order>, bool);
     let mut lines: Vec<(Speech<'_>, Vec<Node>)> = Vec::new();
     for one in told {

@@ -252,7 +252,7 @@ impl Liars<'_> {
     }
 
     /// What is said in place of this order; none for silence.
-    fn instead(&mut self, slot: Slot, order: Order) -> Option<Order> {
+    fn replacement_for(&mut self, slot: Slot, order: Order) -> Option<Order> {
         let attack_if = |attack: bool| if attack { Order::Attack } else { Order::Retreat };
         Some(match self.strategy {
             Silent => return None,
@@ -286,7 +286,7 @@ impl Traitors<oral::Message> for OralLiars<'_> {
         let liars = &mut self.liars;
         let mut said = Vec::new();
         for message in honest {
-            if let Some(order) = liars.instead(slot, message.order) {
+            if let Some(order) = liars.replacement_for(slot, message.order) {
                 let path = message.path.clone();
                 said.push(oral::Message { path, order });
             }
@@ -396,7 +396,7 @@ impl SignedLiars<'_> {
     }
 
     /// What is said besides what the protocol has the traitor say.
-    fn besides(&self, slot: Slot) -> Option<signed::Message> {
+    fn extra_messages(&self, slot: Slot) -> Option<signed::Message> {
         let liars = &self.liars;
         let (instance, commander, round) = (liars.instance, liars.commander, slot.round);
         let second = liars.order.opposite();
@@ -435,16 +435,12 @@ impl SignedLiars<'_> {
                 }))
                 .filter(|message| message.chain.len() == round)
             }
-            Collude if slot.from != commander => {
-                // They sign together; the commander first, if he is one of them.
+            Collude | Usurp if slot.from != commander => {
+                // They sign together; the commander first, if he is one of them and they do not usurp his place.
+                let signs = commands && liars.strategy == Collude;
                 let others = accomplices.filter(|node| *node != slot.from);
-                let before = commands.then_some(commander).into_iter().chain(others);
+                let before = signs.then_some(commander).into_iter().chain(others);
                 let signers: Vec<Node> = before.take(round - 1).chain([slot.from]).collect();
-                (signers.len() == round).then(|| self.order_by(instance, second, signers))
-            }
-            Usurp if slot.from != commander => {
-                let others = accomplices.filter(|node| *node != slot.from);
-                let signers: Vec<Node> = others.take(round - 1).chain([slot.from]).collect();
                 (signers.len() == round).then(|| self.order_by(instance, second, signers))
             }
             Replay if slot.from != commander && round == 2 => {
@@ -461,7 +457,7 @@ impl Traitors<signed::Message> for SignedLiars<'_> {
     fn say(&mut self, slot: Slot, honest: &[signed::Message]) -> Vec<signed::Message> {
         let mut said = Vec::new();
         for message in honest {
-            if let Some(order) = self.liars.instead(slot, message.order) {
+            if let Some(order) = self.liars.replacement_for(slot, message.order) {
                 said.push(self.with_order(slot, message, order));
             }
         }
@@ -483,7 +479,7 @@ impl Traitors<signed::Message> for SignedLiars<'_> {
                 return late.unwrap_or_default();
             }
             Random => said.extend(self.draw_order(slot)),
-            _ => said.extend(self.besides(slot)),
+            _ => said.extend(self.extra_messages(slot)),
         }
         said
     }

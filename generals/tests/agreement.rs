@@ -106,7 +106,7 @@ fn one_traitor_in_three_is_too_many_for_oral_messages() {
 #[test]
 fn the_number_of_messages_is_the_papers() {
     assert_eq!(
-        [(4, 1), (7, 2), (10, 3)].map(|(n, m)| oral::messages(n, m)),
+        [(4, 1), (7, 2), (10, 3)].map(|(n, m)| oral::message_count(n, m)),
         [9, 156, 3_609]
     );
 }

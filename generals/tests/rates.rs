@@ -39,7 +39,7 @@ fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition])
         }
         let mut next = Some(Exhaustive::default());
         while let Some(mut traitor) = next {
-            outcomes.push(agreement.exhaust(&mut traitor).0);
+            outcomes.push(agreement.run_enumerated(&mut traitor).0);
             next = traitor.advance();
         }
     }

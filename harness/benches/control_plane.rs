@@ -118,7 +118,7 @@ fn measure(case: &Case, time_limit_ms: u64, print: bool) {
     environment.run(
         &mut |now, input, out| runner.step(now, input, out),
         &mut |notice| {
-            writer.notice(notice).expect("written");
+            writer.write_notice(notice).expect("written");
             seen.take(notice);
         },
     );

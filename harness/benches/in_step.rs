@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use perjury_runner::Options;
-use perjury_simulator::{Campaign, Case, Effort, Expected, Setup, Swarm, hunt, run, shrink};
+use perjury_simulator::{Campaign, Case, Effort, ExpectedOutcome, Setup, Swarm, hunt, run, shrink};
 use perjury_systems::registry::SYSTEMS;
 
 /// What is hunted if nothing is said.
@@ -70,8 +70,8 @@ fn main() {
                 expected: None,
                 story: Vec::new(),
             };
-            let outcome = run(&case.setup, &case.wanted()).expect("it can be run");
-            case.expected = Some(Expected::of(&outcome));
+            let outcome = run(&case.setup, &case.run_options()).expect("it can be run");
+            case.expected = Some(ExpectedOutcome::of(&outcome));
             let (told, came) = led(folder.path(), &case, &small.property);
             let words = match &came {
                 Came::Same(how) => format!("the same, by {how}"),

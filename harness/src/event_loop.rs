@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::Resolved;
+use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Action, Answer, Attempt, Input, Notice, View};
 use perjury_workloads::Call;
 
@@ -23,7 +23,7 @@ pub struct Interrupter(Arc<dyn Fn() + Send + Sync>);
 
 impl Interrupter {
     /// One that puts an event into a cluster's queue.
-    pub(crate) fn sending<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
+    pub(crate) fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
         // Sending fails only if the run is over.
         Interrupter(Arc::new(move || drop(events.send(event()))))
     }
@@ -38,7 +38,7 @@ impl Interrupter {
 pub(crate) trait Environment {
     fn send(&mut self, attempt: Attempt, inbox: &mut Inbox);
 
-    fn inject_fault(&mut self, id: u32, fault: Resolved, inbox: &mut Inbox);
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, inbox: &mut Inbox);
 
     fn heal_fault(&mut self, id: u32, inbox: &mut Inbox);
 
@@ -66,7 +66,7 @@ impl Inbox {
     }
 
     /// The moment so many nanoseconds after the start.
-    pub fn instant(&self, at_ns: u64) -> Instant {
+    pub fn instant_at(&self, at_ns: u64) -> Instant {
         self.begin + Duration::from_nanos(at_ns)
     }
 
@@ -126,7 +126,7 @@ pub(crate) fn run(cluster: &mut dyn Environment, step: Step<'_>, listener: &mut 
                     Action::Send(attempt) => cluster.send(attempt, &mut inbox),
                     Action::Inject { id, fault } => cluster.inject_fault(id, fault, &mut inbox),
                     Action::Heal { id } => cluster.heal_fault(id, &mut inbox),
-                    Action::Wake(at_ns) => wake = Some(inbox.instant(at_ns)),
+                    Action::Wake(at_ns) => wake = Some(inbox.instant_at(at_ns)),
                     Action::Notice(notice) => listener(&notice),
                     Action::Finish => finished = true,
                 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use mio::{Events, Poll};
 use perjury::bundled::http::answer::conclude;
-use perjury::bundled::http::client::{Connections, End, Outgoing};
+use perjury::bundled::http::client::{Connections, End, OutgoingRequest};
 use perjury::bundled::http::request;
 use perjury_checker::{Function, Value};
 use perjury_runner::Answer;
@@ -67,17 +67,17 @@ impl Client {
             key: "x".into(),
             value: Value::Int(7),
         };
-        self.connections.send(Outgoing {
+        self.connections.send(OutgoingRequest {
             lane: 0,
             place: 1,
             address,
-            bytes: request::call(&call, Some((1, 1)), 0).expect("a request"),
+            bytes: request::encode_call(&call, Some((1, 1)), 0).expect("a request"),
             deadline: Instant::now() + limit,
             tag: 1,
         });
         let mut events = Events::with_capacity(16);
         loop {
-            if let Some(ended) = self.connections.ended().next() {
+            if let Some(ended) = self.connections.take_finished().next() {
                 return (ended.end.clone(), conclude(&call, &ended.end).0);
             }
             let left = self
@@ -86,9 +86,9 @@ impl Client {
                 .map(|at| at.saturating_duration_since(Instant::now()));
             self.poll.poll(&mut events, left).expect("events");
             for event in &events {
-                self.connections.ready(event);
+                self.connections.on_ready(event);
             }
-            self.connections.expire(Instant::now());
+            self.connections.expire_requests(Instant::now());
         }
     }
 
@@ -99,7 +99,7 @@ impl Client {
             .poll(&mut events, Some(Duration::from_millis(50)))
             .expect("events");
         for event in &events {
-            self.connections.ready(event);
+            self.connections.on_ready(event);
         }
     }
 }

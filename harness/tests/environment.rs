@@ -10,7 +10,7 @@ use std::{fs, thread};
 
 use perjury::ProcessEnvironment;
 use perjury_checker::Operation;
-use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Packets, Plan, Resolved};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Packets, Plan, ResolvedFault};
 use perjury_runner::{Options, Runner};
 use support::{Closed, Todo, config, run};
 
@@ -47,7 +47,7 @@ fn a_cluster_serves_and_leaves_nothing_behind_but_its_logs() {
 }
 
 /// Injects the faults one after the other into three Raft nodes under load, and heals each; every one has to bite.
-fn assert_bite_and_heal(faults: &[Resolved]) {
+fn assert_bite_and_heal(faults: &[ResolvedFault]) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut todo = Vec::new();
     for (id, fault) in faults.iter().enumerate() {
@@ -84,13 +84,13 @@ fn network_faults_bite_and_heal() {
         reorder_percent: 10,
     };
     assert_bite_and_heal(&[
-        Resolved::Cut {
+        ResolvedFault::Cut {
             links: links(&[1], &[2, 3]),
         },
-        Resolved::Cut {
+        ResolvedFault::Cut {
             links: links(&[2, 3], &[1]),
         },
-        Resolved::Packets {
+        ResolvedFault::Packets {
             links: links(&[1, 2, 3], &[1, 2, 3]),
             packets,
         },
@@ -100,16 +100,16 @@ fn network_faults_bite_and_heal() {
 #[test]
 fn clocks_bend_and_processes_freeze() {
     assert_bite_and_heal(&[
-        Resolved::Pause { nodes: nodes(&[2]) },
-        Resolved::Clock {
+        ResolvedFault::Pause { nodes: nodes(&[2]) },
+        ResolvedFault::Clock {
             nodes: nodes(&[1, 3]),
             bend: ClockFault::Jump { offset_ms: -5000 },
         },
-        Resolved::Clock {
+        ResolvedFault::Clock {
             nodes: nodes(&[1]),
             bend: ClockFault::Drift { rate_ppm: 300_000 },
         },
-        Resolved::Clock {
+        ResolvedFault::Clock {
             nodes: nodes(&[2]),
             bend: ClockFault::Strobe {
                 offset_ms: 2000,
@@ -122,15 +122,15 @@ fn clocks_bend_and_processes_freeze() {
 #[test]
 fn killed_nodes_lose_what_they_had_not_synced_and_start_again() {
     assert_bite_and_heal(&[
-        Resolved::Kill {
+        ResolvedFault::Kill {
             nodes: nodes(&[1]),
             crash: Crash::Kill,
         },
-        Resolved::Kill {
+        ResolvedFault::Kill {
             nodes: nodes(&[1, 2, 3]),
             crash: Crash::LoseUnsynced,
         },
-        Resolved::Kill {
+        ResolvedFault::Kill {
             nodes: nodes(&[1, 2, 3]),
             crash: Crash::TornWrite,
         },
@@ -139,7 +139,7 @@ fn killed_nodes_lose_what_they_had_not_synced_and_start_again() {
 
 #[test]
 fn disks_are_slow_full_and_rotten_and_repaired() {
-    let disk = |numbers: &[u16], defect| Resolved::Disk {
+    let disk = |numbers: &[u16], defect| ResolvedFault::Disk {
         nodes: nodes(numbers),
         defect,
     };
@@ -155,11 +155,11 @@ fn disks_are_slow_full_and_rotten_and_repaired() {
 #[test]
 fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
     let folder = tempfile::tempdir().expect("a directory");
-    let slow = Resolved::Disk {
+    let slow = ResolvedFault::Disk {
         nodes: nodes(&[1, 2, 3]),
         defect: DiskFault::Slow { fsync_ms: 20 },
     };
-    let kill = Resolved::Kill {
+    let kill = ResolvedFault::Kill {
         nodes: nodes(&[2]),
         crash: Crash::LoseUnsynced,
     };
@@ -186,9 +186,9 @@ fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
 #[test]
 fn every_node_can_leave_and_join_again_the_leader_too() {
     assert_bite_and_heal(&[
-        Resolved::Leave { nodes: nodes(&[1]) },
-        Resolved::Leave { nodes: nodes(&[2]) },
-        Resolved::Leave { nodes: nodes(&[3]) },
+        ResolvedFault::Leave { nodes: nodes(&[1]) },
+        ResolvedFault::Leave { nodes: nodes(&[2]) },
+        ResolvedFault::Leave { nodes: nodes(&[3]) },
     ]);
 }
 
@@ -254,7 +254,7 @@ fn a_node_that_finds_its_log_damaged_is_reported_dead_with_the_reason() {
             1000,
             Todo::Inject(
                 1,
-                Resolved::Kill {
+                ResolvedFault::Kill {
                     nodes: nodes(&[2]),
                     crash: Crash::Kill,
                 },
@@ -286,7 +286,7 @@ fn traces_of_a_killed_node_reach_the_file() {
             300,
             Todo::Inject(
                 1,
-                Resolved::Kill {
+                ResolvedFault::Kill {
                     nodes: nodes(&[1]),
                     crash: Crash::Kill,
                 },

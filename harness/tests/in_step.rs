@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use perjury::bundled::environment::LockstepResult;
 use perjury::{ClusterConfig, ProcessEnvironment};
-use perjury_runner::{Finished, Options, Runner};
+use perjury_runner::{FinishedTest, Options, Runner};
 use perjury_simulator::{Lockstep, LockstepEvent, RunOptions, Setup, Swarm};
 use perjury_systems::registry::SYSTEMS;
 use support::config;
@@ -21,7 +21,7 @@ fn drawn(system: &str, seed: u64) -> Setup {
     base.settings
         .insert("snapshot-every".to_owned(), "1000".to_owned());
     let swarm = Swarm::new(base);
-    let mut setup = swarm.setup(seed).expect("it can be drawn");
+    let mut setup = swarm.draw_setup(seed).expect("it can be drawn");
     setup.max_events = EVENTS;
     setup
 }
@@ -31,7 +31,7 @@ fn lead(
     lockstep: Lockstep,
     mut runner: Runner,
     interrupted: bool,
-) -> (LockstepResult, Finished) {
+) -> (LockstepResult, FinishedTest) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut config = ClusterConfig {
         setup: setup.clone(),
@@ -60,7 +60,7 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
             let (lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
             kills += lockstep
                 .log
-                .cues
+                .events
                 .iter()
                 .filter(|(_, cue)| matches!(cue, LockstepEvent::Kill { .. }))
                 .count();
@@ -85,7 +85,7 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
 fn the_first_turn_that_comes_out_otherwise_is_named() {
     let setup = drawn("raft", 1);
     let (mut lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
-    let turns = lockstep.log.cues.iter_mut().filter_map(|(_, cue)| match cue {
+    let turns = lockstep.log.events.iter_mut().filter_map(|(_, cue)| match cue {
         LockstepEvent::Turn(turn) => Some(turn),
         _ => None,
     });

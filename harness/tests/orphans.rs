@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use perjury::ProcessEnvironment;
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Node, ResolvedFault};
 use support::{Closed, Todo, config};
 
 /// Where the control process puts its files.
@@ -29,7 +29,7 @@ fn control_process() {
     for (_, address) in environment.addresses() {
         println!("address {address}");
     }
-    let frozen = Resolved::Pause {
+    let frozen = ResolvedFault::Pause {
         nodes: [Node(2)].into(),
     };
     let mut closed = Closed::new(3, 3, vec![(0, Todo::Inject(1, frozen)), (60_000, Todo::Finish)]);

@@ -64,7 +64,7 @@ struct Race<'n> {
 }
 
 /// The half that a miner belongs to; the merchant's is the first.
-fn half(miner: usize) -> usize {
+fn half_of(miner: usize) -> usize {
     usize::from(miner >= MINERS / 2)
 }
 
@@ -86,7 +86,7 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
         undone: [false; CONFIRMATIONS],
     };
     let mut now = 0.0;
-    race.show(now);
+    race.reveal_chain(now);
     for _ in 0..LONGEST {
         // The time until the next block is exponentially distributed, whoever finds it.
         now -= (1.0 - rng.random::<f64>()).ln();
@@ -94,9 +94,9 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
         if rng.random::<f64>() < share {
             race.against += 1;
             // What he found while the network was parted he has shown at once.
-            race.show(now);
+            race.reveal_chain(now);
         } else {
-            race.found(rng.random_range(0..MINERS), now);
+            race.on_honest_block(rng.random_range(0..MINERS), now);
         }
         race.judge();
         if race.is_over(now) {
@@ -133,18 +133,18 @@ impl Race<'_> {
     }
 
     /// While the network is parted, the attacker shows his chain to those whom the merchant does not hear.
-    fn show(&mut self, now: f64) {
+    fn reveal_chain(&mut self, now: f64) {
         if self.is_parted(now) {
             let tip = Tip {
                 height: self.against,
                 pays: false,
             };
-            self.hear(1, tip);
+            self.deliver_chain(1, tip);
         }
     }
 
     /// Half of the miners hear of a chain. Each follows it if it is longer than his own.
-    fn hear(&mut self, half: usize, tip: Tip) {
+    fn deliver_chain(&mut self, half: usize, tip: Tip) {
         for known in &mut self.tips[half * MINERS / 2..(half + 1) * MINERS / 2] {
             if tip.height > known.height {
                 *known = tip;
@@ -159,14 +159,14 @@ impl Race<'_> {
                 && arrival.at <= now
             {
                 self.under_way[half].pop_front();
-                self.hear(half, arrival.tip);
+                self.deliver_chain(half, arrival.tip);
             }
         }
         self.accept();
     }
 
     /// An honest miner finds a block.
-    fn found(&mut self, miner: usize, now: f64) {
+    fn on_honest_block(&mut self, miner: usize, now: f64) {
         let tip = &mut self.tips[miner];
         tip.height += 1;
         let tip = *tip;
@@ -176,7 +176,7 @@ impl Race<'_> {
             &mut self.against
         };
         *longest = tip.height.max(*longest);
-        let near = half(miner);
+        let near = half_of(miner);
         let leaves = if self.is_parted(now) {
             self.network.partition
         } else {
@@ -185,7 +185,7 @@ impl Race<'_> {
         for (half, leaves) in [(near, now), (1 - near, leaves)] {
             let at = leaves + self.network.delay;
             if at <= now {
-                self.hear(half, tip);
+                self.deliver_chain(half, tip);
             } else {
                 // What the partition holds back arrives after what was found later, and nearer.
                 let queue = &mut self.under_way[half];

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, Resolved};
+use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, ResolvedFault};
 
 /// What a fault does, in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
 /// cluster has.
-pub fn describe(fault: &Resolved, leader: Option<Node>, nodes: u16) -> String {
+pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
     let name = |set: &BTreeSet<Node>| names(set, leader, nodes);
     match fault {
-        Resolved::Cut { links } => partition(links, leader, nodes),
-        Resolved::Kill {
+        ResolvedFault::Cut { links } => partition(links, leader, nodes),
+        ResolvedFault::Kill {
             nodes,
             crash: Crash::Kill,
         } => format!("kill {}", name(nodes)),
-        Resolved::Kill {
+        ResolvedFault::Kill {
             nodes,
             crash: Crash::LoseUnsynced,
         } => {
@@ -24,21 +24,21 @@ pub fn describe(fault: &Resolved, leader: Option<Node>, nodes: u16) -> String {
                 name(nodes)
             )
         }
-        Resolved::Kill {
+        ResolvedFault::Kill {
             nodes,
             crash: Crash::TornWrite,
         } => format!("kill {} and tear the last write", name(nodes)),
-        Resolved::Pause { nodes } => format!("pause {}", name(nodes)),
-        Resolved::Clock { nodes, bend } => format!("clock of {}: {}", name(nodes), bent(bend)),
-        Resolved::Packets { links, packets } => {
+        ResolvedFault::Pause { nodes } => format!("pause {}", name(nodes)),
+        ResolvedFault::Clock { nodes, bend } => format!("clock of {}: {}", name(nodes), bent(bend)),
+        ResolvedFault::Packets { links, packets } => {
             format!(
                 "packets {}: {}",
-                touched(links, leader, nodes),
-                mistreated(packets)
+                isolated_nodes(links, leader, nodes),
+                describe_packets(packets)
             )
         }
-        Resolved::Disk { nodes, defect } => format!("disk of {}: {}", name(nodes), defective(*defect)),
-        Resolved::Leave { nodes } => format!("{} leaves the cluster", name(nodes)),
+        ResolvedFault::Disk { nodes, defect } => format!("disk of {}: {}", name(nodes), defective(*defect)),
+        ResolvedFault::Leave { nodes } => format!("{} leaves the cluster", name(nodes)),
     }
 }
 
@@ -78,7 +78,7 @@ fn defective(defect: DiskFault) -> String {
     }
 }
 
-fn mistreated(packets: &Packets) -> String {
+fn describe_packets(packets: &Packets) -> String {
     let mut parts = Vec::new();
     if packets.delay_ms > 0 {
         parts.push(format!("{} ms delay", packets.delay_ms));
@@ -100,7 +100,7 @@ fn mistreated(packets: &Packets) -> String {
 }
 
 /// The nodes all of whose links are named.
-fn touched(links: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> String {
+fn isolated_nodes(links: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> String {
     let all = |node: &Node| {
         (1..=nodes).map(Node).filter(|other| other != node).all(|other| {
             links.contains(&Link {
@@ -141,12 +141,12 @@ fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
         })
     });
     if !symmetric {
-        return one_way(cut, &everyone).unwrap_or_else(|| hearing(cut, &everyone));
+        return one_way(cut, &everyone).unwrap_or_else(|| describe_reachability(cut, &everyone));
     }
     // A bridge talks to everyone, the rest falls apart without it.
     let touched: BTreeSet<Node> = cut.iter().flat_map(|link| [link.from, link.to]).collect();
     let bridges: BTreeSet<Node> = everyone.difference(&touched).copied().collect();
-    let sides = components(cut, &touched);
+    let sides = connected_components(cut, &touched);
     let complete = sides.iter().enumerate().all(|(position, side)| {
         sides[position + 1..]
             .iter()
@@ -154,7 +154,7 @@ fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
             .all(|b| side.iter().all(|a| cut.contains(&Link { from: *a, to: *b })))
     });
     if sides.len() < 2 || !complete {
-        return hearing(cut, &everyone);
+        return describe_reachability(cut, &everyone);
     }
     let mut text = sides.iter().map(group).collect::<Vec<_>>().join(" | ");
     if !bridges.is_empty() {
@@ -164,7 +164,7 @@ fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
 }
 
 /// The connected components of these nodes over the links that are not cut.
-fn components(cut: &BTreeSet<Link>, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
+fn connected_components(cut: &BTreeSet<Link>, nodes: &BTreeSet<Node>) -> Vec<BTreeSet<Node>> {
     let mut left = nodes.clone();
     let mut components = Vec::new();
     while let Some(first) = left.pop_first() {
@@ -203,7 +203,7 @@ fn one_way(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> Option<String> {
     Some(format!("{} {verb} nothing from {}", group(&to), group(&from)))
 }
 
-fn hearing(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> String {
+fn describe_reachability(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> String {
     let mut heard: BTreeMap<Node, BTreeSet<Node>> = BTreeMap::new();
     for to in everyone {
         let from = everyone.iter().filter(|from| {
@@ -297,36 +297,39 @@ mod tests {
         });
         let cases = [
             (
-                Resolved::Kill {
+                ResolvedFault::Kill {
                     nodes: set(&[3]),
                     crash: Crash::Kill,
                 },
                 "kill n3 (leader)",
             ),
-            (Resolved::Pause { nodes: set(&[1, 3]) }, "pause n1, n3 (leader)"),
             (
-                Resolved::Kill {
+                ResolvedFault::Pause { nodes: set(&[1, 3]) },
+                "pause n1, n3 (leader)",
+            ),
+            (
+                ResolvedFault::Kill {
                     nodes: set(&[1, 2, 3, 4, 5]),
                     crash: Crash::TornWrite,
                 },
                 "kill all nodes and tear the last write",
             ),
             (
-                Resolved::Clock {
+                ResolvedFault::Clock {
                     nodes: set(&[1]),
                     bend: ClockFault::Drift { rate_ppm: -250_000 },
                 },
                 "clock of n1: runs -25.0 % off",
             ),
             (
-                Resolved::Disk {
+                ResolvedFault::Disk {
                     nodes: set(&[2]),
                     defect: DiskFault::Slow { fsync_ms: 200 },
                 },
                 "disk of n2: fsyncs take 200 ms longer",
             ),
             (
-                Resolved::Disk {
+                ResolvedFault::Disk {
                     nodes: set(&[3]),
                     defect: DiskFault::FlippedBit,
                 },

@@ -8,8 +8,8 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
+use crate::catalogue::{NemesisError, Part};
 use crate::fault::{ClockFault, Crash, DiskFault, Fault, Node, Packets, Shape, Target};
-use crate::menu::{NemesisError, Part};
 use crate::shapes;
 
 /// How many nodes a fault of processes, clocks or packets hits.
@@ -112,7 +112,7 @@ const DEAF: &[(Class, u32)] = &[(Class::Leader, 50), (Class::One, 30), (Class::M
 
 impl Draw<'_> {
     /// A fault of this sort. (A flapping partition is one of its cuts.)
-    pub(crate) fn fault(&mut self, part: Part) -> Fault {
+    pub(crate) fn draw_fault(&mut self, part: Part) -> Fault {
         match part {
             Part::Kill => Fault::Kill {
                 target: self.target(STOPPED),
@@ -144,7 +144,7 @@ impl Draw<'_> {
             },
             Part::ClockJump | Part::ClockDrift | Part::ClockStrobe => Fault::Clock {
                 target: self.target(BENT),
-                bend: self.bend(part),
+                bend: self.draw_clock_fault(part),
             },
             Part::PacketsDelay | Part::PacketsLoss | Part::PacketsDuplicate | Part::PacketsReorder => {
                 Fault::Packets {
@@ -189,7 +189,7 @@ impl Draw<'_> {
     }
 
     /// Jumps and strobes reach from what a lease forgives to what no one does.
-    fn bend(&mut self, part: Part) -> ClockFault {
+    fn draw_clock_fault(&mut self, part: Part) -> ClockFault {
         let sign = if self.rng.random_bool(0.5) { 1 } else { -1 };
         match part {
             Part::ClockDrift => {
@@ -200,17 +200,17 @@ impl Draw<'_> {
                 }
             }
             Part::ClockStrobe => ClockFault::Strobe {
-                offset_ms: sign * self.magnitude(100, 5),
+                offset_ms: sign * self.draw_magnitude(100, 5),
                 every_ms: [10, 25, 50, 100, 250][self.rng.random_range(0..5)],
             },
             _ => ClockFault::Jump {
-                offset_ms: sign * self.magnitude(100, 10),
+                offset_ms: sign * self.draw_magnitude(100, 10),
             },
         }
     }
 
     /// `least`, doubled a random number of times below `doublings`, and a bit.
-    fn magnitude(&mut self, least: i64, doublings: u32) -> i64 {
+    fn draw_magnitude(&mut self, least: i64, doublings: u32) -> i64 {
         let base = least << self.rng.random_range(0..doublings);
         base + self.rng.random_range(0..base)
     }

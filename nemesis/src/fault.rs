@@ -271,38 +271,38 @@ impl Fault {
     }
 }
 
-impl Resolved {
+impl ResolvedFault {
     /// The kind, as coverage counts it; one of [`kinds::ALL`].
     pub fn kind(&self) -> &'static str {
         match self {
-            Resolved::Cut { .. } => kinds::PARTITION,
-            Resolved::Kill {
+            ResolvedFault::Cut { .. } => kinds::PARTITION,
+            ResolvedFault::Kill {
                 crash: Crash::Kill, ..
             } => kinds::KILL,
-            Resolved::Kill { .. } | Resolved::Disk { .. } => kinds::DISK,
-            Resolved::Pause { .. } => kinds::PAUSE,
-            Resolved::Clock { .. } => kinds::CLOCK,
-            Resolved::Packets { .. } => kinds::PACKETS,
-            Resolved::Leave { .. } => kinds::MEMBERSHIP,
+            ResolvedFault::Kill { .. } | ResolvedFault::Disk { .. } => kinds::DISK,
+            ResolvedFault::Pause { .. } => kinds::PAUSE,
+            ResolvedFault::Clock { .. } => kinds::CLOCK,
+            ResolvedFault::Packets { .. } => kinds::PACKETS,
+            ResolvedFault::Leave { .. } => kinds::MEMBERSHIP,
         }
     }
 
     /// The nodes that it hits; none for faults of links.
     pub fn nodes(&self) -> Option<&BTreeSet<Node>> {
         match self {
-            Resolved::Cut { .. } | Resolved::Packets { .. } => None,
-            Resolved::Kill { nodes, .. }
-            | Resolved::Pause { nodes }
-            | Resolved::Clock { nodes, .. }
-            | Resolved::Disk { nodes, .. }
-            | Resolved::Leave { nodes } => Some(nodes),
+            ResolvedFault::Cut { .. } | ResolvedFault::Packets { .. } => None,
+            ResolvedFault::Kill { nodes, .. }
+            | ResolvedFault::Pause { nodes }
+            | ResolvedFault::Clock { nodes, .. }
+            | ResolvedFault::Disk { nodes, .. }
+            | ResolvedFault::Leave { nodes } => Some(nodes),
         }
     }
 
     /// The links that it hits; none for faults of nodes.
     pub fn links(&self) -> Option<&BTreeSet<Link>> {
         match self {
-            Resolved::Cut { links } | Resolved::Packets { links, .. } => Some(links),
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => Some(links),
             _ => None,
         }
     }
@@ -319,7 +319,7 @@ impl Resolved {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
-pub enum Resolved {
+pub enum ResolvedFault {
     /// Cut these directed links.
     Cut { links: BTreeSet<Link> },
     /// Kill these nodes.

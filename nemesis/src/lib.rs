@@ -15,23 +15,23 @@
 //! # Ok::<(), perjury_nemesis::NemesisError>(())
 //! ```
 
+pub mod catalogue;
 pub mod describe;
 pub mod draw;
 pub mod fault;
-pub mod menu;
 pub mod plan;
 pub mod schedule;
 pub mod shapes;
 pub mod situation;
 pub mod streams;
 
+pub use catalogue::{Entry, MENU, Nemesis, NemesisError, Part};
 pub use describe::describe;
 pub use draw::Class;
 pub use fault::{
-    ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, Resolved, Shape, Target, kinds,
+    ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, ResolvedFault, Shape, Target, kinds,
 };
-pub use menu::{Entry, MENU, Nemesis, NemesisError, Part};
-pub use plan::{Plan, PlanError, Step, StepKind};
+pub use plan::{Plan, PlanError, PlanStep, StepKind};
 pub use schedule::{Options, plan};
 pub use situation::Situation;
 pub use streams::stream;

@@ -21,13 +21,13 @@ const LONGEST_FSYNC_MS: u64 = 60_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// The steps, `at_ms` never falling.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PlanStep>,
 }
 
 /// One thing that a plan does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "RawStep", into = "RawStep")]
-pub struct Step {
+pub struct PlanStep {
     /// When, in milliseconds since the main phase began.
     pub at_ms: u64,
     /// Names the fault; a heal carries the id of what it heals.
@@ -57,8 +57,8 @@ struct RawStep {
     heal: bool,
 }
 
-impl From<Step> for RawStep {
-    fn from(step: Step) -> Self {
+impl From<PlanStep> for RawStep {
+    fn from(step: PlanStep) -> Self {
         let (inject, heal) = match step.what {
             StepKind::Inject(fault) => (Some(fault), false),
             StepKind::Heal => (None, true),
@@ -72,7 +72,7 @@ impl From<Step> for RawStep {
     }
 }
 
-impl TryFrom<RawStep> for Step {
+impl TryFrom<RawStep> for PlanStep {
     type Error = &'static str;
 
     fn try_from(raw: RawStep) -> Result<Self, Self::Error> {
@@ -84,7 +84,7 @@ impl TryFrom<RawStep> for Step {
                 return Err("it does nothing: give it \"inject\" with a fault, or \"heal\": true");
             }
         };
-        Ok(Step {
+        Ok(PlanStep {
             at_ms: raw.at_ms,
             id: raw.id,
             what,
@@ -154,7 +154,7 @@ impl Plan {
                     problem,
                 })
             };
-            let Step { at_ms, id, what } = step;
+            let PlanStep { at_ms, id, what } = step;
             if *at_ms < last_ms {
                 return wrong(format!(
                     "it comes at {at_ms} ms, before the step above it: sort the steps by \"at_ms\""

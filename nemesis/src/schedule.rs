@@ -15,10 +15,10 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
+use crate::catalogue::{Nemesis, NemesisError, Part};
 use crate::draw::{Class, Draw};
 use crate::fault::{Fault, kinds};
-use crate::menu::{Nemesis, NemesisError, Part};
-use crate::plan::{Plan, Step, StepKind};
+use crate::plan::{Plan, PlanStep, StepKind};
 
 /// The shortest main phase in which a fault fits.
 pub const MIN_TIME_LIMIT_MS: u64 = 500;
@@ -39,9 +39,9 @@ pub struct Options {
     /// their shapes; from the cluster goes one node at a time.)
     pub targets: BTreeSet<Class>,
     /// The kinds that the environment and the system can do; see [`kinds::ALL`].
-    pub can: BTreeSet<&'static str>,
+    pub supported_kinds: BTreeSet<&'static str>,
     /// Sorts of faults that it cannot do, though it can do others of their kind.
-    pub cannot: BTreeSet<Part>,
+    pub unsupported_parts: BTreeSet<Part>,
     /// What is drawn only if it is asked for by name: neither by `all` nor by `swarm`.
     pub unless_named: BTreeSet<Part>,
     /// How fast or slow a clock may run: the error that the system claims to bear.
@@ -57,8 +57,8 @@ impl Options {
             interval_ms: None,
             duration_ms: None,
             targets: BTreeSet::new(),
-            can: kinds::ALL.into_iter().collect(),
-            cannot: BTreeSet::new(),
+            supported_kinds: kinds::ALL.into_iter().collect(),
+            unsupported_parts: BTreeSet::new(),
             unless_named: BTreeSet::new(),
             drift_limit_ppm: 200_000,
         }
@@ -71,7 +71,7 @@ impl Options {
 /// If a nemesis was named that the environment, the system or so few nodes cannot have, or the time is too short
 /// for any fault. `all` and `swarm` are content with what there is.
 pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Result<Plan, NemesisError> {
-    let mut parts = possible(nemesis, options)?;
+    let mut parts = supported_parts(nemesis, options)?;
     if parts.is_empty() {
         return Ok(Plan::default());
     }
@@ -83,7 +83,7 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
     }
     let mut pace = Pace::new(options, &parts);
     if nemesis.is_swarm() {
-        parts = subset(&parts, rng);
+        parts = draw_subset(&parts, rng);
         pace.interval_ms = pace.interval_ms * rng.random_range(40..=160) / 100;
         pace.duration_ms = (pace.interval_ms * rng.random_range(25..=75) / 100).max(100);
     }
@@ -103,12 +103,14 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
 }
 
 /// The parts that were asked for and can be had.
-fn possible(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Part>, NemesisError> {
+fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Part>, NemesisError> {
     if options.nodes == 0 {
         return Err(NemesisError("a cluster needs at least one node".to_owned()));
     }
     let left_out = |part: &Part| nemesis.takes_what_there_is() && options.unless_named.contains(part);
-    let can = |part: &Part| options.can.contains(part.kind()) && !options.cannot.contains(part);
+    let can = |part: &Part| {
+        options.supported_kinds.contains(part.kind()) && !options.unsupported_parts.contains(part)
+    };
     let able = |part: &Part| options.nodes >= part.least_nodes() && can(part) && !left_out(part);
     let parts: BTreeSet<Part> = nemesis.parts().into_iter().filter(able).collect();
     if !nemesis.takes_what_there_is() {
@@ -134,7 +136,7 @@ fn possible(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Part>, Neme
 }
 
 /// About half of the kinds, and about two thirds of the parts of each; at least one.
-fn subset(parts: &BTreeSet<Part>, rng: &mut ChaCha8Rng) -> BTreeSet<Part> {
+fn draw_subset(parts: &BTreeSet<Part>, rng: &mut ChaCha8Rng) -> BTreeSet<Part> {
     let present: BTreeSet<&str> = parts.iter().map(|part| part.kind()).collect();
     let mut kept: Vec<&str> = present.into_iter().collect();
     kept.shuffle(rng);
@@ -214,7 +216,7 @@ impl Deck {
     }
 
     /// The next part, of none of these kinds; none if there is no other.
-    fn deal(&mut self, all: &BTreeSet<Part>, not: &[&str], rng: &mut ChaCha8Rng) -> Option<Part> {
+    fn next_part(&mut self, all: &BTreeSet<Part>, not: &[&str], rng: &mut ChaCha8Rng) -> Option<Part> {
         let allowed: BTreeSet<&'static str> = all
             .iter()
             .map(|part| part.kind())
@@ -256,16 +258,16 @@ impl Rounds<'_> {
     fn plan(mut self) -> Plan {
         let end_ms = self.pace.end_ms();
         // The first fault comes early: a short run is to see some.
-        let mut at_ms = self.jitter(self.pace.interval_ms / 3).min(end_ms / 3);
+        let mut at_ms = self.draw_jitter(self.pace.interval_ms / 3).min(end_ms / 3);
         while at_ms + self.pace.duration_ms / 3 < end_ms || self.spans.is_empty() {
-            let over_ms = self.round(at_ms, end_ms);
-            at_ms = over_ms + self.jitter(self.pace.health_ms()).max(50);
+            let over_ms = self.plan_round(at_ms, end_ms);
+            at_ms = over_ms + self.draw_jitter(self.pace.health_ms()).max(50);
         }
-        self.steps()
+        self.into_steps()
     }
 
     /// One round, and when everything in it is mended.
-    fn round(&mut self, at_ms: u64, end_ms: u64) -> u64 {
+    fn plan_round(&mut self, at_ms: u64, end_ms: u64) -> u64 {
         let first = self.spans.len();
         let mut dealt: Vec<&str> = Vec::new();
         let (mut start_ms, mut over_ms) = (at_ms, at_ms);
@@ -275,12 +277,12 @@ impl Rounds<'_> {
             _ => 3,
         };
         for _ in 0..count {
-            let Some(part) = self.deck.deal(self.parts, &dealt, self.draw.rng) else {
+            let Some(part) = self.deck.next_part(self.parts, &dealt, self.draw.rng) else {
                 break;
             };
             dealt.push(part.kind());
-            let lasts_ms = self.duration().min(end_ms.saturating_sub(start_ms)).max(1);
-            self.place(part, start_ms, lasts_ms);
+            let lasts_ms = self.draw_duration().min(end_ms.saturating_sub(start_ms)).max(1);
+            self.place_part(part, start_ms, lasts_ms);
             over_ms = over_ms.max(start_ms + lasts_ms);
             // The next one begins while this one is in force; or just when it is mended, as that is when a
             // node that has fallen behind can be chosen to lead.
@@ -298,7 +300,7 @@ impl Rounds<'_> {
     }
 
     /// Mostly about the mean; a quarter of them much shorter, as a process that is restarted at once.
-    fn duration(&mut self) -> u64 {
+    fn draw_duration(&mut self) -> u64 {
         let percent = if self.draw.rng.random_bool(0.25) {
             10..=35
         } else {
@@ -308,7 +310,7 @@ impl Rounds<'_> {
     }
 
     /// Puts a part into this time.
-    fn place(&mut self, part: Part, from_ms: u64, lasts_ms: u64) {
+    fn place_part(&mut self, part: Part, from_ms: u64, lasts_ms: u64) {
         let again = match part {
             Part::PartitionFlapping => self.draw.rng.random_range(3..=6),
             // One after the other, as in a rolling restart, or a leader killed as soon as it is elected.
@@ -321,7 +323,7 @@ impl Rounds<'_> {
         };
         let slot_ms = lasts_ms / again;
         if again == 1 || slot_ms < 20 {
-            let fault = self.draw.fault(part);
+            let fault = self.draw.draw_fault(part);
             self.spans.push(Span {
                 from_ms,
                 to_ms: from_ms + lasts_ms,
@@ -329,9 +331,9 @@ impl Rounds<'_> {
             });
             return;
         }
-        let flap = (part == Part::PartitionFlapping).then(|| self.draw.fault(part));
+        let flap = (part == Part::PartitionFlapping).then(|| self.draw.draw_fault(part));
         for turn in 0..again {
-            let fault = flap.clone().unwrap_or_else(|| self.draw.fault(part));
+            let fault = flap.clone().unwrap_or_else(|| self.draw.draw_fault(part));
             let begin_ms = from_ms + turn * slot_ms;
             let broken_ms = slot_ms * self.draw.rng.random_range(40..=80) / 100;
             self.spans.push(Span {
@@ -343,21 +345,21 @@ impl Rounds<'_> {
     }
 
     /// Between half and one and a half times the mean.
-    fn jitter(&mut self, mean_ms: u64) -> u64 {
+    fn draw_jitter(&mut self, mean_ms: u64) -> u64 {
         mean_ms * self.draw.rng.random_range(50..=150) / 100
     }
 
     /// The spans as steps in order, faults numbered from 1 as they begin.
-    fn steps(mut self) -> Plan {
+    fn into_steps(mut self) -> Plan {
         self.spans.sort_by_key(|span| span.from_ms);
         let mut steps = Vec::with_capacity(2 * self.spans.len());
         for (id, span) in (1..).zip(self.spans) {
-            steps.push(Step {
+            steps.push(PlanStep {
                 at_ms: span.from_ms,
                 id,
                 what: StepKind::Inject(span.fault),
             });
-            steps.push(Step {
+            steps.push(PlanStep {
                 at_ms: span.to_ms,
                 id,
                 what: StepKind::Heal,
@@ -373,8 +375,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::catalogue::MENU;
     use crate::fault::DiskFault;
-    use crate::menu::MENU;
     use crate::streams::stream;
 
     fn made(name: &str, options: &Options, seed: u64) -> Plan {
@@ -477,7 +479,7 @@ mod tests {
             plan(&nemesis, options, &mut stream(1, "nemesis")).map_err(|error| error.to_string())
         };
         assert!(error("membership,kill", &options).is_err_and(|error| error.contains("at least 4 nodes")));
-        options.can.remove(kinds::DISK);
+        options.supported_kinds.remove(kinds::DISK);
         assert!(error("disk", &options).is_err_and(|error| error.contains("not possible here")));
         for seed in 0..20 {
             let kinds = made("all", &options, seed).kinds();

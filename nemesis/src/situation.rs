@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fault::{Fault, Link, Node, Resolved, Shape, Target};
+use crate::fault::{Fault, Link, Node, ResolvedFault, Shape, Target};
 use crate::shapes;
 
 /// What is broken at the moment, and who leads.
@@ -15,7 +15,7 @@ use crate::shapes;
 pub struct Situation {
     nodes: u16,
     leader: Option<Node>,
-    active: BTreeMap<u32, Resolved>,
+    active: BTreeMap<u32, ResolvedFault>,
     dead: BTreeSet<Node>,
 }
 
@@ -56,7 +56,7 @@ impl Situation {
     }
 
     /// Takes note that a fault was injected.
-    pub fn inject(&mut self, id: u32, fault: Resolved) {
+    pub fn inject(&mut self, id: u32, fault: ResolvedFault) {
         self.active.insert(id, fault);
     }
 
@@ -66,7 +66,7 @@ impl Situation {
     }
 
     /// The faults in force, by id.
-    pub fn active(&self) -> &BTreeMap<u32, Resolved> {
+    pub fn active(&self) -> &BTreeMap<u32, ResolvedFault> {
         &self.active
     }
 
@@ -76,74 +76,76 @@ impl Situation {
     }
 
     /// The fault with its targets, as they are now.
-    pub fn resolve(&self, fault: &Fault) -> Resolved {
+    pub fn resolve(&self, fault: &Fault) -> ResolvedFault {
         match fault {
-            Fault::Partition { shape } => Resolved::Cut {
-                links: self.cut(shape),
+            Fault::Partition { shape } => ResolvedFault::Cut {
+                links: self.cut_links(shape),
             },
-            Fault::Kill { target, crash } => Resolved::Kill {
-                nodes: self.pick(target, &self.stopped()),
+            Fault::Kill { target, crash } => ResolvedFault::Kill {
+                nodes: self.pick_nodes(target, &self.stopped_nodes()),
                 crash: *crash,
             },
-            Fault::Pause { target } => Resolved::Pause {
-                nodes: self.pick(target, &self.stopped()),
+            Fault::Pause { target } => ResolvedFault::Pause {
+                nodes: self.pick_nodes(target, &self.stopped_nodes()),
             },
             Fault::Clock { target, bend } => {
-                let mut taken = self.stopped();
-                taken.extend(self.hit(|active| matches!(active, Resolved::Clock { .. })));
-                Resolved::Clock {
-                    nodes: self.pick(target, &taken),
+                let mut taken = self.stopped_nodes();
+                taken.extend(self.hit(|active| matches!(active, ResolvedFault::Clock { .. })));
+                ResolvedFault::Clock {
+                    nodes: self.pick_nodes(target, &taken),
                     bend: *bend,
                 }
             }
             Fault::Disk { target, defect } => {
-                let mut taken = self.stopped();
-                taken.extend(self.hit(|active| matches!(active, Resolved::Disk { .. })));
-                Resolved::Disk {
-                    nodes: self.pick(target, &taken),
+                let mut taken = self.stopped_nodes();
+                taken.extend(self.hit(|active| matches!(active, ResolvedFault::Disk { .. })));
+                ResolvedFault::Disk {
+                    nodes: self.pick_nodes(target, &taken),
                     defect: *defect,
                 }
             }
-            Fault::Packets { target, packets } => Resolved::Packets {
-                links: self.touching(&self.pick(target, &BTreeSet::new())),
+            Fault::Packets { target, packets } => ResolvedFault::Packets {
+                links: self.links_touching(&self.pick_nodes(target, &BTreeSet::new())),
                 packets: *packets,
             },
             Fault::Leave { target } => {
-                let gone = self.hit(|active| matches!(active, Resolved::Leave { .. })).len();
+                let gone = self
+                    .hit(|active| matches!(active, ResolvedFault::Leave { .. }))
+                    .len();
                 let spare = self.spare_members().saturating_sub(gone);
                 let nodes = self
-                    .pick(target, &self.stopped())
+                    .pick_nodes(target, &self.stopped_nodes())
                     .into_iter()
                     .take(spare)
                     .collect();
-                Resolved::Leave { nodes }
+                ResolvedFault::Leave { nodes }
             }
         }
     }
 
     /// The nodes that are killed, frozen, out of the cluster, stopped by their disks, or dead.
-    fn stopped(&self) -> BTreeSet<Node> {
+    fn stopped_nodes(&self) -> BTreeSet<Node> {
         let mut nodes = self.hit(|active| match active {
-            Resolved::Kill { .. } | Resolved::Pause { .. } | Resolved::Leave { .. } => true,
-            Resolved::Disk { defect, .. } => defect.stops(),
-            Resolved::Cut { .. } | Resolved::Clock { .. } | Resolved::Packets { .. } => false,
+            ResolvedFault::Kill { .. } | ResolvedFault::Pause { .. } | ResolvedFault::Leave { .. } => true,
+            ResolvedFault::Disk { defect, .. } => defect.stops(),
+            ResolvedFault::Cut { .. } | ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => false,
         });
         nodes.extend(&self.dead);
         nodes
     }
 
-    fn hit(&self, which: impl Fn(&Resolved) -> bool) -> BTreeSet<Node> {
+    fn hit(&self, which: impl Fn(&ResolvedFault) -> bool) -> BTreeSet<Node> {
         self.active
             .values()
             .filter(|active| which(active))
-            .filter_map(Resolved::nodes)
+            .filter_map(ResolvedFault::nodes)
             .flatten()
             .copied()
             .collect()
     }
 
     /// The nodes of a target, without those that are taken. The leader counts as none if it is taken.
-    fn pick(&self, target: &Target, taken: &BTreeSet<Node>) -> BTreeSet<Node> {
+    fn pick_nodes(&self, target: &Target, taken: &BTreeSet<Node>) -> BTreeSet<Node> {
         let leads = |otherwise: &Node| {
             self.leader
                 .filter(|leader| !taken.contains(leader))
@@ -165,9 +167,9 @@ impl Situation {
     }
 
     /// The links that a shape cuts.
-    fn cut(&self, shape: &Shape) -> BTreeSet<Link> {
+    fn cut_links(&self, shape: &Shape) -> BTreeSet<Link> {
         let against_the_rest = |target: &Target| {
-            let side = self.pick(target, &BTreeSet::new());
+            let side = self.pick_nodes(target, &BTreeSet::new());
             let rest = self.nodes().filter(|node| !side.contains(node)).collect();
             shapes::links_between(&[side, rest])
         };
@@ -176,7 +178,7 @@ impl Situation {
             Shape::Alone(target) | Shape::Minority(target) => against_the_rest(target),
             Shape::Grudge(grudge) => shapes::links(grudge),
             Shape::OneWay { target, inbound } => {
-                let nodes = self.pick(target, &BTreeSet::new());
+                let nodes = self.pick_nodes(target, &BTreeSet::new());
                 let mut links = against_the_rest(target);
                 links.retain(|link| nodes.contains(if *inbound { &link.to } else { &link.from }));
                 links
@@ -185,7 +187,7 @@ impl Situation {
     }
 
     /// All links from and to these nodes.
-    fn touching(&self, nodes: &BTreeSet<Node>) -> BTreeSet<Link> {
+    fn links_touching(&self, nodes: &BTreeSet<Node>) -> BTreeSet<Link> {
         let mut links = BTreeSet::new();
         for node in nodes {
             for other in self.nodes().filter(|other| other != node) {
@@ -250,8 +252,8 @@ mod tests {
     #[test]
     fn a_stopped_node_is_not_stopped_twice() {
         let mut situation = led_by(Some(1));
-        situation.inject(1, Resolved::Pause { nodes: set(&[1]) });
-        situation.inject(2, Resolved::Leave { nodes: set(&[2]) });
+        situation.inject(1, ResolvedFault::Pause { nodes: set(&[1]) });
+        situation.inject(2, ResolvedFault::Leave { nodes: set(&[2]) });
         situation.see_death(Node(3));
         assert_eq!(hit(&situation, &kill(&[1, 2, 3, 4])), set(&[4]));
         assert!(situation.resolve(&kill(&[1, 2])).is_empty());
@@ -274,7 +276,7 @@ mod tests {
         let bend = ClockFault::Jump { offset_ms: 5 };
         situation.inject(
             1,
-            Resolved::Clock {
+            ResolvedFault::Clock {
                 nodes: set(&[1]),
                 bend,
             },
@@ -301,7 +303,7 @@ mod tests {
         let mut situation = led_by(None);
         situation.inject(1, situation.resolve(&disk(&[1], slow)));
         situation.inject(2, situation.resolve(&disk(&[2], DiskFault::Full)));
-        situation.inject(3, Resolved::Pause { nodes: set(&[3]) });
+        situation.inject(3, ResolvedFault::Pause { nodes: set(&[3]) });
         for defect in [slow, DiskFault::Full, DiskFault::FlippedBit] {
             assert_eq!(hit(&situation, &disk(&[1, 2, 3, 4], defect)), set(&[4]));
         }

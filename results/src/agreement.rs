@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_generals::{Messages, Order, Told};
+use perjury_generals::{Messages, Order, ReportedMessage};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ pub struct AgreementRecord {
     /// How the traitors lie; none if everything that they can say was tried.
     pub strategy: Option<String>,
     /// Everything that was said.
-    pub told: Vec<Told>,
+    pub told: Vec<ReportedMessage>,
     /// What each loyal lieutenant decided; none for one who waits for ever.
     pub decisions: BTreeMap<Node, Option<Order>>,
     /// What was tried altogether.
@@ -51,7 +51,7 @@ pub struct TriedRecord {
 
 impl TriedRecord {
     /// What was tried, in a sentence without its end.
-    pub(crate) fn told(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let exhausted = match self.exhausted {
             0 => String::new(),
             all => format!(

@@ -50,7 +50,7 @@ impl RunFolder {
             .large_file(true)
             .unix_permissions(0o644);
         let mut zip = ZipWriter::new(BufWriter::new(out));
-        for file in files(self.path(), DEPTH)? {
+        for file in list_files(self.path(), DEPTH)? {
             let relative = file.strip_prefix(self.path()).unwrap_or(&file);
             // Names in an archive are parted by slashes, whatever the system.
             let parts: Vec<_> = relative
@@ -94,14 +94,14 @@ impl RunFolder {
 }
 
 /// The files in a folder, sorted, links not followed; without the lock and what is half written.
-fn files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
+fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
         let entry = entry.map_err(StoreError::io(dir, "list it"))?;
         let path = entry.path();
         let kind = entry.file_type().map_err(StoreError::io(&path, "look at it"))?;
         if kind.is_dir() && depth > 1 {
-            found.extend(files(&path, depth - 1)?);
+            found.extend(list_files(&path, depth - 1)?);
         } else if kind.is_file()
             && path.file_name().is_some_and(|name| name != LOCK)
             && path.extension().is_none_or(|ending| ending != "tmp")

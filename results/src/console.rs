@@ -7,13 +7,13 @@ use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
 use crate::folder::RunFolder;
-use crate::headline::{self, Standing};
+use crate::headline::{self, Badge};
 use crate::record::{RunOutcome, TestRecord, VerdictRecord};
 use crate::{names, words};
 
 /// The verdict, the story behind it, what was covered, and how to run it again. Understandable without
 /// `colour`; whether there may be any (a terminal, no `NO_COLOR`) is the caller's to know.
-pub fn summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: bool) -> String {
+pub fn render_summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: bool) -> String {
     let paint = Paint { colour };
     let mut out = String::new();
     // Writing to a string cannot fail.
@@ -52,12 +52,12 @@ impl Paint {
         self.with(Style::new().fg_color(Some(colour.into())).bold(), text)
     }
 
-    fn standing(self, standing: Standing, text: &str) -> String {
+    fn standing(self, standing: Badge, text: &str) -> String {
         match standing {
-            Standing::Valid => self.verdict(Verdict::Valid, text),
-            Standing::Invalid => self.verdict(Verdict::Invalid, text),
-            Standing::Unknown => self.verdict(Verdict::Unknown, text),
-            Standing::Broken => self.with(
+            Badge::Valid => self.verdict(Verdict::Valid, text),
+            Badge::Invalid => self.verdict(Verdict::Invalid, text),
+            Badge::Unknown => self.verdict(Verdict::Unknown, text),
+            Badge::Broken => self.with(
                 Style::new().fg_color(Some(AnsiColor::Magenta.into())).bold(),
                 text,
             ),
@@ -71,7 +71,7 @@ fn write_summary(
     folder: Option<&RunFolder>,
     paint: Paint,
 ) -> std::fmt::Result {
-    let standing = Standing::of(evidence);
+    let standing = Badge::of(evidence);
     let word = format!("{} {}", standing.mark(), headline::word(evidence).to_uppercase());
     writeln!(
         out,
@@ -79,7 +79,7 @@ fn write_summary(
         paint.standing(standing, &word),
         headline::sentence(evidence)
     )?;
-    if let Some(circumstances) = headline::circumstances(evidence) {
+    if let Some(circumstances) = headline::describe_circumstances(evidence) {
         writeln!(out, "  {circumstances}")?;
     }
     if let Some(verdict) = &evidence.verdict {
@@ -90,7 +90,7 @@ fn write_summary(
                 out,
                 "  {} {}",
                 paint.bold("harness:"),
-                words::tame(trouble, 1_000)
+                words::sanitize(trouble, 1_000)
             )?;
         }
         for finding in &verdict.findings {
@@ -106,7 +106,12 @@ fn write_summary(
         write_coverage(out, verdict, paint)?;
     }
     if let Some(problem) = &evidence.history_problem {
-        writeln!(out, "  {} {}", paint.bold("history:"), words::tame(problem, 500))?;
+        writeln!(
+            out,
+            "  {} {}",
+            paint.bold("history:"),
+            words::sanitize(problem, 500)
+        )?;
     }
     write_recorded(out, evidence, paint)?;
     if let Some(folder) = folder {
@@ -128,14 +133,14 @@ fn write_summary(
         out,
         "  {} {}",
         paint.dim("again    "),
-        paint.bold(&words::tame(&evidence.test.command, 4_000))
+        paint.bold(&words::sanitize(&evidence.test.command, 4_000))
     )
 }
 
 /// How much there is behind the verdict.
 fn write_recorded(out: &mut String, evidence: &Evidence, paint: Paint) -> std::fmt::Result {
     if let Some(agreement) = &evidence.agreement {
-        return writeln!(out, "  {} {}", paint.dim("tried    "), agreement.tried.told());
+        return writeln!(out, "  {} {}", paint.dim("tried    "), agreement.tried.describe());
     }
     let coverage = evidence.verdict.as_ref().map(|verdict| &verdict.coverage);
     if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
@@ -168,8 +173,8 @@ fn write_finding(
     paint: Paint,
 ) -> std::fmt::Result {
     let sentence = match (above, finding.verdict) {
-        (false, _) => format!(": {}", words::tame(&finding.sentence, 1_000)),
-        (true, Verdict::Invalid) => format!(": {}", headline::proof(finding)),
+        (false, _) => format!(": {}", words::sanitize(&finding.sentence, 1_000)),
+        (true, Verdict::Invalid) => format!(": {}", headline::describe_proof(finding)),
         (true, _) => String::new(),
     };
     let word = format!("{} {}", headline::mark(finding.verdict), finding.verdict);
@@ -177,14 +182,14 @@ fn write_finding(
         out,
         "  {} {}{sentence}{}",
         paint.verdict(finding.verdict, &word),
-        paint.bold(&words::tame(&finding.property, 100)),
+        paint.bold(&words::sanitize(&finding.property, 100)),
         match finding.method.as_str() {
             "" => String::new(),
-            method => paint.dim(&format!(" [{}]", words::tame(method, 200))),
+            method => paint.dim(&format!(" [{}]", words::sanitize(method, 200))),
         },
     )?;
     if let Some(still) = finding.still() {
-        writeln!(out, "      {}", words::tame(&still, 1_000))?;
+        writeln!(out, "      {}", words::sanitize(&still, 1_000))?;
     }
     if finding.verdict == Verdict::Invalid
         && let Some(witness) = finding.witnesses.first()
@@ -199,7 +204,7 @@ fn write_finding(
 
 fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Paint) -> std::fmt::Result {
     for sentence in story.iter().take(20) {
-        writeln!(out, "      {}", words::tame(sentence, 1_000))?;
+        writeln!(out, "      {}", words::sanitize(sentence, 1_000))?;
     }
     if let Some(order) = witness
         .orders
@@ -209,10 +214,12 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Pai
         let steps: Vec<_> = order
             .steps
             .iter()
-            .map(|placed| format!("#{} ⇒ {}", placed.operation, words::cut(&placed.state, 40)))
+            .map(|placed| format!("#{} ⇒ {}", placed.operation, words::truncate(&placed.state, 40)))
             .collect();
         let from = order.start.as_ref();
-        let from = from.map_or(String::new(), |state| format!(" from {}", words::cut(state, 40)));
+        let from = from.map_or(String::new(), |state| {
+            format!(" from {}", words::truncate(state, 40))
+        });
         if !steps.is_empty() {
             writeln!(
                 out,
@@ -227,7 +234,7 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Pai
                 "      {} #{} {}",
                 paint.dim("then not"),
                 stuck.operation,
-                words::tame(&stuck.reason, 500)
+                words::sanitize(&stuck.reason, 500)
             )?;
         }
     }
@@ -276,7 +283,7 @@ fn write_coverage(out: &mut String, verdict: &VerdictRecord, paint: Paint) -> st
             out,
             "  {} {}",
             paint.verdict(Verdict::Unknown, "? coverage:"),
-            words::tame(missing, 1_000)
+            words::sanitize(missing, 1_000)
         )?;
     }
     Ok(())

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Outcome};
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultRecord, Notice, Phase, View};
 
 use crate::agreement::AgreementRecord;
@@ -90,7 +90,7 @@ impl Evidence {
     }
 
     /// The stretches in which something holds, from what the cluster looked like, until `end`.
-    pub(crate) fn stretches<T: PartialEq>(
+    pub(crate) fn stretches_of<T: PartialEq>(
         &self,
         end: u64,
         of: impl Fn(&View) -> Option<T>,
@@ -150,13 +150,13 @@ impl Evidence {
 /// The nodes that a fault hits, as the strips of their lives show it.
 pub(crate) fn hit_nodes(fault: &FaultRecord) -> BTreeSet<Node> {
     match &fault.fault {
-        Resolved::Kill { nodes, .. }
-        | Resolved::Pause { nodes }
-        | Resolved::Clock { nodes, .. }
-        | Resolved::Disk { nodes, .. }
-        | Resolved::Leave { nodes } => nodes.clone(),
+        ResolvedFault::Kill { nodes, .. }
+        | ResolvedFault::Pause { nodes }
+        | ResolvedFault::Clock { nodes, .. }
+        | ResolvedFault::Disk { nodes, .. }
+        | ResolvedFault::Leave { nodes } => nodes.clone(),
         // A node counts as hit if no other loses more links: not if it only cannot reach those cut off.
-        Resolved::Cut { links } | Resolved::Packets { links, .. } => {
+        ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
             let mut lost: BTreeMap<Node, usize> = BTreeMap::new();
             for node in links.iter().flat_map(|link| [link.from, link.to]) {
                 *lost.entry(node).or_default() += 1;

@@ -186,7 +186,7 @@ impl RunFolder {
             gossip: self.gossip()?,
             agreement: self.agreement()?,
         }
-        .named())
+        .with_client_names())
     }
 
     /// How probable its failure had become, if that was estimated.

@@ -5,14 +5,14 @@ use std::fmt::Write;
 use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
-use crate::headline::{self, Standing};
+use crate::headline::{self, Badge};
 use crate::{names, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const LONGEST: usize = 500;
 
 /// The verdict as Markdown: what lied and why, what was judged, and the command that repeats the run.
-pub fn summary(evidence: &Evidence) -> String {
+pub fn render_summary(evidence: &Evidence) -> String {
     let mut out = String::new();
     // Writing to a string cannot fail.
     let _ = write_summary(&mut out, evidence);
@@ -26,10 +26,10 @@ const ANNOTATIONS: usize = 10;
 
 /// The verdict as workflow commands: an error for each violation, each system failure, and for trouble in the harness; a
 /// warning for what is undecided. A clean pass says nothing. One line each.
-pub fn annotations(evidence: &Evidence) -> String {
+pub fn render_annotations(evidence: &Evidence) -> String {
     let mut told: Vec<(&str, String, String)> = Vec::new();
-    let name = words::tame(&evidence.test.name, 100);
-    let again = format!("Again: {}", words::tame(&evidence.test.command, 1_000));
+    let name = words::sanitize(&evidence.test.name, 100);
+    let again = format!("Again: {}", words::sanitize(&evidence.test.command, 1_000));
     match &evidence.verdict {
         None => told.push(("error", "no verdict".to_owned(), headline::sentence(evidence))),
         Some(verdict) => {
@@ -46,7 +46,7 @@ pub fn annotations(evidence: &Evidence) -> String {
                 let circumstances = verdict
                     .violation()
                     .filter(|violation| std::ptr::eq(*violation, finding))
-                    .and_then(|_| headline::circumstances(evidence))
+                    .and_then(|_| headline::describe_circumstances(evidence))
                     .unwrap_or_default();
                 told.push((level, title, format!("{} {circumstances}", finding.sentence)));
             }
@@ -60,51 +60,55 @@ pub fn annotations(evidence: &Evidence) -> String {
     }
     let mut out = String::new();
     for (level, title, message) in told.into_iter().take(ANNOTATIONS) {
-        let message = format!("{}\n{again}", words::tame(message.trim_end(), MESSAGE));
+        let message = format!("{}\n{again}", words::sanitize(message.trim_end(), MESSAGE));
         // Writing to a string cannot fail.
         let _ = writeln!(
             out,
             "::{level} title={}::{}",
-            property(&format!("{name}: {}", words::tame(&title, 100))),
-            data(&message)
+            escape_property(&format!("{name}: {}", words::sanitize(&title, 100))),
+            escape_data(&message)
         );
     }
     out
 }
 
 /// A message of a workflow command: what would end the line is escaped.
-fn data(text: &str) -> String {
+fn escape_data(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
 /// A property of a workflow command: what would end the property is escaped, too.
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+fn escape_property(text: &str) -> String {
+    escape_data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     let test = &evidence.test;
-    let standing = Standing::of(evidence);
+    let standing = Badge::of(evidence);
     writeln!(
         out,
         "### {} {}: {}\n",
         standing.mark(),
         headline::word(evidence).to_uppercase(),
-        quoted(&words::tame(&test.name, 100))
+        escape_markdown(&words::sanitize(&test.name, 100))
     )?;
     writeln!(
         out,
         "**{}**\n",
-        quoted(&words::tame(&headline::sentence(evidence), LONGEST))
+        escape_markdown(&words::sanitize(&headline::sentence(evidence), LONGEST))
     )?;
-    if let Some(circumstances) = headline::circumstances(evidence) {
-        writeln!(out, "{}\n", quoted(&words::tame(&circumstances, LONGEST)))?;
+    if let Some(circumstances) = headline::describe_circumstances(evidence) {
+        writeln!(
+            out,
+            "{}\n",
+            escape_markdown(&words::sanitize(&circumstances, LONGEST))
+        )?;
     }
     if let Some(verdict) = &evidence.verdict {
         writeln!(out, "| | | |\n|---|---|---|")?;
-        for row in crate::report::judgements(evidence) {
-            let [name, word, sentence] =
-                [&row.name, &row.word, &row.sentence].map(|text| quoted(&words::tame(text, LONGEST)));
+        for row in crate::report::judgement_rows(evidence) {
+            let [name, word, sentence] = [&row.name, &row.word, &row.sentence]
+                .map(|text| escape_markdown(&words::sanitize(text, LONGEST)));
             writeln!(out, "| {name} | {} {word} | {sentence} |", row.mark)?;
         }
         writeln!(out)?;
@@ -115,7 +119,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         if !told.is_empty() {
             writeln!(out, "<details><summary>The story</summary>\n")?;
             for sentence in told.iter().take(20) {
-                writeln!(out, "- {}", quoted(&words::tame(sentence, LONGEST)))?;
+                writeln!(out, "- {}", escape_markdown(&words::sanitize(sentence, LONGEST)))?;
             }
             writeln!(out, "\n</details>\n")?;
         }
@@ -123,15 +127,15 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     writeln!(
         out,
         "Run `{}`, seed {}. Again:\n",
-        words::tame(&test.id, 20).replace('`', "'"),
+        words::sanitize(&test.id, 20).replace('`', "'"),
         test.seed
     )?;
     // Indented, so that nothing in it can end it.
-    writeln!(out, "    {}", words::tame(&test.command, 4_000))
+    writeln!(out, "    {}", words::sanitize(&test.command, 4_000))
 }
 
 /// Text as text: whatever means something in Markdown or HTML is escaped.
-fn quoted(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -16,40 +16,40 @@ const FAULT: usize = 220;
 
 /// How a run presents itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum Badge {
     Valid,
     Invalid,
     Unknown,
     Broken,
 }
 
-impl Standing {
+impl Badge {
     pub(crate) fn of(evidence: &Evidence) -> Self {
         match evidence.verdict.as_ref().map(|verdict| verdict.outcome) {
-            Some(RunOutcome::Valid) => Standing::Valid,
-            Some(RunOutcome::Invalid) => Standing::Invalid,
-            Some(RunOutcome::Unknown | RunOutcome::Interrupted) => Standing::Unknown,
-            Some(RunOutcome::HarnessFailed) | None => Standing::Broken,
+            Some(RunOutcome::Valid) => Badge::Valid,
+            Some(RunOutcome::Invalid) => Badge::Invalid,
+            Some(RunOutcome::Unknown | RunOutcome::Interrupted) => Badge::Unknown,
+            Some(RunOutcome::HarnessFailed) | None => Badge::Broken,
         }
     }
 
     /// The word for style sheets.
     pub(crate) fn class(self) -> &'static str {
         match self {
-            Standing::Valid => "valid",
-            Standing::Invalid => "invalid",
-            Standing::Unknown => "unknown",
-            Standing::Broken => "broken",
+            Badge::Valid => "valid",
+            Badge::Invalid => "invalid",
+            Badge::Unknown => "unknown",
+            Badge::Broken => "broken",
         }
     }
 
     /// A mark that means the same without colour.
     pub(crate) fn mark(self) -> &'static str {
         match self {
-            Standing::Valid => "✓",
-            Standing::Invalid => "✗",
-            Standing::Unknown => "?",
-            Standing::Broken => "!",
+            Badge::Valid => "✓",
+            Badge::Invalid => "✗",
+            Badge::Unknown => "?",
+            Badge::Broken => "!",
         }
     }
 }
@@ -86,10 +86,10 @@ pub(crate) fn sentence(evidence: &Evidence) -> String {
                 None => accusation(finding),
             },
         ),
-        RunOutcome::Unknown => undecided(verdict),
+        RunOutcome::Unknown => describe_undecided(verdict),
         RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
             || "The harness failed.".to_owned(),
-            |trouble| words::tame(trouble, LONGEST),
+            |trouble| words::sanitize(trouble, LONGEST),
         ),
         RunOutcome::Interrupted => "Interrupted before anything was proven.".to_owned(),
     }
@@ -106,7 +106,7 @@ pub(crate) fn seen_by_clients(finding: &Finding) -> bool {
 
 fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     if let Some(agreement) = &evidence.agreement {
-        return format!("All loyal generals agreed in {}.", agreement.tried.told());
+        return format!("All loyal generals agreed in {}.", agreement.tried.describe());
     }
     let (invariants, properties): (Vec<_>, Vec<_>) = verdict
         .findings
@@ -138,7 +138,7 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
         if properties.is_empty() {
             String::new()
         } else {
-            format!(" of {}", words::listed(&properties))
+            format!(" of {}", words::join_with_and(&properties))
         },
         if invariants.is_empty() {
             ""
@@ -150,7 +150,7 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
 
 /// What a finding accuses the system of, in the checker's words.
 fn accusation(finding: &Finding) -> String {
-    words::tame(&finding.sentence, LONGEST)
+    words::sanitize(&finding.sentence, LONGEST)
 }
 
 /// Whether the headline is this finding's sentence, so that it need not be said again.
@@ -169,13 +169,13 @@ pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
 }
 
 /// What a violation rests on, for where the accusation itself stands above: `proven by 3 operations on k0`.
-pub(crate) fn proof(finding: &Finding) -> String {
+pub(crate) fn describe_proof(finding: &Finding) -> String {
     match finding.witnesses.first() {
         Some(witness) if !witness.operations.is_empty() => {
             let key = witness
                 .key
                 .as_deref()
-                .map(|key| format!(" on {}", words::tame(key, 60)))
+                .map(|key| format!(" on {}", words::sanitize(key, 60)))
                 .unwrap_or_default();
             let count = words::plural(witness.operations.len() as u64, "operation");
             format!("proven by {count}{key}")
@@ -202,7 +202,7 @@ fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
 }
 
 /// The circumstances of the lie, in one sentence: who answered, who led, what was broken.
-pub(crate) fn circumstances(evidence: &Evidence) -> Option<String> {
+pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
     let witness = evidence.verdict.as_ref()?.violation()?.witnesses.first()?;
     if let Some(level) = evidence
         .test
@@ -212,14 +212,14 @@ pub(crate) fn circumstances(evidence: &Evidence) -> Option<String> {
         return Some(format!(
             "The test asked for {}, which promises less than SERIALIZABLE. An anomaly that the database's manual allows at \
              this level is documented behaviour, not a bug.",
-            words::tame(&level, 40)
+            words::sanitize(&level, 40)
         ));
     }
     if evidence.test.is_recorded() {
         return None;
     }
     let Some(operation) = culprit(witness) else {
-        return surroundings(evidence, witness);
+        return describe_surroundings(evidence, witness);
     };
     let at = operation
         .completion
@@ -227,7 +227,7 @@ pub(crate) fn circumstances(evidence: &Evidence) -> Option<String> {
         .map_or(operation.invoked.time, |moment| moment.time);
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let mut sentence = match node {
-        Some(node) => format!("{} answered at {}", words::tame(node, 40), words::moment(at)),
+        Some(node) => format!("{} answered at {}", words::sanitize(node, 40), words::moment(at)),
         None => format!("Answered at {}", words::moment(at)),
     };
     if let Some((leader, term)) = evidence.leader_at(at) {
@@ -242,14 +242,14 @@ pub(crate) fn circumstances(evidence: &Evidence) -> Option<String> {
             sentence.push_str(&format!(", {after} after {leader} became leader of term {term}"));
         }
     }
-    if let Some(broken) = broken(evidence, operation.invoked.time, at) {
+    if let Some(broken) = describe_active_faults(evidence, operation.invoked.time, at) {
         sentence.push_str(&format!("; {broken}"));
     }
-    Some(ended(sentence))
+    Some(with_full_stop(sentence))
 }
 
 /// The sentence with a full stop, unless it ends already.
-fn ended(mut sentence: String) -> String {
+fn with_full_stop(mut sentence: String) -> String {
     if !sentence.ends_with(['…', '.']) {
         sentence.push('.');
     }
@@ -257,20 +257,20 @@ fn ended(mut sentence: String) -> String {
 }
 
 /// The same for a witness that accuses no operation, but says when: who led, and what was broken.
-fn surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
+fn describe_surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
     let at = breach_of(witness, evidence.verdict.as_ref())?.at;
     let led = match evidence.leader_at(at) {
         Some((leader, term)) => format!("{leader} was the leader of term {term} at that time"),
         None => "No node was known to lead at that time".to_owned(),
     };
-    Some(match broken(evidence, at, at) {
-        Some(broken) => ended(format!("{led}; {broken}")),
+    Some(match describe_active_faults(evidence, at, at) {
+        Some(broken) => with_full_stop(format!("{led}; {broken}")),
         None => format!("{led}; no fault was active."),
     })
 }
 
 /// `active fault: partition {n1} | {n2,n3}`, the first few.
-fn broken(evidence: &Evidence, from: u64, to: u64) -> Option<String> {
+fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<String> {
     let traitors = evidence.test.traitors.iter();
     let active: Vec<_> = evidence
         .faults_during(from, to)
@@ -280,7 +280,7 @@ fn broken(evidence: &Evidence, from: u64, to: u64) -> Option<String> {
         .collect();
     (!active.is_empty()).then(|| {
         let faults = if active.len() == 1 { "fault" } else { "faults" };
-        format!("active {faults}: {}", words::listed(&active))
+        format!("active {faults}: {}", words::join_with_and(&active))
     })
 }
 
@@ -288,7 +288,7 @@ fn fallen(verdict: &VerdictRecord) -> String {
     let problem = system_problems(verdict).into_iter().next();
     problem.map_or_else(
         || "A violation is proven.".to_owned(),
-        |problem| ended(words::sentence(&problem)),
+        |problem| with_full_stop(words::capitalize(&problem)),
     )
 }
 
@@ -298,7 +298,7 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
         .system_failures
         .iter()
         .map(|failure| {
-            let reason = words::tame(&failure.reason, 1_000);
+            let reason = words::sanitize(&failure.reason, 1_000);
             match failure.node.map(|node| node.to_string()) {
                 Some(node) if !reason.starts_with(&node) => {
                     format!("{node} at {}: {reason}", words::moment(failure.at))
@@ -319,21 +319,21 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
             .collect();
         problems.push(format!(
             "{} did not serve again within {} of the last heal",
-            words::listed(&late),
+            words::join_with_and(&late),
             words::duration(recovery.limit_ns)
         ));
     }
     problems
 }
 
-fn undecided(verdict: &VerdictRecord) -> String {
+fn describe_undecided(verdict: &VerdictRecord) -> String {
     if let Some(finding) = open_question(verdict) {
-        return words::tame(&finding.sentence, LONGEST);
+        return words::sanitize(&finding.sentence, LONGEST);
     }
     match verdict.coverage.missing.first() {
         Some(missing) => format!(
             "Coverage was too low for a verdict: {}",
-            words::tame(missing, LONGEST)
+            words::sanitize(missing, LONGEST)
         ),
         None if verdict.findings.is_empty() => "Nothing was judged.".to_owned(),
         None => "Undecided.".to_owned(),

@@ -19,7 +19,7 @@ const DESCRIPTION: usize = 8_000;
 /// The JUnit file of a run.
 pub fn render(evidence: &Evidence) -> String {
     let test = &evidence.test;
-    let mut suite = TestSuite::new(words::tame(&test.name, 200));
+    let mut suite = TestSuite::new(words::sanitize(&test.name, 200));
     for (name, value) in [
         ("run", test.id.clone()),
         ("seed", test.seed.to_string()),
@@ -31,34 +31,34 @@ pub fn render(evidence: &Evidence) -> String {
         ("environment", test.environment.clone()),
         ("version", test.version.clone()),
     ] {
-        suite.add_property(Property::new(name, words::tame(&value, 2_000)));
+        suite.add_property(Property::new(name, words::sanitize(&value, 2_000)));
     }
     let cases = Cases {
-        class: format!("perjury.{}", words::tame(&test.name, 200)),
+        class: format!("perjury.{}", words::sanitize(&test.name, 200)),
         // Files of several runs are shown as one, in which cases of the same name are taken for the same.
         run: match test.is_recorded() {
             true => String::new(),
             false => format!(" (seed {})", test.seed),
         },
         headline: headline::sentence(evidence),
-        again: format!("Again: {}", words::tame(&test.command, 4_000)),
+        again: format!("Again: {}", words::sanitize(&test.command, 4_000)),
     };
     match &evidence.verdict {
         Some(verdict) => {
             suite.set_time(Duration::from_nanos(verdict.ran_ns + verdict.checked_ns));
             for finding in &verdict.findings {
-                let name = words::tame(&finding.property, 100);
-                suite.add_test_case(cases.case(&name, judged(finding, &evidence.test)));
+                let name = words::sanitize(&finding.property, 100);
+                suite.add_test_case(cases.build_case(&name, trouble_of(finding, &evidence.test)));
             }
             if verdict.findings.is_empty() {
                 let mut status = TestCaseStatus::skipped();
                 status.set_message("nothing was judged");
-                suite.add_test_case(cases.named("properties", status));
+                suite.add_test_case(cases.named_case("properties", status));
             }
             if !verdict.is_check_only() {
-                suite.add_test_case(cases.case("coverage", coverage(verdict)));
-                suite.add_test_case(cases.case("system", system(verdict)));
-                suite.add_test_case(cases.case("harness", harness(verdict)));
+                suite.add_test_case(cases.build_case("coverage", coverage(verdict)));
+                suite.add_test_case(cases.build_case("system", system(verdict)));
+                suite.add_test_case(cases.build_case("harness", harness(verdict)));
             }
         }
         None => {
@@ -68,7 +68,7 @@ pub fn render(evidence: &Evidence) -> String {
                 message: "the control node died before it came to a verdict".to_owned(),
                 details: String::new(),
             };
-            suite.add_test_case(cases.case("harness", Some(trouble)));
+            suite.add_test_case(cases.build_case("harness", Some(trouble)));
         }
     }
     let mut report = Report::new("perjury");
@@ -94,7 +94,7 @@ struct Trouble {
 }
 
 impl Cases {
-    fn named(&self, name: &str, status: TestCaseStatus) -> TestCase {
+    fn named_case(&self, name: &str, status: TestCaseStatus) -> TestCase {
         let mut case = TestCase::new(format!("{name}{}", self.run), status);
         case.set_classname(&self.class);
         case
@@ -102,7 +102,7 @@ impl Cases {
 
     /// A case that succeeded if nothing is wrong. Some systems show nothing but the text inside a failure: so it begins with
     /// the headline and ends with the command that repeats the run.
-    fn case(&self, name: &str, trouble: Option<Trouble>) -> TestCase {
+    fn build_case(&self, name: &str, trouble: Option<Trouble>) -> TestCase {
         let Some(Trouble {
             kind,
             what,
@@ -110,7 +110,7 @@ impl Cases {
             details,
         }) = trouble
         else {
-            return self.named(name, TestCaseStatus::success());
+            return self.named_case(name, TestCaseStatus::success());
         };
         let mut text = self.headline.clone();
         for more in [&message, &details] {
@@ -122,13 +122,13 @@ impl Cases {
         let mut status = TestCaseStatus::non_success(kind);
         status
             .set_type(what)
-            .set_message(words::tame(&message, 1_000))
+            .set_message(words::sanitize(&message, 1_000))
             .set_description(format!("{text}\n\n{}", self.again));
-        self.named(name, status)
+        self.named_case(name, status)
     }
 }
 
-fn judged(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
+fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
     let (kind, what) = match finding.verdict {
         Verdict::Valid => return None,
         Verdict::Unknown => (NonSuccessKind::Error, "unknown"),

@@ -47,10 +47,10 @@ pub use history::{ReadHistory, read_history};
 pub use jiff::Timestamp;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
 pub use messages::Traffic;
-pub use prune::{Prune, Pruned};
+pub use prune::{Prune, PrunedRun};
 pub use record::{
     DescriptionRecord, Machine, MutantSeen, Recovery, RunOutcome, SCHEMA, SystemFailure, TestRecord,
     VerdictRecord, run_id,
 };
 pub use run::RunWriter;
-pub use store::{LATEST, Listed, Store};
+pub use store::{LATEST, ListedRun, Store};

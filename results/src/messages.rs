@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::StoreError;
 use crate::files::LineWriter;
 use crate::record::{SCHEMA, VerdictRecord};
-use crate::witness::focus;
+use crate::witness::focus_time;
 
 /// Messages in a run's folder at most; at some 30 bytes each this is 2 MB.
 const MOST: usize = 60_000;
@@ -54,18 +54,18 @@ impl Traffic {
 }
 
 /// The times that a verdict turns on, in nanoseconds since the start, the most important first.
-pub(crate) fn centres(verdict: Option<&VerdictRecord>) -> Vec<u64> {
+pub(crate) fn focus_times(verdict: Option<&VerdictRecord>) -> Vec<u64> {
     let findings = verdict.iter().flat_map(|verdict| &verdict.findings);
     findings
         .flat_map(|finding| &finding.witnesses)
         .take(CENTRES)
-        .map(|witness| focus(witness, verdict))
+        .map(|witness| focus_time(witness, verdict))
         .collect()
 }
 
 /// Chooses at most `most` of things that stand in the order of their times: around each of the centres equally many,
 /// half of them before it; at the beginning if there is no centre. Gives ranges that do not overlap.
-pub(crate) fn around(
+pub(crate) fn choose_around(
     times: impl ExactSizeIterator<Item = u64> + Clone,
     centres: &[u64],
     most: usize,
@@ -110,12 +110,12 @@ pub(crate) fn around(
 /// Writes the messages of a run.
 pub(crate) fn write(path: &Path, messages: &Messages, verdict: &VerdictRecord) -> Result<(), StoreError> {
     let kept: Vec<&Message> = messages.kept().collect();
-    let ranges = around(
+    let ranges = choose_around(
         kept.iter().map(|message| message.at),
-        &centres(Some(verdict)),
+        &focus_times(Some(verdict)),
         MOST,
     );
-    let complete = messages.forgotten() == 0 && kept.len() <= MOST;
+    let complete = messages.count_forgotten() == 0 && kept.len() <= MOST;
     let windows = ranges
         .iter()
         .filter(|range| !complete && !range.is_empty())
@@ -195,7 +195,7 @@ mod tests {
     fn what_is_chosen_lies_around_the_centres() {
         let times = || (0..1_000_u32).map(|at| u64::from(at) * 10);
         let chosen = |centres: &[u64]| {
-            let ranges = around(times(), centres, 100);
+            let ranges = choose_around(times(), centres, 100);
             ranges
                 .iter()
                 .map(|range| (range.start, range.end))
@@ -206,6 +206,6 @@ mod tests {
         assert_eq!(chosen(&[5_000, 0]), [(0, 50), (475, 525)]);
         assert_eq!(chosen(&[5_000, 5_100]), [(455, 555)]);
         assert_eq!(chosen(&[99_999]), [(900, 1_000)]);
-        assert_eq!(around(times(), &[3], 5_000)[0], 0..1_000);
+        assert_eq!(choose_around(times(), &[3], 5_000)[0], 0..1_000);
     }
 }

@@ -11,13 +11,13 @@ use crate::evidence::Evidence;
 use crate::record::TestRecord;
 
 /// The client that a process belongs to; the process itself if the number of clients is not known.
-pub(crate) fn client(process: u64, test: &TestRecord) -> u64 {
+pub(crate) fn client_of(process: u64, test: &TestRecord) -> u64 {
     process.checked_rem(test.concurrency as u64).unwrap_or(process)
 }
 
 impl Evidence {
     /// The same evidence with the names that people find again in everything that the checkers found.
-    pub fn named(mut self) -> Self {
+    pub fn with_client_names(mut self) -> Self {
         let findings = self.verdict.iter_mut().flat_map(|verdict| &mut verdict.findings);
         for finding in findings {
             name(finding, &self.test);
@@ -27,9 +27,9 @@ impl Evidence {
 }
 
 fn name(finding: &mut Finding, test: &TestRecord) {
-    finding.sentence = clients(&finding.sentence, test);
+    finding.sentence = rename_processes(&finding.sentence, test);
     for level in &mut finding.levels {
-        level.reason = clients(&level.reason, test);
+        level.reason = rename_processes(&level.reason, test);
     }
     for witness in &mut finding.witnesses {
         name_witness(witness, test);
@@ -55,7 +55,7 @@ fn name_witness(witness: &mut Witness, test: &TestRecord) {
         order.steps.iter_mut().for_each(|step| index(&mut step.operation));
         for stuck in &mut order.stuck {
             index(&mut stuck.operation);
-            stuck.reason = clients(&stuck.reason, test);
+            stuck.reason = rename_processes(&stuck.reason, test);
         }
     }
 }
@@ -68,14 +68,14 @@ pub(crate) fn render_span(span: Span<'_>, test: &TestRecord) -> String {
             format!(
                 "{} {}",
                 if capital { "Client" } else { "client" },
-                client(number, test)
+                client_of(number, test)
             )
         }
     }
 }
 
 /// Speaks of clients where a checker speaks of processes.
-pub(crate) fn clients(sentence: &str, test: &TestRecord) -> String {
+pub(crate) fn rename_processes(sentence: &str, test: &TestRecord) -> String {
     split_at_processes(sentence)
         .into_iter()
         .map(|span| render_span(span, test))
@@ -89,7 +89,7 @@ pub(crate) fn story_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
         .iter()
         .take(1)
         .flat_map(|witness| &witness.story);
-    let named = lines.map(|line| clients(line, test));
+    let named = lines.map(|line| rename_processes(line, test));
     named.filter(|line| !finding.sentence.contains(line)).collect()
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn story_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
 pub(crate) fn with_clients(witness: &Witness, test: &TestRecord) -> Witness {
     let mut witness = witness.clone();
     for operation in &mut witness.operations {
-        operation.process = client(operation.process, test);
+        operation.process = client_of(operation.process, test);
     }
     witness
 }

@@ -24,7 +24,7 @@ pub struct Prune {
 
 /// A run that goes, or went.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pruned {
+pub struct PrunedRun {
     /// Its folder.
     pub folder: RunFolder,
     /// The room that it takes, in bytes.
@@ -36,7 +36,7 @@ impl Store {
     ///
     /// # Errors
     /// If the store cannot be read.
-    pub fn prunable(&self, prune: &Prune, now: Timestamp) -> Result<Vec<Pruned>, StoreError> {
+    pub fn prunable(&self, prune: &Prune, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
         if prune.keep.is_none() && prune.older_than.is_none() {
             return Ok(Vec::new());
         }
@@ -54,7 +54,7 @@ impl Store {
                 prune.keep_failures && listed.state.as_ref().map_or(true, |state| state.is_failure());
             let running = matches!(listed.state, Ok(RunState::Running)) || listed.folder.is_live()?;
             if !(newest || young || failure || running) {
-                doomed.push(Pruned {
+                doomed.push(PrunedRun {
                     bytes: size(listed.folder.path())?,
                     folder: listed.folder,
                 });
@@ -68,7 +68,7 @@ impl Store {
     ///
     /// # Errors
     /// If the store cannot be read, or a run cannot be removed.
-    pub fn prune(&self, prune: &Prune, now: Timestamp) -> Result<Vec<Pruned>, StoreError> {
+    pub fn prune(&self, prune: &Prune, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
         let mut removed = Vec::new();
         for pruned in self.prunable(prune, now)? {
             let dir = pruned.folder.path();

@@ -69,7 +69,7 @@ impl RunWriter {
     ///
     /// # Errors
     /// If it cannot be written: the run cannot go on, since its evidence would be lost.
-    pub fn event(&mut self, event: &Event) -> Result<(), StoreError> {
+    pub fn write_event(&mut self, event: &Event) -> Result<(), StoreError> {
         self.history.push(|line| write_event(event, line))
     }
 
@@ -77,9 +77,9 @@ impl RunWriter {
     ///
     /// # Errors
     /// If it cannot be written.
-    pub fn notice(&mut self, notice: &Notice) -> Result<(), StoreError> {
+    pub fn write_notice(&mut self, notice: &Notice) -> Result<(), StoreError> {
         match notice {
-            Notice::Event(event) => return self.event(event),
+            Notice::Event(event) => return self.write_event(event),
             Notice::Fault(record) => match self.faults.iter_mut().find(|known| known.id == record.id) {
                 Some(known) => known.clone_from(record),
                 None => self.faults.push(record.clone()),
@@ -108,7 +108,7 @@ impl RunWriter {
     ///
     /// # Errors
     /// If they cannot be written.
-    pub fn messages(&self, messages: &Messages, verdict: &VerdictRecord) -> Result<(), StoreError> {
+    pub fn write_messages(&self, messages: &Messages, verdict: &VerdictRecord) -> Result<(), StoreError> {
         crate::messages::write(&self.folder.path().join(MESSAGES), messages, verdict)
     }
 

@@ -20,7 +20,7 @@ pub struct Store {
 
 /// A run as a list shows it.
 #[derive(Debug)]
-pub struct Listed {
+pub struct ListedRun {
     /// Its folder.
     pub folder: RunFolder,
     /// Its id, from the folder's name.
@@ -47,7 +47,7 @@ impl Store {
     /// # Errors
     /// If the run's folder exists already, or something cannot be written.
     pub fn create(&self, test: &TestRecord) -> Result<RunWriter, StoreError> {
-        let relative = place(test);
+        let relative = run_path(test);
         let dir = self.root.join(&relative);
         if dir.join(TEST).exists() {
             return Err(StoreError::new(
@@ -83,11 +83,11 @@ impl Store {
     ///
     /// # Errors
     /// If a folder cannot be listed.
-    pub fn list(&self) -> Result<Vec<Listed>, StoreError> {
+    pub fn list(&self) -> Result<Vec<ListedRun>, StoreError> {
         Ok(self
             .folders()?
             .into_iter()
-            .map(|folder| Listed {
+            .map(|folder| ListedRun {
                 id: folder
                     .time_and_id()
                     .map_or_else(String::new, |(_, id)| id.to_owned()),
@@ -192,7 +192,7 @@ impl Store {
             let problem = "this folder is in the way of the link to the newest run";
             StoreError::new(copy, problem, "move it away, or name another folder with --store")
         })?;
-        let home = self.root.join(place(&test));
+        let home = self.root.join(run_path(&test));
         if home.join(TEST).exists() {
             return fs::remove_dir_all(copy).map_err(StoreError::io(copy, "remove the copy of a run"));
         }
@@ -204,7 +204,7 @@ impl Store {
 }
 
 /// Where in a store a run belongs.
-fn place(test: &TestRecord) -> PathBuf {
+fn run_path(test: &TestRecord) -> PathBuf {
     let time = test.started_at.strftime("%Y%m%dT%H%M%S.%3fZ");
     PathBuf::from(safe_name(&test.name)).join(format!("{time}-{}", safe_name(&test.id)))
 }

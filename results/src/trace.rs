@@ -11,7 +11,7 @@ use perjury_runner::{Fate, View};
 use serde_json::{Value, json};
 
 use crate::evidence::{Evidence, hit_nodes};
-use crate::messages::centres;
+use crate::messages::focus_times;
 use crate::words;
 
 const CLIENTS: u64 = 1;
@@ -87,8 +87,8 @@ pub fn write(evidence: &Evidence, out: impl Write) -> io::Result<()> {
     phases(evidence, end, &mut events)?;
     operations(evidence, end, &mut events)?;
     nodes(evidence, end, &mut events)?;
-    faults(evidence, end, &mut events)?;
-    messages(evidence, &mut events)?;
+    write_faults(evidence, end, &mut events)?;
+    write_messages(evidence, &mut events)?;
     events.out.write_all(b"\n]\n")?;
     events.out.flush()
 }
@@ -100,7 +100,7 @@ fn phases(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io:
         let name = format!("{phase:?}").to_lowercase();
         events.slice((RUN, 0), &name, "phase", (*at, until), json!({}))?;
     }
-    for at in centres(evidence.verdict.as_ref()) {
+    for at in focus_times(evidence.verdict.as_ref()) {
         events.push(&json!({
             "ph": "i", "s": "g", "name": "violation", "cat": "violation", "pid": RUN, "tid": 0, "ts": micros(at),
         }))?;
@@ -120,7 +120,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
         let key = operation
             .key
             .as_deref()
-            .map(|key| format!("{}: ", words::tame(key, 40)));
+            .map(|key| format!("{}: ", words::sanitize(key, 40)));
         let lied = if lies.contains(&(operation.invoked.index as usize)) {
             " ▼ lied"
         } else {
@@ -142,7 +142,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
             "operation": operation.invoked.index,
             "outcome": outcome,
             "node": completion.node.as_deref().or(operation.node.as_deref()),
-            "error": completion.error.as_deref().map(|error| words::tame(error, 200)),
+            "error": completion.error.as_deref().map(|error| words::sanitize(error, 200)),
         });
         events.slice(
             (CLIENTS, operation.process),
@@ -166,10 +166,10 @@ fn nodes(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::
                 .filter(|(leader, _)| *leader == node)
                 .map(|(_, term)| term)
         };
-        for (from, to, _) in evidence.stretches(end, is_up) {
+        for (from, to, _) in evidence.stretches_of(end, is_up) {
             events.slice((NODES, up), "up", "node", (from, to), json!({}))?;
         }
-        for (from, to, term) in evidence.stretches(end, led) {
+        for (from, to, term) in evidence.stretches_of(end, led) {
             events.slice(
                 (NODES, leads),
                 &format!("term {term}"),
@@ -183,16 +183,16 @@ fn nodes(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::
 }
 
 /// Faults overlap as they like, so each is a pair of events of its own and not a slice.
-fn faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
+fn write_faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
     for fault in &evidence.faults {
         let Some(from) = fault.injected_at else { continue };
-        let kind = words::tame(&fault.kind, 20);
-        let name = words::tame(&fault.description, 120);
+        let kind = words::sanitize(&fault.kind, 20);
+        let name = words::sanitize(&fault.description, 120);
         let hit: Vec<String> = hit_nodes(fault)
             .into_iter()
             .map(|node| node.to_string())
             .collect();
-        let args = json!({ "nodes": hit, "evidence": words::tame(&fault.bite.evidence, 200) });
+        let args = json!({ "nodes": hit, "evidence": words::sanitize(&fault.bite.evidence, 200) });
         for (phase, at) in [("b", from), ("e", fault.healed_at.unwrap_or(end))] {
             events.push(&json!({
                 "ph": phase, "cat": kind, "name": name, "id": fault.id, "pid": FAULTS, "tid": 0,
@@ -204,7 +204,7 @@ fn faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io:
 }
 
 /// Each message is a sliver at its sender, and if it arrived one at its receiver, with an arrow between them.
-fn messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::Result<()> {
+fn write_messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::Result<()> {
     let Some(traffic) = &evidence.messages else {
         return Ok(());
     };
@@ -225,7 +225,7 @@ fn messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::Result<
         } else {
             message.fate.word()
         };
-        let name = format!("{} → {} {fate}", words::tame(kind, 40), message.to);
+        let name = format!("{} → {} {fate}", words::sanitize(kind, 40), message.to);
         let from = (NODES, track(message.from));
         events.slice(
             from,
@@ -236,7 +236,7 @@ fn messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::Result<
         )?;
         let Some(arrived) = message.arrived else { continue };
         let to = (NODES, track(message.to));
-        let name = format!("{} ← {}", words::tame(kind, 40), message.from);
+        let name = format!("{} ← {}", words::sanitize(kind, 40), message.from);
         events.slice(to, &name, "message", (arrived, arrived + TIP), json!({}))?;
         for (phase, track, at) in [("s", from, message.at), ("f", to, arrived)] {
             events.push(&json!({

@@ -35,7 +35,7 @@ pub(crate) fn breach_of<'v>(
 }
 
 /// When the witness begins and ends, in nanoseconds.
-pub(crate) fn span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (u64, u64) {
+pub(crate) fn time_span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (u64, u64) {
     if let Some(breach) = breach_of(witness, verdict) {
         return (
             breach
@@ -54,19 +54,22 @@ pub(crate) fn span(witness: &Witness, verdict: Option<&VerdictRecord>) -> (u64, 
     let to = witness
         .operations
         .iter()
-        .map(|operation| returned(operation).map_or(operation.invoked.time, |moment| moment.time))
+        .map(|operation| return_moment(operation).map_or(operation.invoked.time, |moment| moment.time))
         .max()
         .unwrap_or(from);
     (from, to)
 }
 
 /// The time that matters most: when the operation that lied was invoked.
-pub(crate) fn focus(witness: &Witness, verdict: Option<&VerdictRecord>) -> u64 {
-    culprit(witness).map_or_else(|| span(witness, verdict).1, |operation| operation.invoked.time)
+pub(crate) fn focus_time(witness: &Witness, verdict: Option<&VerdictRecord>) -> u64 {
+    culprit(witness).map_or_else(
+        || time_span(witness, verdict).1,
+        |operation| operation.invoked.time,
+    )
 }
 
 /// When the operation surely ended; none while it may still take effect.
-pub(crate) fn returned(operation: &Operation) -> Option<Moment> {
+pub(crate) fn return_moment(operation: &Operation) -> Option<Moment> {
     operation
         .completion
         .at

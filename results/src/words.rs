@@ -51,7 +51,7 @@ pub(crate) fn plural(number: u64, one: &str) -> String {
 }
 
 /// `a`, `a and b`, `a, b and c`.
-pub(crate) fn listed<S: AsRef<str>>(items: &[S]) -> String {
+pub(crate) fn join_with_and<S: AsRef<str>>(items: &[S]) -> String {
     match items {
         [] => String::new(),
         [one] => one.as_ref().to_owned(),
@@ -63,12 +63,12 @@ pub(crate) fn listed<S: AsRef<str>>(items: &[S]) -> String {
 }
 
 /// Stops writing after some characters, so that a megabyte of a value costs no more than what is shown of it.
-struct Limited {
+struct LimitedWriter {
     text: String,
     left: usize,
 }
 
-impl Write for Limited {
+impl Write for LimitedWriter {
     fn write_str(&mut self, piece: &str) -> fmt::Result {
         for c in piece.chars() {
             if self.left == 0 {
@@ -82,8 +82,8 @@ impl Write for Limited {
 }
 
 /// Anything's text, cut after `limit` characters with an ellipsis.
-pub(crate) fn cut(value: &impl fmt::Display, limit: usize) -> String {
-    let mut limited = Limited {
+pub(crate) fn truncate(value: &impl fmt::Display, limit: usize) -> String {
+    let mut limited = LimitedWriter {
         text: String::new(),
         left: limit,
     };
@@ -95,7 +95,7 @@ pub(crate) fn cut(value: &impl fmt::Display, limit: usize) -> String {
 
 /// Text from outside on one line: characters that control the terminal or turn the direction of writing become
 /// visible, and it is cut after `limit` characters.
-pub(crate) fn tame(text: &str, limit: usize) -> String {
+pub(crate) fn sanitize(text: &str, limit: usize) -> String {
     let controls = |c: char| {
         c.is_control()
             || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
@@ -114,7 +114,7 @@ pub(crate) fn tame(text: &str, limit: usize) -> String {
 /// A fault in a few words that say of what kind it is: `partition {n1} | {n2,n3}`, `kill n3`. What is too long ends where
 /// a part of it ends.
 pub(crate) fn fault(fault: &FaultRecord, limit: usize) -> String {
-    let whole = tame(&fault.in_words(), limit);
+    let whole = sanitize(&fault.in_words(), limit);
     let Some(cut) = whole.strip_suffix('…') else {
         return whole;
     };
@@ -123,7 +123,7 @@ pub(crate) fn fault(fault: &FaultRecord, limit: usize) -> String {
 }
 
 /// The sentence with a capital letter at its head, unless a node's name stands there.
-pub(crate) fn sentence(text: &str) -> String {
+pub(crate) fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     match letters.next() {
         Some(first) if !letters.as_str().starts_with(|c: char| c.is_ascii_digit()) => {
@@ -138,18 +138,22 @@ pub(crate) fn call(operation: &Operation, limit: usize) -> String {
     let argument = &operation.argument;
     match (&operation.f, argument) {
         (Function::Cas, Value::List(pair)) if pair.len() == 2 => {
-            format!("cas {} → {}", cut(&pair[0], limit), cut(&pair[1], limit))
+            format!(
+                "cas {} → {}",
+                truncate(&pair[0], limit),
+                truncate(&pair[1], limit)
+            )
         }
-        (Function::Other(name), Value::Nil) => tame(name, 24),
-        (Function::Other(name), _) => format!("{} {}", tame(name, 24), cut(argument, limit)),
+        (Function::Other(name), Value::Nil) => sanitize(name, 24),
+        (Function::Other(name), _) => format!("{} {}", sanitize(name, 24), truncate(argument, limit)),
         (f, Value::Nil) => f.name().to_owned(),
-        (f, _) => format!("{f} {}", cut(argument, limit)),
+        (f, _) => format!("{f} {}", truncate(argument, limit)),
     }
 }
 
 /// How many elements all the lists that these operations saw begin with alike; 0 if leaving them out would not
 /// make the difference plainer.
-pub(crate) fn alike(operations: &[Operation]) -> usize {
+pub(crate) fn common_prefix_length(operations: &[Operation]) -> usize {
     const WORTH_IT: usize = 4;
     let lists: Vec<&[Value]> = operations
         .iter()
@@ -172,11 +176,11 @@ pub(crate) fn alike(operations: &[Operation]) -> usize {
 
 /// A value, cut after some `limit` characters; of a list that is too long the first and the last elements are
 /// shown, without the `alike` first ones that other lists have too.
-pub(crate) fn seen(value: &Value, limit: usize, alike: usize) -> String {
+pub(crate) fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
     let Value::List(elements) = value else {
-        return cut(value, limit);
+        return truncate(value, limit);
     };
-    let whole = cut(value, limit);
+    let whole = truncate(value, limit);
     if !whole.ends_with('…') {
         return whole;
     }
@@ -187,7 +191,7 @@ pub(crate) fn seen(value: &Value, limit: usize, alike: usize) -> String {
     // The beginning and the end by turns, as far as there is room.
     while from < to {
         let first = head.len() <= tail.len();
-        let text = cut(&elements[if first { from } else { to - 1 }], limit / 2);
+        let text = truncate(&elements[if first { from } else { to - 1 }], limit / 2);
         let letters = text.chars().count() + 1;
         if letters > room {
             break;
@@ -214,18 +218,18 @@ pub(crate) fn seen(value: &Value, limit: usize, alike: usize) -> String {
     format!("[{}]", parts.join(" "))
 }
 
-/// What came of it, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`seen`].
+/// What came of it, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
 pub(crate) fn result(operation: &Operation, limit: usize, alike: usize) -> String {
     let completion = &operation.completion;
     match completion.outcome {
         Outcome::Ok => match operation.f {
             Function::Read | Function::Txn | Function::Other(_) => {
-                format!("→ {}", seen(&completion.value, limit, alike))
+                format!("→ {}", observed_value(&completion.value, limit, alike))
             }
             _ => "ok".to_owned(),
         },
         Outcome::Fail if operation.precondition_failed() => match &completion.observed {
-            Some(observed) => format!("differs: {}", seen(observed, limit, alike)),
+            Some(observed) => format!("differs: {}", observed_value(observed, limit, alike)),
             None => "differs".to_owned(),
         },
         Outcome::Fail => "failed".to_owned(),
@@ -287,24 +291,27 @@ mod tests {
         ] {
             assert_eq!(duration(ns), text);
         }
-        assert_eq!(listed(&["a", "b", "c"]), "a, b and c");
+        assert_eq!(join_with_and(&["a", "b", "c"]), "a, b and c");
     }
 
     #[test]
     fn lists_show_where_they_differ() {
         let list = |numbers: &[i64]| Value::from(numbers.iter().map(|n| Value::Int(*n)).collect::<Vec<_>>());
-        assert_eq!(seen(&list(&[1, 2, 3]), 20, 2), "[1 2 3]");
+        assert_eq!(observed_value(&list(&[1, 2, 3]), 20, 2), "[1 2 3]");
         let long: Vec<i64> = (100..140).collect();
-        assert_eq!(seen(&list(&long), 30, 0), "[100 101 102 … 137 138 139]");
-        assert_eq!(seen(&list(&long), 30, 36), "[(36 alike) 136 137 138 139]");
+        assert_eq!(observed_value(&list(&long), 30, 0), "[100 101 102 … 137 138 139]");
+        assert_eq!(
+            observed_value(&list(&long), 30, 36),
+            "[(36 alike) 136 137 138 139]"
+        );
     }
 
     #[test]
     fn a_megabyte_of_text_is_cut_and_control_characters_are_shown() {
         let huge = Value::from("x".repeat(1 << 20).as_str());
-        assert_eq!(cut(&huge, 5), "\"xxxx…");
+        assert_eq!(truncate(&huge, 5), "\"xxxx…");
         assert_eq!(
-            tame("a\u{1b}[31m\n\u{202e}b", 100),
+            sanitize("a\u{1b}[31m\n\u{202e}b", 100),
             "a\u{fffd}[31m\u{fffd}\u{fffd}b"
         );
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use perjury_checker::verdict::{Order, Placed, Stuck};
 use perjury_checker::{Function, Operation, Value, Verdict};
-use perjury_nemesis::{ClockFault, Node, Resolved};
+use perjury_nemesis::{ClockFault, Node, ResolvedFault};
 use perjury_results::{
     DecisiveRecord, Evidence, INVARIANTS, LikelihoodRecord, MomentRecord, RunOutcome, SCHEMA, Traffic, report,
 };
@@ -102,7 +102,7 @@ fn a_log_shows_how_far_the_clock_was_off() {
     let line = |seconds: u64| format!("{} a line", started + std::time::Duration::from_secs(seconds));
     evidence.logs[1].lines = vec![line(1), line(3), line(5), line(8)];
     let bend = |bend: ClockFault, from: u64, to: u64| FaultRecord {
-        fault: Resolved::Clock {
+        fault: ResolvedFault::Clock {
             nodes: [Node(2)].into(),
             bend,
         },

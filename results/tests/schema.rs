@@ -5,7 +5,7 @@ mod samples;
 use std::collections::BTreeSet;
 
 use perjury_nemesis::Node;
-use perjury_results::{MutantSeen, SystemFailure};
+use perjury_results::{Election, MutantSeen, SystemFailure};
 use samples::{Sample, run};
 use serde_json::Value;
 
@@ -122,6 +122,8 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     });
     let verdict = lying.verdict.as_mut().expect("a verdict");
     verdict.mutant = Some(MutantSeen::default());
+    let leader = (Node(1), 1);
+    verdict.elections.push(Election { at: 1, leader });
     verdict.troubles.push("a proxy died".to_owned());
     let orders = verdict
         .findings
@@ -176,4 +178,18 @@ fn a_field_that_the_schema_does_not_know_is_noticed() {
     };
     comparison.compare(&verdict, &schema, "verdict");
     assert_eq!(comparison.problems.len(), 3, "{:#?}", comparison.problems);
+}
+
+#[test]
+fn a_breach_that_the_first_release_stored_as_sentences_is_read_as_data() {
+    let evidence = samples::invariant_broken();
+    let mut verdict = evidence.verdict.expect("a verdict");
+    let breach = verdict.breach.take().expect("a breach");
+    let dir = tempfile::tempdir().expect("a directory");
+    let writer = perjury_results::Store::at(dir.path()).create(&evidence.test);
+    let folder = writer.expect("a run").finish(&verdict).expect("it is stored");
+
+    let read = folder.verdict().expect("it is read").expect("a verdict");
+
+    assert_eq!(read.breach, Some(breach));
 }

@@ -40,19 +40,21 @@ fn record(store: &Store, test: &TestRecord, outcome: RunOutcome) -> Evidence {
     evidence.logs.clear();
     let mut writer = store.create(test).expect("a new run");
     for event in samples::history(&sample(test.seed)) {
-        writer.notice(&Notice::Event(event)).expect("an event is written");
+        writer
+            .write_notice(&Notice::Event(event))
+            .expect("an event is written");
     }
     for notice in &evidence.notices {
-        writer.notice(notice).expect("a notice is written");
+        writer.write_notice(notice).expect("a notice is written");
     }
     for fault in &evidence.faults {
         let mut injected = fault.clone();
         injected.healed_at = None;
         writer
-            .notice(&Notice::Fault(injected))
+            .write_notice(&Notice::Fault(injected))
             .expect("a fault is written");
         writer
-            .notice(&Notice::Fault(fault.clone()))
+            .write_notice(&Notice::Fault(fault.clone()))
             .expect("a fault is written");
     }
     let verdict = evidence.verdict.as_mut().expect("a verdict");
@@ -95,7 +97,7 @@ fn a_run_whose_control_node_was_killed_is_still_evidence() {
     let test = test(2, 0);
     let mut writer = store.create(&test).expect("a new run");
     for event in samples::history(&sample(2)) {
-        writer.event(&event).expect("an event is written");
+        writer.write_event(&event).expect("an event is written");
     }
     writer.flush().expect("it reaches the file");
     let folder = writer.folder().clone();
@@ -118,10 +120,10 @@ fn an_event_that_is_not_flushed_is_lost_and_nothing_else() {
     let mut writer = store.create(&test(3, 0)).expect("a new run");
     let events = samples::history(&sample(3));
     for event in &events[..100] {
-        writer.event(event).expect("an event is written");
+        writer.write_event(event).expect("an event is written");
     }
     writer.flush().expect("it reaches the file");
-    writer.event(&events[100]).expect("an event is written");
+    writer.write_event(&events[100]).expect("an event is written");
     let read = read_history(&writer.folder().history()).expect("the history");
     assert_eq!(read.problem, None);
     let expected = History::from_events(events[..100].to_vec()).expect("a history");

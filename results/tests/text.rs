@@ -2,7 +2,7 @@
 
 mod samples;
 
-use perjury_nemesis::{Crash, Node, Resolved};
+use perjury_nemesis::{Crash, Node, ResolvedFault};
 use perjury_results::{MutantSeen, RunOutcome, SystemFailure, console, github, junit, trace};
 use perjury_runner::FaultRecord;
 use samples::{Sample, run};
@@ -17,7 +17,7 @@ fn lying() -> Sample {
 
 #[test]
 fn a_violation_is_understood_without_colour() {
-    let text = console::summary(&run(&lying()), None, false);
+    let text = console::render_summary(&run(&lying()), None, false);
     assert!(!text.contains('\u{1b}'));
     for part in [
         "✗ INVALID",
@@ -33,7 +33,7 @@ fn a_violation_is_understood_without_colour() {
         text.trim_end().ends_with("--mutant raft/read-local-at-leader"),
         "{text}"
     );
-    assert!(console::summary(&run(&lying()), None, true).contains('\u{1b}'));
+    assert!(console::render_summary(&run(&lying()), None, true).contains('\u{1b}'));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn what_a_system_says_cannot_control_the_terminal() {
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.findings[0].sentence = "\u{1b}[2J\u{7}\u{202e}gone\r\nValid".to_owned();
     verdict.findings[0].witnesses[0].story = vec!["\u{1b}]0;owned\u{7}".to_owned()];
-    let text = console::summary(&evidence, None, false);
+    let text = console::render_summary(&evidence, None, false);
     assert!(!text.contains(['\u{1b}', '\u{7}', '\u{202e}', '\r']), "{text:?}");
 }
 
@@ -106,7 +106,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
 #[test]
 fn a_job_summary_says_what_lied_and_lets_nothing_out_of_its_cell() {
     let mut evidence = run(&lying());
-    let text = github::summary(&evidence);
+    let text = github::render_summary(&evidence);
     for part in [
         "### ✗ INVALID",
         "| linearizability | ✗ invalid |",
@@ -118,7 +118,7 @@ fn a_job_summary_says_what_lied_and_lets_nothing_out_of_its_cell() {
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.findings[0].sentence = "| <img src=x> [a](b) @everyone\n### heading `code`".to_owned();
     verdict.findings[0].witnesses[0].story = vec!["</details><script>".to_owned(); 3];
-    let text = github::summary(&evidence);
+    let text = github::render_summary(&evidence);
     assert!(
         !text.contains("<img") && !text.contains("<script") && !text.contains("@everyone"),
         "{text}"
@@ -138,8 +138,8 @@ fn how_many_witnesses_are_kept_is_not_taken_for_how_many_violations_there_are() 
     finding.witnesses = vec![finding.witnesses[0].clone(); 3];
 
     for text in [
-        github::summary(&evidence),
-        console::summary(&evidence, None, false),
+        github::render_summary(&evidence),
+        console::render_summary(&evidence, None, false),
     ] {
         assert!(text.contains("2 more witnesses are kept"), "{text}");
         assert!(!text.contains("2 more violations"), "{text}");
@@ -147,14 +147,14 @@ fn how_many_witnesses_are_kept_is_not_taken_for_how_many_violations_there_are() 
     evidence.verdict.as_mut().expect("a verdict").findings[0]
         .witnesses
         .truncate(2);
-    assert!(github::summary(&evidence).contains("1 more witness is kept"));
+    assert!(github::render_summary(&evidence).contains("1 more witness is kept"));
 }
 
 #[test]
 fn a_fault_is_called_by_its_kind_once_and_cut_where_a_part_of_it_ends() {
     let mut evidence = run(&lying());
     let cut = evidence.faults[0].clone();
-    let everywhere = |fault: Resolved, kind: &str, description: String| FaultRecord {
+    let everywhere = |fault: ResolvedFault, kind: &str, description: String| FaultRecord {
         fault,
         kind: kind.to_owned(),
         description,
@@ -162,7 +162,7 @@ fn a_fault_is_called_by_its_kind_once_and_cut_where_a_part_of_it_ends() {
         healed_at: None,
         ..cut.clone()
     };
-    let kill = Resolved::Kill {
+    let kill = ResolvedFault::Kill {
         nodes: [Node(5)].into(),
         crash: Crash::Kill,
     };
@@ -171,7 +171,7 @@ fn a_fault_is_called_by_its_kind_once_and_cut_where_a_part_of_it_ends() {
         everywhere(cut.fault.clone(), "partition", "n1 hears {n1,n2}; ".repeat(50)),
     ];
 
-    let text = console::summary(&evidence, None, false);
+    let text = console::render_summary(&evidence, None, false);
 
     assert!(
         text.contains("active faults: kill n5 and partition n1 hears {n1,n2}; n1"),
@@ -203,7 +203,7 @@ fn a_headline_begins_with_a_capital_letter_unless_a_node_stands_there() {
             node: None,
             reason: reason.to_owned(),
         }];
-        let text = console::summary(&evidence, None, false);
+        let text = console::render_summary(&evidence, None, false);
         assert!(text.starts_with(headline), "{text}");
     }
 }
@@ -215,7 +215,7 @@ fn a_mutant_that_was_reached_once_was_reached_one_time() {
         reached: 1,
         differed: 2_000,
     });
-    let text = console::summary(&evidence, None, false);
+    let text = console::render_summary(&evidence, None, false);
     assert!(text.contains("reached 1 time, differed 2,000 times"), "{text}");
 }
 
@@ -227,7 +227,7 @@ fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
     verdict.findings[0].sentence = "It lied\r\n::warning::100 % sure".to_owned();
     verdict.troubles = (0..20).map(|number| format!("trouble {number}")).collect();
 
-    let told = github::annotations(&evidence);
+    let told = github::render_annotations(&evidence);
 
     let lines: Vec<&str> = told.lines().collect();
     assert_eq!(lines.len(), 10, "{told}");
@@ -250,12 +250,12 @@ fn a_clean_pass_annotates_nothing_and_an_open_question_warns() {
         operations: 300,
         ..Sample::default()
     });
-    assert_eq!(github::annotations(&evidence), "");
+    assert_eq!(github::render_annotations(&evidence), "");
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.findings[0].verdict = perjury_checker::Verdict::Unknown;
-    assert!(github::annotations(&evidence).starts_with("::warning title="));
+    assert!(github::render_annotations(&evidence).starts_with("::warning title="));
     evidence.verdict = None;
-    assert!(github::annotations(&evidence).starts_with("::error title="));
+    assert!(github::render_annotations(&evidence).starts_with("::error title="));
 }
 
 #[test]
@@ -292,7 +292,7 @@ fn a_long_sentence_is_said_once() {
     for evidence in [run(&lying()), samples::invariant_broken()] {
         let verdict = evidence.verdict.as_ref().expect("a verdict");
         let finding = verdict.violation().expect("a violation");
-        let text = console::summary(&evidence, None, false);
+        let text = console::render_summary(&evidence, None, false);
         assert_eq!(text.matches(&finding.sentence).count(), 1, "{text}");
         let last = finding.witnesses[0].story.last().expect("a story");
         assert_eq!(text.matches(last).count(), 1, "{text}");
@@ -303,7 +303,7 @@ fn a_long_sentence_is_said_once() {
 fn a_broken_invariant_is_told_by_the_nodes_traces() {
     let evidence = samples::invariant_broken();
     let trace = "3.214 s  n4: BecameLeader { term: 4 }";
-    let text = console::summary(&evidence, None, false);
+    let text = console::render_summary(&evidence, None, false);
     assert!(
         text.contains("✗ invalid protocol invariants: proven by what the nodes recorded"),
         "{text}"
@@ -312,7 +312,7 @@ fn a_broken_invariant_is_told_by_the_nodes_traces() {
     let xml = junit::render(&evidence);
     assert_eq!(counts(&xml), [1, 0, 0]);
     assert!(xml.contains(trace), "{xml}");
-    assert!(github::summary(&evidence).contains("BecameLeader"));
+    assert!(github::render_summary(&evidence).contains("BecameLeader"));
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn what_stands_above_is_not_repeated_below() {
     verdict.outcome = RunOutcome::HarnessFailed;
     verdict.troubles = vec!["the first trouble".to_owned(), "the second trouble".to_owned()];
     verdict.coverage.missing = vec!["too few reads".to_owned()];
-    let text = console::summary(&evidence, None, false);
+    let text = console::render_summary(&evidence, None, false);
     for once in ["the first trouble", "the second trouble", "too few reads"] {
         assert_eq!(text.matches(once).count(), 1, "{once}: {text}");
     }
@@ -333,7 +333,7 @@ fn what_stands_above_is_not_repeated_below() {
     verdict.outcome = RunOutcome::Unknown;
     verdict.troubles.clear();
     assert_eq!(
-        console::summary(&evidence, None, false)
+        console::render_summary(&evidence, None, false)
             .matches("too few reads")
             .count(),
         1

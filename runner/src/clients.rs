@@ -85,7 +85,7 @@ pub(crate) struct OpenOperation {
 
 /// What a client does about an answer.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum NextAction {
     /// The operation has come to its end.
     End(End),
     /// It is tried again, at `open.node`, at this time.
@@ -93,7 +93,7 @@ pub(crate) enum Next {
 }
 
 /// Whether carrying it out changes anything.
-pub(crate) fn changes(f: &Function) -> bool {
+pub(crate) fn changes_state(f: &Function) -> bool {
     *f != Function::Read
 }
 
@@ -130,7 +130,7 @@ impl Client {
         let mut node = self.prefer(f);
         // A node that let one request hang is mostly spared the next; else all clients would soon hang there.
         for _ in 1..self.nodes {
-            if now_ns >= self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes(f))]
+            if now_ns >= self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
                 || self.rng.random_range(0..16) == 0
             {
                 break;
@@ -143,7 +143,7 @@ impl Client {
     fn prefer(&mut self, f: &Function) -> Node {
         let leads = self.leader.unwrap_or(self.home);
         // Any node may serve reads, so they go everywhere; a change mostly goes to who leads.
-        let (home, anyone) = if changes(f) { (3, 4) } else { (6, 10) };
+        let (home, anyone) = if changes_state(f) { (3, 4) } else { (6, 10) };
         match self.rng.random_range(0..16) {
             draw if draw < home => self.home,
             draw if draw < anyone => Node(self.rng.random_range(1..=self.nodes)),
@@ -157,8 +157,15 @@ impl Client {
     }
 
     /// Begins an operation that was recorded at this place.
-    pub(crate) fn begin(&mut self, operation: usize, call: Call, node: Node, deadline_ns: u64, last: bool) {
-        let session = changes(&call.f).then(|| {
+    pub(crate) fn begin_operation(
+        &mut self,
+        operation: usize,
+        call: Call,
+        node: Node,
+        deadline_ns: u64,
+        last: bool,
+    ) {
+        let session = changes_state(&call.f).then(|| {
             self.sequence += 1;
             (self.process, self.sequence)
         });
@@ -177,14 +184,14 @@ impl Client {
     }
 
     /// Takes the number that the next operation is recorded under.
-    pub(crate) fn retire(&mut self, concurrency: usize) {
+    pub(crate) fn retire_client(&mut self, concurrency: usize) {
         self.process += concurrency as u64;
         self.sequence = 0;
     }
 
     /// What to do about an answer to the open operation's attempt. `retries`: whether an unknown outcome is
     /// tried again in the same session.
-    pub(crate) fn answered(&mut self, now_ns: u64, answer: Answer, retries: bool) -> Option<Next> {
+    pub(crate) fn decide_next(&mut self, now_ns: u64, answer: Answer, retries: bool) -> Option<NextAction> {
         let open = self.open.as_mut()?;
         open.attempt = None;
         let node = open.node;
@@ -195,7 +202,7 @@ impl Client {
                 quorum,
                 ..
             } => {
-                if changes(&open.call.f) {
+                if changes_state(&open.call.f) {
                     self.leader = Some(node);
                     self.obeyed = Some(node);
                 }
@@ -208,7 +215,7 @@ impl Client {
                     quorum,
                     node: Some(node),
                 };
-                Next::End(end)
+                NextAction::End(end)
             }
             Answer::Failed {
                 error,
@@ -217,9 +224,9 @@ impl Client {
             } => {
                 // A compare-and-set that differed is the session's answer to the request, whichever attempt
                 // carried it. Other refusals say nothing about an attempt before them.
-                let settled = !open.doubt || !changes(&open.call.f) || &*error == PRECONDITION_FAILED;
+                let settled = !open.doubt || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
                 let outcome = if settled { Outcome::Fail } else { Outcome::Info };
-                Next::End(End {
+                NextAction::End(End {
                     outcome,
                     value: open.call.value.clone(),
                     error: Some(error),
@@ -231,16 +238,16 @@ impl Client {
             }
             Answer::Unavailable { error, leader } => {
                 let deposed =
-                    changes(&open.call.f) && self.obeyed.take_if(|obeyed| *obeyed == node).is_some();
+                    changes_state(&open.call.f) && self.obeyed.take_if(|obeyed| *obeyed == node).is_some();
                 let hint = leader.filter(|hint| *hint != node && hint.0 >= 1 && hint.0 <= self.nodes);
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
                 if self.stays && (hint.is_none() || open.hops >= HOPS) {
-                    return Some(Next::End(open.given_up(error)));
+                    return Some(NextAction::End(open.given_up(error)));
                 }
                 if deposed && !open.doubt && self.rng.random_range(0..LEFT_AT_THAT) == 0 {
-                    return Some(Next::End(open.given_up(error)));
+                    return Some(NextAction::End(open.given_up(error)));
                 }
                 if !open.doubt
                     && let Some((_, sequence)) = open.session.as_mut()
@@ -252,7 +259,7 @@ impl Client {
                     Some(hint) if open.hops < HOPS && now_ns < open.deadline_ns => {
                         open.hops += 1;
                         open.node = hint;
-                        Next::Retry(now_ns)
+                        NextAction::Retry(now_ns)
                     }
                     hint => self.pause(now_ns, error, hint),
                 }
@@ -260,33 +267,33 @@ impl Client {
             Answer::Unknown { error } => {
                 open.doubt = true;
                 let until_ns = now_ns.saturating_add(self.patience_ms * 1_000_000);
-                self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes(&open.call.f))] = until_ns;
+                self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes_state(&open.call.f))] = until_ns;
                 if self.leader == Some(node) {
                     self.leader = None;
                 }
                 if retries {
                     self.pause(now_ns, error, None)
                 } else {
-                    Next::End(open.given_up(error))
+                    NextAction::End(open.given_up(error))
                 }
             }
         })
     }
 
     /// Tries again after a pause, at this node or another; gives up if there is no time left.
-    fn pause(&mut self, now_ns: u64, error: Arc<str>, node: Option<Node>) -> Next {
+    fn pause(&mut self, now_ns: u64, error: Arc<str>, node: Option<Node>) -> NextAction {
         let Some(open) = self.open.as_mut() else {
-            return Next::Retry(now_ns);
+            return NextAction::Retry(now_ns);
         };
         let jittered_us = open.pause_ms * 1_000 * self.rng.random_range(50..=150) / 100;
         let at_ns = now_ns.saturating_add(jittered_us * 1_000);
         if at_ns >= open.deadline_ns {
-            return Next::End(open.given_up(error));
+            return NextAction::End(open.given_up(error));
         }
         open.pause_ms = (open.pause_ms * 2).min(LONGEST_PAUSE_MS * self.patience_ms / 1_000);
         open.hops = 0;
         open.node = node.unwrap_or(Node(open.node.0 % self.nodes + 1));
-        Next::Retry(at_ns)
+        NextAction::Retry(at_ns)
     }
 }
 
@@ -299,7 +306,7 @@ impl OpenOperation {
             } else {
                 Outcome::Fail
             },
-            value: if changes(&self.call.f) {
+            value: if changes_state(&self.call.f) {
                 self.call.value.clone()
             } else {
                 Value::Nil
@@ -370,7 +377,7 @@ mod tests {
 
     fn opened(f: Function) -> Client {
         let mut client = client(0, 3, 7);
-        client.begin(
+        client.begin_operation(
             0,
             Call {
                 f,
@@ -392,9 +399,9 @@ mod tests {
             if let Some(open) = client.open.as_mut() {
                 open.attempt = Some(1);
             }
-            match client.answered(now_ns, answer.clone(), retries) {
-                Some(Next::End(end)) => return (end.outcome, end.observed),
-                Some(Next::Retry(at_ns)) => now_ns = at_ns,
+            match client.decide_next(now_ns, answer.clone(), retries) {
+                Some(NextAction::End(end)) => return (end.outcome, end.observed),
+                Some(NextAction::Retry(at_ns)) => now_ns = at_ns,
                 None => break,
             }
         }
@@ -443,10 +450,13 @@ mod tests {
                 key: Key::from("k0"),
                 value: 1.into(),
             };
-            client.begin(0, call, Node(1), 1_000 * MS, false);
-            assert!(matches!(client.answered(0, lost(), true), Some(Next::Retry(_))));
+            client.begin_operation(0, call, Node(1), 1_000 * MS, false);
+            assert!(matches!(
+                client.decide_next(0, lost(), true),
+                Some(NextAction::Retry(_))
+            ));
             assert!(
-                matches!(client.answered(MS, away(), true), Some(Next::Retry(_))),
+                matches!(client.decide_next(MS, away(), true), Some(NextAction::Retry(_))),
                 "seed {seed}"
             );
         }
@@ -457,10 +467,10 @@ mod tests {
         let mut client = opened(Function::Increment);
         let session = |client: &Client| client.open.as_ref().and_then(|open| open.session);
         assert_eq!(session(&client), Some((0, 1)));
-        client.answered(0, away(), true);
+        client.decide_next(0, away(), true);
         assert_eq!(session(&client), Some((0, 2)));
-        client.answered(0, lost(), true);
-        client.answered(0, away(), true);
+        client.decide_next(0, lost(), true);
+        client.decide_next(0, away(), true);
         assert_eq!(session(&client), Some((0, 2)));
     }
 
@@ -482,8 +492,8 @@ mod tests {
                 error: "not-leader".into(),
                 leader: Some(hint),
             };
-            match client.answered(now_ns, answer, false) {
-                Some(Next::Retry(at_ns)) => {
+            match client.decide_next(now_ns, answer, false) {
+                Some(NextAction::Retry(at_ns)) => {
                     assert_eq!(
                         client.open.as_ref().map(|open| open.node),
                         Some(hint),
@@ -521,18 +531,18 @@ mod tests {
             let node = client.choose(0, &Function::Write);
             assert_eq!(node, Node(3));
             let (f, key, value) = (Function::Write, Key::from("k0"), 1.into());
-            client.begin(0, Call { f, key, value }, node, 1_000 * MS, false);
+            client.begin_operation(0, Call { f, key, value }, node, 1_000 * MS, false);
             let error = "not-leader".into();
-            client.answered(0, Answer::Unavailable { error, leader }, false)
+            client.decide_next(0, Answer::Unavailable { error, leader }, false)
         };
-        assert!(matches!(answered(Some(Node(1))), Some(Next::Retry(0))));
-        assert!(matches!(answered(None), Some(Next::End(end)) if end.outcome == Outcome::Fail));
+        assert!(matches!(answered(Some(Node(1))), Some(NextAction::Retry(0))));
+        assert!(matches!(answered(None), Some(NextAction::End(end)) if end.outcome == Outcome::Fail));
     }
 
     #[test]
     fn a_node_that_lets_reads_hang_is_spared_reads_but_not_changes() {
         let mut client = opened(Function::Read);
-        client.answered(0, lost(), false);
+        client.decide_next(0, lost(), false);
         let asked =
             |client: &mut Client, now_ns, f| (0..400).filter(|_| client.choose(now_ns, f) == Node(1)).count();
         assert!(asked(&mut client, 1, &Function::Read) < 40);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_checker::{Operation, Outcome};
-use perjury_nemesis::{Link, Resolved, kinds};
+use perjury_nemesis::{Link, ResolvedFault, kinds};
 use perjury_workloads::{Counts, Coverage, FaultCounts, Minimum};
 
 use crate::step::{FaultRecord, View};
@@ -16,14 +16,14 @@ const OPPORTUNITY_NS: u64 = 4_000_000_000;
 
 /// One kind of fault: how many are in force, and since which event there was always one.
 #[derive(Clone, Copy, Debug, Default)]
-struct Active {
+struct FaultsInForce {
     faults: u32,
     since_index: u64,
 }
 
 /// What is counted of one function.
 #[derive(Clone, Debug)]
-struct Row {
+struct FunctionTally {
     name: String,
     counts: Counts,
     during: [u64; KINDS],
@@ -32,8 +32,8 @@ struct Row {
 /// Counts as the run goes on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counter {
-    rows: Vec<Row>,
-    active: [Active; KINDS],
+    rows: Vec<FunctionTally>,
+    active: [FaultsInForce; KINDS],
     leader: Option<(perjury_nemesis::Node, u64)>,
     leader_changes: u64,
     requests_to_majority: u64,
@@ -46,7 +46,7 @@ fn place(kind: &str) -> Option<usize> {
 
 impl Counter {
     /// A fault took hold just before the event of this index.
-    pub(crate) fn injected(&mut self, kind: &str, index: u64) {
+    pub(crate) fn on_injected(&mut self, kind: &str, index: u64) {
         if let Some(place) = place(kind) {
             let active = &mut self.active[place];
             if active.faults == 0 {
@@ -57,7 +57,7 @@ impl Counter {
     }
 
     /// A fault that had taken hold is being healed.
-    pub(crate) fn healing(&mut self, kind: &str) {
+    pub(crate) fn on_healing(&mut self, kind: &str) {
         if let Some(place) = place(kind) {
             let active = &mut self.active[place];
             active.faults = active.faults.saturating_sub(1);
@@ -65,7 +65,7 @@ impl Counter {
     }
 
     /// A request was sent. `has_majority` tells on which side of a partition, and is asked only during one.
-    pub(crate) fn sent(&mut self, has_majority: impl FnOnce() -> bool) {
+    pub(crate) fn on_sent(&mut self, has_majority: impl FnOnce() -> bool) {
         if place(kinds::PARTITION).is_some_and(|place| self.active[place].faults > 0) {
             if has_majority() {
                 self.requests_to_majority += 1;
@@ -76,12 +76,12 @@ impl Counter {
     }
 
     /// An operation completed.
-    pub(crate) fn completed(&mut self, operation: &Operation) {
+    pub(crate) fn on_completed(&mut self, operation: &Operation) {
         let name = operation.f.name();
         let row = match self.rows.iter().position(|row| row.name == name) {
             Some(row) => row,
             None => {
-                self.rows.push(Row {
+                self.rows.push(FunctionTally {
                     name: name.to_owned(),
                     counts: Counts::default(),
                     during: [0; KINDS],
@@ -105,7 +105,7 @@ impl Counter {
     }
 
     /// The cluster looks different, in the main phase or before it.
-    pub(crate) fn seen(&mut self, view: &View, main: bool) {
+    pub(crate) fn on_view(&mut self, view: &View, main: bool) {
         let Some((node, term)) = view.leader else { return };
         match self.leader {
             Some((before, at)) if term > at || (term == at && before != node) => {
@@ -150,7 +150,7 @@ impl Counter {
         let (cut, busy) = cut_links(records);
         coverage.links_cut = cut;
         coverage.links_cut_with_traffic = busy;
-        coverage.missing = missing(&coverage, records, asked, minimum, nodes);
+        coverage.missing = find_gaps(&coverage, records, asked, minimum, nodes);
         coverage
     }
 }
@@ -159,7 +159,7 @@ impl Counter {
 fn cut_links(records: &[FaultRecord]) -> (u64, u64) {
     let mut links: BTreeMap<Link, bool> = BTreeMap::new();
     for record in records.iter().filter(|record| record.injected_at.is_some()) {
-        if let Resolved::Cut { links: cut } = &record.fault {
+        if let ResolvedFault::Cut { links: cut } = &record.fault {
             for link in cut {
                 links.entry(*link).or_default();
             }
@@ -178,7 +178,7 @@ fn cut_links(records: &[FaultRecord]) -> (u64, u64) {
     )
 }
 
-fn missing(
+fn find_gaps(
     coverage: &Coverage,
     records: &[FaultRecord],
     asked: &[&'static str],
@@ -187,7 +187,10 @@ fn missing(
 ) -> Vec<String> {
     let mut missing = Vec::new();
     for (function, least) in &minimum.succeeded {
-        let done = coverage.functions.get(function).map_or(0, Counts::succeeded);
+        let done = coverage
+            .functions
+            .get(function)
+            .map_or(0, Counts::count_succeeded);
         if done < *least {
             missing.push(format!(
                 "{done} operations of kind {function:?} succeeded, at least {least} are needed"
@@ -230,16 +233,18 @@ fn opportunity_ns(records: &[FaultRecord], kind: &str, nodes: u16) -> u64 {
 }
 
 /// Whether operations can be expected to succeed while this fault is in force.
-fn leaves_a_majority(fault: &Resolved, nodes: u16) -> bool {
+fn leaves_a_majority(fault: &ResolvedFault, nodes: u16) -> bool {
     match fault {
-        Resolved::Disk { defect, .. } if !defect.stops() => true,
-        Resolved::Kill { nodes: hit, .. }
-        | Resolved::Pause { nodes: hit }
-        | Resolved::Disk { nodes: hit, .. }
-        | Resolved::Leave { nodes: hit } => {
+        ResolvedFault::Disk { defect, .. } if !defect.stops() => true,
+        ResolvedFault::Kill { nodes: hit, .. }
+        | ResolvedFault::Pause { nodes: hit }
+        | ResolvedFault::Disk { nodes: hit, .. }
+        | ResolvedFault::Leave { nodes: hit } => {
             usize::from(nodes) - hit.len().min(usize::from(nodes)) > usize::from(nodes / 2)
         }
-        Resolved::Cut { links } => links.len() < usize::from(nodes) * usize::from(nodes.saturating_sub(1)),
-        Resolved::Clock { .. } | Resolved::Packets { .. } => true,
+        ResolvedFault::Cut { links } => {
+            links.len() < usize::from(nodes) * usize::from(nodes.saturating_sub(1))
+        }
+        ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => true,
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
-use perjury_nemesis::{Fault, Link, Node, Plan, Resolved, Situation, StepKind, describe, kinds};
+use perjury_nemesis::{Fault, Link, Node, Plan, ResolvedFault, Situation, StepKind, describe, kinds};
 
 use crate::coverage::Counter;
 use crate::record::Recorder;
@@ -36,7 +36,7 @@ struct Course {
 
 /// What a heal came to.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Healed {
+pub(crate) enum HealResult {
     /// As it should, or it was not waited for.
     Fine,
     /// It failed, and is to be tried again.
@@ -46,7 +46,7 @@ pub(crate) enum Healed {
 }
 
 /// What the parts of the runner share when an action is due.
-pub(crate) struct Out<'a> {
+pub(crate) struct FaultContext<'a> {
     pub(crate) now_ns: u64,
     pub(crate) recorder: &'a mut Recorder,
     pub(crate) counter: &'a mut Counter,
@@ -88,7 +88,7 @@ impl Faults {
     }
 
     /// The kinds of the faults whose time had come.
-    pub(crate) fn asked(&self) -> Vec<&'static str> {
+    pub(crate) fn due_kinds(&self) -> Vec<&'static str> {
         let due = self.plan.steps[..self.next]
             .iter()
             .filter_map(|step| match &step.what {
@@ -109,7 +109,7 @@ impl Faults {
     }
 
     /// Whether a fault in force cuts a link between two nodes.
-    pub(crate) fn separate(&self, one: Node, other: Node) -> bool {
+    pub(crate) fn separates(&self, one: Node, other: Node) -> bool {
         self.cuts().any(|links| severs(links, one, other))
     }
 
@@ -127,7 +127,7 @@ impl Faults {
             .values()
             .filter(in_force)
             .filter_map(|course| match &self.records[course.record].fault {
-                Resolved::Cut { links } => Some(links),
+                ResolvedFault::Cut { links } => Some(links),
                 _ => None,
             })
     }
@@ -141,7 +141,7 @@ impl Faults {
     }
 
     /// Carries out the next step.
-    pub(crate) fn step(&mut self, out: &mut Out<'_>) {
+    pub(crate) fn step(&mut self, out: &mut FaultContext<'_>) {
         let Some(step) = self.plan.steps.get(self.next).cloned() else {
             return;
         };
@@ -160,7 +160,7 @@ impl Faults {
         }
     }
 
-    fn inject(&mut self, id: u32, fault: &Fault, out: &mut Out<'_>) {
+    fn inject(&mut self, id: u32, fault: &Fault, out: &mut FaultContext<'_>) {
         let resolved = self.situation.resolve(fault);
         let description = describe(&resolved, self.situation.leader(), self.nodes);
         let skipped = resolved.is_empty();
@@ -189,7 +189,7 @@ impl Faults {
             },
         );
         if !skipped {
-            out.recorder.nemesis(
+            out.recorder.record_nemesis(
                 out.now_ns,
                 EventKind::Invoke,
                 &record.kind,
@@ -207,7 +207,12 @@ impl Faults {
     }
 
     /// A fault was carried out, or could not be.
-    pub(crate) fn injected(&mut self, id: u32, result: Result<FaultEffect, String>, out: &mut Out<'_>) {
+    pub(crate) fn on_injected(
+        &mut self,
+        id: u32,
+        result: Result<FaultEffect, String>,
+        out: &mut FaultContext<'_>,
+    ) {
         let Some(course) = self.courses.get_mut(&id) else {
             return;
         };
@@ -220,7 +225,7 @@ impl Faults {
                 record.injected_at = Some(out.now_ns);
                 record.bite = bite;
                 let index = out.recorder.next_index();
-                out.recorder.nemesis(
+                out.recorder.record_nemesis(
                     out.now_ns,
                     EventKind::Ok,
                     &record.kind,
@@ -230,11 +235,11 @@ impl Faults {
                 );
                 if course.state == State::Broken {
                     course.counted = true;
-                    out.counter.injected(&record.kind, index);
+                    out.counter.on_injected(&record.kind, index);
                 }
             }
             Err(error) => {
-                out.recorder.nemesis(
+                out.recorder.record_nemesis(
                     out.now_ns,
                     EventKind::Fail,
                     &record.kind,
@@ -249,7 +254,7 @@ impl Faults {
     }
 
     /// Mends a fault, also one whose injection failed: part of it may have taken hold.
-    pub(crate) fn heal(&mut self, id: u32, out: &mut Out<'_>) {
+    pub(crate) fn heal(&mut self, id: u32, out: &mut FaultContext<'_>) {
         let Some(course) = self.courses.get_mut(&id) else {
             return;
         };
@@ -258,7 +263,7 @@ impl Faults {
         }
         let record = &self.records[course.record];
         if course.state == State::Broken {
-            out.recorder.nemesis(
+            out.recorder.record_nemesis(
                 out.now_ns,
                 EventKind::Invoke,
                 "heal",
@@ -269,7 +274,7 @@ impl Faults {
         }
         if course.counted {
             course.counted = false;
-            out.counter.healing(&record.kind);
+            out.counter.on_healing(&record.kind);
         }
         course.state = State::Healing;
         course.tries += 1;
@@ -277,17 +282,17 @@ impl Faults {
     }
 
     /// A fault was healed, or could not be.
-    pub(crate) fn healed(
+    pub(crate) fn on_healed(
         &mut self,
         id: u32,
         result: Result<FaultEffect, String>,
-        out: &mut Out<'_>,
-    ) -> Healed {
+        out: &mut FaultContext<'_>,
+    ) -> HealResult {
         let Some(course) = self.courses.get_mut(&id) else {
-            return Healed::Fine;
+            return HealResult::Fine;
         };
         if course.state != State::Healing {
-            return Healed::Fine;
+            return HealResult::Fine;
         }
         let record = &mut self.records[course.record];
         let (kind, error) = match result {
@@ -306,7 +311,7 @@ impl Faults {
             Err(error) if course.tries < HEAL_TRIES || record.kind == kinds::MEMBERSHIP => {
                 record.error = Some(error);
                 out.actions.push(Action::Notice(Notice::Fault(record.clone())));
-                return Healed::Again;
+                return HealResult::Again;
             }
             Err(error) => {
                 course.state = State::Over;
@@ -314,7 +319,7 @@ impl Faults {
                 (EventKind::Fail, Some(error))
             }
         };
-        out.recorder.nemesis(
+        out.recorder.record_nemesis(
             out.now_ns,
             kind,
             "heal",
@@ -324,14 +329,14 @@ impl Faults {
         );
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         match error {
-            Some(error) => Healed::Failed(format!("{} could not be healed: {error}", record.description)),
-            None => Healed::Fine,
+            Some(error) => HealResult::Failed(format!("{} could not be healed: {error}", record.description)),
+            None => HealResult::Fine,
         }
     }
 
     /// Mends what is not being mended yet: everything but membership first, since joining needs a cluster that
     /// works. Says whether everything is over.
-    pub(crate) fn heal_all(&mut self, out: &mut Out<'_>) -> bool {
+    pub(crate) fn heal_all(&mut self, out: &mut FaultContext<'_>) -> bool {
         let rest = |faults: &Self, last: bool| -> Vec<(u32, State)> {
             let open = faults.courses.iter().filter(|(_, course)| {
                 matches!(course.state, State::Broken | State::Healing)
@@ -352,7 +357,7 @@ impl Faults {
     }
 
     /// Gives up what could not be mended in time: the descriptions, and the nodes that did not join again.
-    pub(crate) fn give_up(&mut self, out: &mut Out<'_>) -> (Vec<String>, Vec<Node>) {
+    pub(crate) fn give_up(&mut self, out: &mut FaultContext<'_>) -> (Vec<String>, Vec<Node>) {
         let (mut unmended, mut outside) = (Vec::new(), Vec::new());
         for course in self.courses.values_mut() {
             if !matches!(course.state, State::Broken | State::Healing) {
@@ -365,10 +370,10 @@ impl Faults {
                 .get_or_insert_with(|| "healing did not end in time".to_owned())
                 .clone();
             match &record.fault {
-                Resolved::Leave { nodes } => outside.extend(nodes.iter().copied()),
+                ResolvedFault::Leave { nodes } => outside.extend(nodes.iter().copied()),
                 _ => unmended.push(format!("{}: {error}", record.description)),
             }
-            out.recorder.nemesis(
+            out.recorder.record_nemesis(
                 out.now_ns,
                 EventKind::Fail,
                 "heal",

@@ -38,6 +38,6 @@ pub use messages::{Fate, Message, Messages};
 pub use options::{Options, OptionsError};
 pub use probes::PROBE_KEY;
 pub use runner::Runner;
-pub use script::Scripted;
+pub use script::ScriptedOperation;
 pub use step::{Action, Answer, Attempt, FaultEffect, FaultRecord, Input, Notice, Phase, View};
-pub use summary::{Failure, Finished, Recovery, Summary};
+pub use summary::{Failure, FinishedTest, Recovery, Summary};

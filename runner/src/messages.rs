@@ -74,7 +74,7 @@ impl Messages {
 
     /// The place of a kind among [`Messages::kinds`]; it is added if it is not there. A system with more than 255
     /// kinds of messages has the last ones share a place.
-    pub fn kind(&mut self, name: &str) -> u8 {
+    pub fn intern_kind(&mut self, name: &str) -> u8 {
         let place = self.kinds.iter().position(|known| known == name);
         let place = place.unwrap_or_else(|| {
             if self.kinds.len() <= usize::from(u8::MAX) {
@@ -101,7 +101,7 @@ impl Messages {
     }
 
     /// A message that was under way did not arrive after all: nobody listened.
-    pub fn lose(&mut self, number: u64) {
+    pub fn mark_lost(&mut self, number: u64) {
         let Some(place) = number.checked_sub(self.forgotten) else {
             return;
         };
@@ -120,12 +120,12 @@ impl Messages {
     }
 
     /// How many came before those that are kept.
-    pub fn forgotten(&self) -> u64 {
+    pub fn count_forgotten(&self) -> u64 {
         self.forgotten
     }
 
     /// Counts times from `start`, in nanoseconds of the clock that they were taken from, instead of from its zero.
-    pub fn since(&mut self, start: u64) {
+    pub fn rebase_times(&mut self, start: u64) {
         for message in &mut self.kept {
             message.at = message.at.saturating_sub(start);
             message.arrived = message.arrived.map(|at| at.saturating_sub(start));
@@ -151,15 +151,15 @@ mod tests {
     #[test]
     fn the_newest_are_kept_and_all_are_counted() {
         let mut messages = Messages::new(2);
-        assert_eq!(messages.kind("Append"), 0);
+        assert_eq!(messages.intern_kind("Append"), 0);
         let numbers: Vec<u64> = (0..4).map(|at| messages.push(message(at))).collect();
         assert_eq!(numbers, [0, 1, 2, 3]);
         assert_eq!(
             messages.kept().map(|message| message.at).collect::<Vec<_>>(),
             [2, 3]
         );
-        messages.lose(0);
-        messages.lose(3);
+        messages.mark_lost(0);
+        messages.mark_lost(3);
         assert_eq!(messages.counts, [[3, 1, 0, 0]]);
         let last = messages.kept().last().expect("a message");
         assert_eq!((last.fate, last.arrived), (Fate::Dropped, None));

@@ -6,7 +6,7 @@ use perjury_checker::Outcome;
 use perjury_nemesis::Node;
 use perjury_workloads::Call;
 
-use crate::clients::Next;
+use crate::clients::NextAction;
 use crate::options::{MS, RETRIED_TIMEOUTS};
 use crate::record::End;
 use crate::runner::Runner;
@@ -34,7 +34,7 @@ impl Runner {
         let state = &mut self.clients[client];
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = self.recorder.invoke(self.now_ns, state.process, node, &call, out);
-        state.begin(operation, call, node, deadline_ns, last);
+        state.begin_operation(operation, call, node, deadline_ns, last);
         self.send(client, out);
     }
 
@@ -47,7 +47,7 @@ impl Runner {
         };
         open.attempt = Some(id);
         self.counter
-            .sent(|| self.faults.has_majority(open.node, self.options.nodes));
+            .on_sent(|| self.faults.has_majority(open.node, self.options.nodes));
         let left_ms = open.deadline_ns.saturating_sub(self.now_ns).div_ceil(MS);
         out.push(Action::Send(Attempt {
             id,
@@ -60,13 +60,13 @@ impl Runner {
     }
 
     /// Takes the answer to a client's attempt.
-    pub(crate) fn answered(&mut self, client: usize, answer: Answer, out: &mut Vec<Action>) {
+    pub(crate) fn on_client_answer(&mut self, client: usize, answer: Answer, out: &mut Vec<Action>) {
         let answer = self.within_reach(client, answer);
-        match self.clients[client].answered(self.now_ns, answer, self.retries) {
+        match self.clients[client].decide_next(self.now_ns, answer, self.retries) {
             None => {}
-            Some(Next::End(end)) => self.end(client, end, out),
-            Some(Next::Retry(at_ns)) if at_ns <= self.now_ns => self.send(client, out),
-            Some(Next::Retry(at_ns)) => {
+            Some(NextAction::End(end)) => self.end_operation(client, end, out),
+            Some(NextAction::Retry(at_ns)) if at_ns <= self.now_ns => self.send(client, out),
+            Some(NextAction::Retry(at_ns)) => {
                 if let Some(open) = &self.clients[client].open {
                     self.timers.set(
                         at_ns,
@@ -86,7 +86,7 @@ impl Runner {
         match answer {
             Answer::Unavailable { error, leader } if self.workload.stays() => Answer::Unavailable {
                 error,
-                leader: leader.filter(|leader| !self.faults.separate(home, *leader)),
+                leader: leader.filter(|leader| !self.faults.separates(home, *leader)),
             },
             other => other,
         }
@@ -102,12 +102,12 @@ impl Runner {
     }
 
     /// Ends a client's open operation.
-    pub(crate) fn end(&mut self, client: usize, end: End, out: &mut Vec<Action>) {
+    pub(crate) fn end_operation(&mut self, client: usize, end: End, out: &mut Vec<Action>) {
         let state = &mut self.clients[client];
         let Some(open) = state.open.take() else { return };
         let outcome = end.outcome;
         if outcome == Outcome::Info {
-            state.retire(self.options.concurrency);
+            state.retire_client(self.options.concurrency);
         }
         if open.last && outcome != Outcome::Ok {
             let (read, error) = ((open.node, open.call), end.error.as_deref());
@@ -115,7 +115,7 @@ impl Runner {
                 .retry_later(read, error, self.now_ns, &mut self.timers);
         }
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
-        self.counter.completed(operation);
+        self.counter.on_completed(operation);
         self.workload.completed(operation);
         self.idle.push_back(client);
     }
@@ -126,7 +126,7 @@ impl Runner {
         for client in 0..self.clients.len() {
             if let Some(open) = &self.clients[client].open {
                 let end = open.given_up(error.clone());
-                self.end(client, end, out);
+                self.end_operation(client, end, out);
             }
         }
     }
@@ -137,8 +137,8 @@ impl Runner {
     }
 
     /// Sends a probe to a node, by its place.
-    pub(crate) fn probe(&mut self, place: usize, out: &mut Vec<Action>) {
-        if !matches!(self.phase, Phase::Start | Phase::Recover) || !self.probes.wants(place) {
+    pub(crate) fn send_probe(&mut self, place: usize, out: &mut Vec<Action>) {
+        if !matches!(self.phase, Phase::Start | Phase::Recover) || !self.probes.needs_probe(place) {
             return;
         }
         let node = Node(place as u16 + 1);

@@ -107,7 +107,7 @@ impl Options {
     }
 }
 
-/// Options that cannot be.
+/// Invalid options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OptionsError(pub String);
 

@@ -30,7 +30,7 @@ const GRACE_MS: u64 = 2_000;
 
 impl Runner {
     /// All nodes were started.
-    pub(crate) fn begin(&mut self, out: &mut Vec<Action>) {
+    pub(crate) fn on_started(&mut self, out: &mut Vec<Action>) {
         if self.started {
             return;
         }
@@ -100,10 +100,10 @@ impl Runner {
 
     /// Does everything that is due, and goes from phase to phase as far as it can.
     pub(crate) fn advance(&mut self, out: &mut Vec<Action>) {
-        while let Some(timer) = self.timers.due(self.now_ns) {
+        while let Some(timer) = self.timers.pop_due(self.now_ns) {
             match timer {
                 Timer::Retry { client, operation } => self.retry(client, operation, out),
-                Timer::Probe { node } => self.probe(node, out),
+                Timer::Probe { node } => self.send_probe(node, out),
                 Timer::Heal { id } => self.with_faults(out, |faults, out| faults.heal(id, out)),
                 Timer::Final => {}
             }
@@ -137,7 +137,7 @@ impl Runner {
             self.enter(Phase::Main, out);
             self.pace.start_at(self.now_ns);
         } else if self.due() {
-            let waiting = self.probes.waiting(self.faults.dead());
+            let waiting = self.probes.not_serving(self.faults.dead());
             let limit_ms = self.options.start_limit_ms;
             // Whoever does not answer may not have been started; whoever says that nobody leads was.
             let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
@@ -172,7 +172,7 @@ impl Runner {
         if self.stopping || self.due() {
             self.enter(Phase::Heal, out);
         } else {
-            self.pump(out);
+            self.start_due_operations(out);
         }
     }
 
@@ -242,7 +242,7 @@ impl Runner {
     }
 
     fn did_not_recover(&mut self) {
-        let nodes = self.probes.waiting(self.faults.dead());
+        let nodes = self.probes.not_serving(self.faults.dead());
         self.recovery.extend(nodes.iter().map(|(node, _)| Recovery {
             node: *node,
             after: None,
@@ -284,13 +284,19 @@ impl Runner {
 
     fn probe_all(&mut self, out: &mut Vec<Action>) {
         for place in 0..usize::from(self.options.nodes) {
-            self.probe(place, out);
+            self.send_probe(place, out);
         }
     }
 
     /// Takes the answer to a probe.
-    pub(crate) fn probed(&mut self, place: usize, attempt: u64, answer: Answer, _out: &mut Vec<Action>) {
-        if self.probes.answered(place, attempt, answer) && self.probes.wants(place) {
+    pub(crate) fn on_probe_answer(
+        &mut self,
+        place: usize,
+        attempt: u64,
+        answer: Answer,
+        _out: &mut Vec<Action>,
+    ) {
+        if self.probes.on_answered(place, attempt, answer) && self.probes.needs_probe(place) {
             let pause = if self.phase == Phase::Start {
                 START_PAUSE
             } else {

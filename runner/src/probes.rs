@@ -57,7 +57,7 @@ impl Probes {
     }
 
     /// Takes an answer; says whether it was waited for.
-    pub(crate) fn answered(&mut self, place: usize, attempt: u64, answer: Answer) -> bool {
+    pub(crate) fn on_answered(&mut self, place: usize, attempt: u64, answer: Answer) -> bool {
         let Some(probe) = self.probes.get_mut(place) else {
             return false;
         };
@@ -80,14 +80,14 @@ impl Probes {
     }
 
     /// Whether a node has to be asked (again).
-    pub(crate) fn wants(&self, place: usize) -> bool {
+    pub(crate) fn needs_probe(&self, place: usize) -> bool {
         self.probes
             .get(place)
             .is_some_and(|probe| !probe.answered && probe.attempt.is_none())
     }
 
     /// A node serves if it answered, or sends its clients to one that did.
-    fn serves(&self, place: usize) -> bool {
+    fn is_serving(&self, place: usize) -> bool {
         let answered = |place: usize| self.probes.get(place).is_some_and(|probe| probe.answered);
         let hinted = |hint: Node| usize::from(hint.0).checked_sub(1).is_some_and(answered);
         answered(place)
@@ -102,7 +102,7 @@ impl Probes {
     pub(crate) fn newly_serving(&mut self) -> Vec<Node> {
         let mut nodes = Vec::new();
         for place in 0..self.probes.len() {
-            if !self.probes[place].reported && self.serves(place) {
+            if !self.probes[place].reported && self.is_serving(place) {
                 self.probes[place].reported = true;
                 nodes.push(Node(place as u16 + 1));
             }
@@ -111,8 +111,8 @@ impl Probes {
     }
 
     /// The nodes that do not serve, each with the last thing that was heard of it.
-    pub(crate) fn waiting(&self, without: &BTreeSet<Node>) -> Vec<(Node, String)> {
-        let places = (0..self.probes.len()).filter(|place| !self.serves(*place));
+    pub(crate) fn not_serving(&self, without: &BTreeSet<Node>) -> Vec<(Node, String)> {
+        let places = (0..self.probes.len()).filter(|place| !self.is_serving(*place));
         places
             .map(|place| {
                 let error = self.probes[place].error.as_deref().unwrap_or("no answer");
@@ -124,6 +124,7 @@ impl Probes {
 
     /// Whether every node serves, but for these.
     pub(crate) fn all_serve(&self, without: &BTreeSet<Node>) -> bool {
-        (0..self.probes.len()).all(|place| without.contains(&Node(place as u16 + 1)) || self.serves(place))
+        (0..self.probes.len())
+            .all(|place| without.contains(&Node(place as u16 + 1)) || self.is_serving(place))
     }
 }

@@ -54,7 +54,7 @@ impl Recorder {
     }
 
     /// Hands out an event.
-    fn tell(&mut self, event: Event, out: &mut Vec<Action>) {
+    fn emit_event(&mut self, event: Event, out: &mut Vec<Action>) {
         if let Some(watch) = &mut self.watch {
             self.proven |= watch.feed(&event).is_some();
         }
@@ -115,7 +115,7 @@ impl Recorder {
             version: None,
             quorum: None,
         };
-        self.tell(event, out);
+        self.emit_event(event, out);
         id
     }
 
@@ -152,12 +152,12 @@ impl Recorder {
             quorum: end.quorum,
             node,
         };
-        self.tell(event, out);
+        self.emit_event(event, out);
         &self.history.operations[id]
     }
 
     /// Records an event of the nemesis: `f` is the kind of a fault or `heal`, the value says what it does.
-    pub(crate) fn nemesis(
+    pub(crate) fn record_nemesis(
         &mut self,
         now_ns: u64,
         kind: EventKind,

@@ -8,15 +8,15 @@ use perjury_workloads::Workload;
 
 use crate::clients::Client;
 use crate::coverage::Counter;
-use crate::faults::{Faults, Healed, Out};
+use crate::faults::{FaultContext, Faults, HealResult};
 use crate::final_reads::FinalReads;
 use crate::options::{MS, Options, OptionsError};
 use crate::pace::Pace;
 use crate::probes::Probes;
 use crate::record::Recorder;
-use crate::script::Scripted;
+use crate::script::ScriptedOperation;
 use crate::step::{Action, Answer, Input, Notice, Phase, View};
-use crate::summary::{Failure, Finished, Recovery};
+use crate::summary::{Failure, FinishedTest, Recovery};
 use crate::timers::{Timer, Timers};
 
 /// Pause before a heal that failed is tried again.
@@ -42,7 +42,7 @@ pub struct Runner {
     pub(crate) clients: Vec<Client>,
     pub(crate) idle: VecDeque<usize>,
     /// What clients still do, if that is written down.
-    pub(crate) scripted: Option<VecDeque<Scripted>>,
+    pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
     pub(crate) probes: Probes,
     pub(crate) recovery: Vec<Recovery>,
     pub(crate) faults: Faults,
@@ -131,26 +131,26 @@ impl Runner {
         self.now_ns = self.now_ns.max(now_ns);
         self.take(input, out);
         self.advance(out);
-        self.wake(out);
+        self.plan_wake(out);
     }
 
     fn take(&mut self, input: Input, out: &mut Vec<Action>) {
         match input {
-            Input::Started => self.begin(out),
+            Input::Started => self.on_started(out),
             Input::Answer { attempt, answer } => self.answer(attempt, answer, out),
             Input::Woke => self.wake_ns = None,
             Input::View(view) => self.see(view, out),
             Input::Injected { id, result } => {
-                self.with_faults(out, |faults, out| faults.injected(id, result, out))
+                self.with_faults(out, |faults, out| faults.on_injected(id, result, out))
             }
             Input::Healed { id, result } => {
-                match self.with_faults(out, |faults, out| faults.healed(id, result, out)) {
-                    Healed::Fine => {}
-                    Healed::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
-                    Healed::Failed(problem) => self.in_trouble(problem, out),
+                match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
+                    HealResult::Fine => {}
+                    HealResult::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
+                    HealResult::Failed(problem) => self.in_trouble(problem, out),
                 }
             }
-            Input::NodeDied { node, reason } => self.died(node, reason, out),
+            Input::NodeDied { node, reason } => self.on_died(node, reason, out),
             Input::Trouble(problem) => self.in_trouble(problem, out),
             Input::Interrupt => {
                 self.interrupted = true;
@@ -162,7 +162,7 @@ impl Runner {
     pub(crate) fn with_faults<T>(
         &mut self,
         actions: &mut Vec<Action>,
-        act: impl FnOnce(&mut Faults, &mut Out<'_>) -> T,
+        act: impl FnOnce(&mut Faults, &mut FaultContext<'_>) -> T,
     ) -> T {
         let Runner {
             faults,
@@ -173,7 +173,7 @@ impl Runner {
         } = self;
         act(
             faults,
-            &mut Out {
+            &mut FaultContext {
                 now_ns: *now_ns,
                 recorder,
                 counter,
@@ -186,7 +186,7 @@ impl Runner {
         if view == self.view {
             return;
         }
-        self.counter.seen(&view, self.phase == Phase::Main);
+        self.counter.on_view(&view, self.phase == Phase::Main);
         match view.leader {
             Some((node, term)) if self.leader.is_none_or(|(_, known)| term >= known) => {
                 self.leader = Some((node, term));
@@ -205,14 +205,14 @@ impl Runner {
 
     /// A node carried out a change under a term: it leads, if nobody leads a higher one. Where nobody leads others,
     /// answers have no term.
-    fn leads(&mut self, node: Node, term: u64) {
+    fn note_leader(&mut self, node: Node, term: u64) {
         if term > 0 && self.leader.is_none_or(|(_, known)| term > known) {
             self.leader = Some((node, term));
             self.faults.see_leader(Some(node));
         }
     }
 
-    fn died(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
+    fn on_died(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
         if node.0 == 0 || node.0 > self.options.nodes || self.faults.dead().contains(&node) {
             return;
         }
@@ -258,7 +258,7 @@ impl Runner {
     fn answer(&mut self, attempt: u64, answer: Answer, out: &mut Vec<Action>) {
         let slot = (attempt % self.slots()) as usize;
         if slot >= self.clients.len() {
-            self.probed(slot - self.clients.len(), attempt, answer, out);
+            self.on_probe_answer(slot - self.clients.len(), attempt, answer, out);
             return;
         }
         let Some(open) = self.clients[slot]
@@ -269,16 +269,16 @@ impl Runner {
             return;
         };
         if let Answer::Ok { term, .. } = &answer
-            && crate::clients::changes(&open.call.f)
+            && crate::clients::changes_state(&open.call.f)
         {
             let (node, term) = (open.node, *term);
-            self.leads(node, term);
+            self.note_leader(node, term);
         }
-        self.answered(slot, answer, out);
+        self.on_client_answer(slot, answer, out);
     }
 
     /// Starts as many operations as are due.
-    pub(crate) fn pump(&mut self, out: &mut Vec<Action>) {
+    pub(crate) fn start_due_operations(&mut self, out: &mut Vec<Action>) {
         if self.scripted.is_some() {
             return self.follow_script(out);
         }
@@ -296,7 +296,7 @@ impl Runner {
     }
 
     /// Says when to call back, if that has changed.
-    fn wake(&mut self, out: &mut Vec<Action>) {
+    fn plan_wake(&mut self, out: &mut Vec<Action>) {
         if self.is_done() || !self.started {
             return;
         }
@@ -320,8 +320,8 @@ impl Runner {
 
     /// Everything that the test left behind. May be asked for at any time, also when an environment has failed
     /// before the end.
-    pub fn finish(self) -> Finished {
-        let asked = self.faults.asked();
+    pub fn finish(self) -> FinishedTest {
+        let asked = self.faults.due_kinds();
         let mut minimum = self.workload.minimum();
         if self.options.has_traitors {
             minimum.during_each_fault = 0;
@@ -329,7 +329,7 @@ impl Runner {
         let coverage = self
             .counter
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
-        Finished {
+        FinishedTest {
             history: self.recorder.into_history(),
             faults: self.faults.into_records(),
             coverage,

@@ -13,7 +13,7 @@ use crate::step::Action;
 /// An operation with its time, its client, and the node that is asked first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Scripted {
+pub struct ScriptedOperation {
     /// When, in nanoseconds since the start; later, if the client is busy until then.
     pub at_ns: u64,
     /// Which client, counted from 0.
@@ -30,9 +30,9 @@ impl Runner {
     ///
     /// # Errors
     /// If there is no such client or no such node; which operation says so is counted from 1.
-    pub fn with_operations(mut self, operations: &[Scripted]) -> Result<Self, OptionsError> {
+    pub fn with_operations(mut self, operations: &[ScriptedOperation]) -> Result<Self, OptionsError> {
         for (place, operation) in (1..).zip(operations) {
-            let Scripted { client, node, .. } = operation;
+            let ScriptedOperation { client, node, .. } = operation;
             if *client >= self.options.concurrency {
                 return Err(OptionsError(format!(
                     "operation {place} of the script is client {client}'s, and there are {} (counted from 0)",
@@ -72,7 +72,7 @@ impl Runner {
 
     /// The first operation of the script whose client is idle, by its place, and when it is due.
     fn ready(&self) -> Option<(usize, u64)> {
-        let script: &VecDeque<Scripted> = self.scripted.as_ref()?;
+        let script: &VecDeque<ScriptedOperation> = self.scripted.as_ref()?;
         let mut busy = vec![false; self.clients.len()];
         for (place, operation) in script.iter().enumerate() {
             let client = operation.client;

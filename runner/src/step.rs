@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use perjury_checker::{Event, Quorum, Value};
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
@@ -135,7 +135,7 @@ pub enum Action {
         /// Names it.
         id: u32,
         /// What, with targets resolved.
-        fault: Resolved,
+        fault: ResolvedFault,
     },
     /// Mend it; answer with [`Input::Healed`]. It may come before the injection was answered, also for one that
     /// failed (whatever part of it took hold is to be mended), and again after it failed itself.
@@ -221,7 +221,7 @@ pub struct FaultRecord {
     /// For a person: `{n1,n2}|{n3,n4,n5}`, `kill n3 (leader)`.
     pub description: String,
     /// The fault with its targets.
-    pub fault: Resolved,
+    pub fault: ResolvedFault,
     /// When it took hold, in nanoseconds since the start.
     pub injected_at: Option<u64>,
     /// When it was healed.
@@ -236,7 +236,7 @@ impl FaultRecord {
     /// What happens, for a person: `partition {n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`.
     pub fn in_words(&self) -> String {
         match self.fault {
-            Resolved::Cut { .. } => format!("{} {}", self.kind, self.description),
+            ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),
             // All others are described by what is done.
             _ => self.description.clone(),
         }

@@ -68,12 +68,12 @@ impl fmt::Display for Failure {
             Failure::NeverServed { nodes, limit_ms } => write!(
                 f,
                 "never served, though nothing was broken and {limit_ms} ms went by: {}",
-                each(nodes)
+                list_obstacles(nodes)
             ),
             Failure::DidNotRecover { nodes, limit_ms } => write!(
                 f,
                 "not serving {limit_ms} ms after everything was healed: {}",
-                each(nodes)
+                list_obstacles(nodes)
             ),
             Failure::DidNotRejoin { nodes, limit_ms } => {
                 let nodes: Vec<String> = nodes.iter().map(Node::to_string).collect();
@@ -98,7 +98,7 @@ impl fmt::Display for Failure {
 }
 
 /// Nodes, each with why it does not serve.
-fn each(nodes: &[(Node, String)]) -> String {
+fn list_obstacles(nodes: &[(Node, String)]) -> String {
     let nodes = nodes.iter().map(|(node, why)| format!("{node} ({why})"));
     nodes.collect::<Vec<_>>().join(", ")
 }
@@ -113,7 +113,7 @@ pub struct Recovery {
 }
 
 /// Everything that a test left behind.
-pub struct Finished {
+pub struct FinishedTest {
     /// What clients and the nemesis did.
     pub history: History,
     /// What became of each fault.
@@ -133,7 +133,7 @@ pub struct Finished {
     pub(crate) workload: Box<dyn Workload>,
 }
 
-impl fmt::Debug for Finished {
+impl fmt::Debug for FinishedTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Finished")
             .field("operations", &self.history.operations.len())
@@ -148,7 +148,7 @@ impl fmt::Debug for Finished {
     }
 }
 
-impl Finished {
+impl FinishedTest {
     /// Has the workload judge the history, and sums up.
     pub fn judge(&self, options: &perjury_checker::Options) -> Summary {
         self.judge_with(options, Vec::new())
@@ -175,7 +175,7 @@ impl Finished {
             recovery: self.recovery.clone(),
             phases: self.phases.clone(),
         };
-        summary.verdict = summary.merged();
+        summary.verdict = summary.merged_verdict();
         summary.exit_code = summary.code();
         summary
     }
@@ -208,7 +208,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    fn merged(&self) -> Verdict {
+    fn merged_verdict(&self) -> Verdict {
         let history = self
             .findings
             .iter()

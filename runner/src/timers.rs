@@ -31,7 +31,7 @@ impl Timers {
     }
 
     /// The next one that is due.
-    pub(crate) fn due(&mut self, now_ns: u64) -> Option<Timer> {
+    pub(crate) fn pop_due(&mut self, now_ns: u64) -> Option<Timer> {
         match self.heap.peek() {
             Some(Reverse((at_ns, _, timer))) if *at_ns <= now_ns => {
                 let timer = *timer;

@@ -10,7 +10,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
-use perjury_simulator::explore::{Bounds, Disk, Doing, Exploration, Limits, explore};
+use perjury_simulator::explore::{Bounds, ClientOperation, Disk, Exploration, Limits, explore};
 
 /// A case that has more states stops there.
 const MOST_STATES: u64 = 10_000_000;
@@ -71,18 +71,18 @@ fn measure(name: &str, bounds: &Bounds, symmetry: bool) {
 }
 
 fn main() {
-    let bounds = |elections, operations: &[Doing]| Bounds {
+    let bounds = |elections, operations: &[ClientOperation]| Bounds {
         elections,
         operations: operations.to_vec(),
         ..Bounds::default()
     };
     let cases = [
-        ("one election, a write", bounds(1, &[Doing::Write])),
+        ("one election, a write", bounds(1, &[ClientOperation::Write])),
         ("two elections", bounds(2, &[])),
-        ("two elections, a write", bounds(2, &[Doing::Write])),
+        ("two elections, a write", bounds(2, &[ClientOperation::Write])),
         (
             "two elections, a write and a read",
-            bounds(2, &[Doing::Write, Doing::Read]),
+            bounds(2, &[ClientOperation::Write, ClientOperation::Read]),
         ),
         (
             "two elections, a crash",

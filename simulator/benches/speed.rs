@@ -27,7 +27,7 @@ fn swarm(runs: u64, draws: Draws, options: Options) -> Vec<Setup> {
     let mut swarm = Swarm::new(Setup::new("raft", "cas", options));
     swarm.draws = draws;
     (1..=runs)
-        .map(|seed| swarm.setup(seed).expect("it can be drawn"))
+        .map(|seed| swarm.draw_setup(seed).expect("it can be drawn"))
         .collect()
 }
 

@@ -13,7 +13,7 @@ fn went(seed: u64, wanted: RunOptions) -> Result<Outcome, String> {
         ..Options::default()
     };
     let swarm = Swarm::new(Setup::new("raft", "cas", options));
-    let setup = swarm.setup(seed).map_err(|error| error.to_string())?;
+    let setup = swarm.draw_setup(seed).map_err(|error| error.to_string())?;
     run(&setup, &wanted).map_err(|error| error.to_string())
 }
 

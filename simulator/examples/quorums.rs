@@ -12,7 +12,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::quorum::{Staleness, Visibility, regularity, staleness};
 use perjury_checker::{Verdict, check};
 use perjury_runner::Options;
-use perjury_simulator::{RunOptions, Setup, Weather, predicted_visibility, promised, run};
+use perjury_simulator::{RunOptions, Setup, Weather, predicted_visibility, promise_for, run};
 
 /// Runs of each line, and trials of its prediction.
 const RUNS: u64 = 30;
@@ -133,7 +133,7 @@ fn main() {
     );
     println!("|---|---|---|---|---|---|---|---|---|---|");
     for case in cases() {
-        let promise = promised("nwr", &setup(&case, 1).cluster());
+        let promise = promise_for("nwr", &setup(&case, 1).cluster());
         let seen = observe(&case);
         let measured = seen.measured.expect("there were runs");
         assert!(!measured.exceeds_prediction(), "staler than random quorums");

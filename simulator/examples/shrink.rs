@@ -6,7 +6,9 @@
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 use perjury_runner::Options;
-use perjury_simulator::{Campaign, Case, Effort, Expected, Setup, Shrunk, Swarm, hunt, run, shrink, story};
+use perjury_simulator::{
+    Campaign, Case, Effort, ExpectedOutcome, Setup, Shrunk, Swarm, hunt, run, shrink, story,
+};
 use perjury_systems::raft::MUTANTS;
 
 /// Seconds that this process spent on processors.
@@ -104,8 +106,8 @@ fn write(folder: &std::ffi::OsStr, name: &str, small: &Shrunk, invariants: bool)
         expected: None,
         story: Vec::new(),
     };
-    let outcome = run(&case.setup, &case.wanted()).expect("it can be run");
-    case.expected = Some(Expected::of(&outcome));
+    let outcome = run(&case.setup, &case.run_options()).expect("it can be run");
+    case.expected = Some(ExpectedOutcome::of(&outcome));
     let file = std::path::Path::new(folder).join(format!("{}.json", name.replace('/', "-")));
     std::fs::write(file, serde_json::to_vec_pretty(&case).expect("JSON")).expect("it is written");
 }

@@ -3,7 +3,7 @@
 //! One run says little, since some are all faults. So what an operation costs is taken of many runs, and the median of them
 //! is held against a budget, which is several times what the correct system needs.
 
-use perjury_nemesis::menu;
+use perjury_nemesis::catalogue;
 
 use crate::run::Outcome;
 use crate::swarm::Swarm;
@@ -67,7 +67,7 @@ impl Costs {
     /// somebody chose, an operation may take as much as it likes.
     pub fn new(swarm: &Swarm) -> Self {
         let base = &swarm.base;
-        let usual = swarm.nemesis == menu::SWARM
+        let usual = swarm.nemesis == catalogue::SWARM
             && (swarm.hint.is_some() || base.settings.is_empty())
             && swarm.draws == Draws::ALL
             && base.scheduler.is_timed();
@@ -93,7 +93,7 @@ impl Costs {
     }
 
     /// Counts a run by its operations and what [`Self::measure`] returned.
-    pub(crate) fn count(&mut self, operations: u64, amounts: &[Option<u64>]) {
+    pub(crate) fn count_run(&mut self, operations: u64, amounts: &[Option<u64>]) {
         if operations < OPERATIONS {
             return;
         }

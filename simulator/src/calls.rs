@@ -16,7 +16,7 @@ use perjury_workloads::Call;
 ///
 /// # Errors
 /// Why the key-value interface has no such call.
-pub fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
+pub fn build_request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
     let key = || Arc::clone(&call.key);
     let unknown = || format!("the key-value interface has no {} with {}", call.f, call.value);
     let value = |value: &Value| to_api(value).ok_or_else(unknown);
@@ -55,7 +55,7 @@ pub fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Re
         session: session.map(|(client, sequence)| Session { client, sequence }),
         command,
         wish: if reads {
-            since(seen)
+            not_older_than(seen)
         } else {
             RequestOptions::default()
         },
@@ -63,7 +63,7 @@ pub fn request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Re
 }
 
 /// Nothing older than what the client has seen, if it has seen anything.
-fn since(seen: u64) -> RequestOptions {
+fn not_older_than(seen: u64) -> RequestOptions {
     RequestOptions {
         seen: Some(seen).filter(|seen| *seen > 0),
         ..RequestOptions::default()
@@ -71,11 +71,11 @@ fn since(seen: u64) -> RequestOptions {
 }
 
 /// A read of what a client has just asked to be changed, sent without waiting for the answer.
-pub(crate) fn pipelined(request: &Request, key: &Key, seen: u64) -> Request {
+pub(crate) fn pipelined_read(request: &Request, key: &Key, seen: u64) -> Request {
     Request {
         session: request.session,
         command: Command::Read { key: Arc::clone(key) },
-        wish: since(seen),
+        wish: not_older_than(seen),
     }
 }
 
@@ -231,12 +231,15 @@ mod tests {
             (Function::Delete, Value::Nil),
             (Function::Txn, parts),
         ] {
-            assert!(request(&call(f, value), Some((1, 2)), 0).is_ok_and(|request| request.session.is_some()));
+            assert!(
+                build_request(&call(f, value), Some((1, 2)), 0)
+                    .is_ok_and(|request| request.session.is_some())
+            );
         }
         assert!(
-            request(&call(Function::Read, Value::Nil), Some((1, 2)), 0)
+            build_request(&call(Function::Read, Value::Nil), Some((1, 2)), 0)
                 .is_ok_and(|one| one.session.is_none())
         );
-        assert!(request(&call(Function::Increment, Value::Nil), None, 0).is_err());
+        assert!(build_request(&call(Function::Increment, Value::Nil), None, 0).is_err());
     }
 }

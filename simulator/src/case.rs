@@ -21,7 +21,7 @@ pub struct Case {
     pub setup: Setup,
     /// What it came to; none if it was not run yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expected: Option<Expected>,
+    pub expected: Option<ExpectedOutcome>,
     /// What happens in it, sentence by sentence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub story: Vec<String>,
@@ -30,7 +30,7 @@ pub struct Case {
 /// What a run came to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Expected {
+pub struct ExpectedOutcome {
     /// The property that it breaks; none for a clean run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub property: Option<String>,
@@ -60,7 +60,7 @@ pub enum Comparison {
     },
 }
 
-impl Expected {
+impl ExpectedOutcome {
     /// What a run came to; with every event, if its hashes were wanted and it is short enough.
     pub fn of(outcome: &Outcome) -> Self {
         let steps = if outcome.hashes.len() as u64 <= MOST_COMPARED {
@@ -68,7 +68,7 @@ impl Expected {
         } else {
             String::new()
         };
-        Expected {
+        ExpectedOutcome {
             property: outcome.violations.first().map(crate::Violation::property),
             hash: format!("{:016x}", outcome.hash),
             events: Some(outcome.events),
@@ -83,7 +83,7 @@ fn digits(hash: &u64) -> String {
 
 impl Case {
     /// What a case has to be run with so that it can be compared.
-    pub fn wanted(&self) -> RunOptions {
+    pub fn run_options(&self) -> RunOptions {
         RunOptions {
             invariants: self.invariants,
             hashes: true,
@@ -119,7 +119,7 @@ impl Case {
             transcript: Some((event, event + 1)),
             judge: false,
             hashes: false,
-            ..self.wanted()
+            ..self.run_options()
         };
         let now = run(&self.setup, &described)?.transcript;
         Ok(Comparison::Different {

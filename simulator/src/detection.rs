@@ -2,8 +2,8 @@
 
 use perjury_checker::detection::{self, Detector, Effect, Outage};
 use perjury_checker::{Finding, Outcome};
-use perjury_nemesis::Resolved;
-use perjury_runner::{FaultRecord, Finished, Phase};
+use perjury_nemesis::ResolvedFault;
+use perjury_runner::{FaultRecord, FinishedTest, Phase};
 use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::{Cluster, Replica};
 
@@ -20,15 +20,15 @@ const SHORTEST_PERIOD_MS: u64 = 20;
 const SHORTEST_REAL_TIMEOUT_MS: u128 = 500;
 
 /// A run whose lists can be judged.
-struct Judged<'f> {
-    finished: &'f Finished,
+struct DetectionInput<'f> {
+    finished: &'f FinishedTest,
     settings: gossip::Settings,
     detector: Detector,
     outages: Vec<Outage>,
 }
 
-impl<'f> Judged<'f> {
-    fn new(system: &str, cluster: &Cluster, finished: &'f Finished) -> Option<Self> {
+impl<'f> DetectionInput<'f> {
+    fn new(system: &str, cluster: &Cluster, finished: &'f FinishedTest) -> Option<Self> {
         if system != Gossip::NAME || !cluster.traitors.is_empty() || cluster.members != cluster.nodes {
             return None;
         }
@@ -51,7 +51,7 @@ impl<'f> Judged<'f> {
             quorum,
             bound_ns,
         };
-        Some(Judged {
+        Some(DetectionInput {
             finished,
             settings,
             detector,
@@ -100,18 +100,18 @@ impl<'f> Judged<'f> {
 fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
     let sure = record.error.is_none() && record.injected_at.is_some();
     let (effect, lingers_ns) = match &record.fault {
-        Resolved::Kill { nodes, .. } | Resolved::Pause { nodes } if sure => {
+        ResolvedFault::Kill { nodes, .. } | ResolvedFault::Pause { nodes } if sure => {
             (Effect::Down(nodes.iter().map(|node| node.0).collect()), 0)
         }
-        Resolved::Cut { links } => (
+        ResolvedFault::Cut { links } => (
             Effect::Cut(links.iter().map(|link| (link.from.0, link.to.0)).collect()),
             0,
         ),
-        Resolved::Packets { packets, .. } => (
+        ResolvedFault::Packets { packets, .. } => (
             Effect::Unknown,
             packets.delay_ms.saturating_mul(LONGEST_DELAY * MILLISECOND),
         ),
-        Resolved::Leave { .. } => (Effect::Unknown, bound_ns / 2),
+        ResolvedFault::Leave { .. } => (Effect::Unknown, bound_ns / 2),
         _ => (Effect::Unknown, 0),
     };
     // Members leave and disks fail one by one, for an unknown time before the fault is recorded.
@@ -129,11 +129,11 @@ fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
 }
 
 /// Judges the failure detector of a simulated run; none if there is none, or nothing is promised of it.
-pub fn judge_simulated(setup: &Setup, finished: &Finished) -> Option<Finding> {
+pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding> {
     if setup.system != Gossip::NAME || setup.script.is_some() || !setup.scheduler.is_timed() {
         return None;
     }
-    let mut run = Judged::new(&setup.system, &setup.cluster(), finished)?;
+    let mut run = DetectionInput::new(&setup.system, &setup.cluster(), finished)?;
     let weather = setup.weather;
     let quiet = weather == Weather::FAIR && setup.triggers.is_empty();
     let down = |outage: &Outage| match &outage.effect {
@@ -161,12 +161,12 @@ pub fn judge_simulated(setup: &Setup, finished: &Finished) -> Option<Finding> {
     }
     // A restarted node answers again a moment before its fault counts as healed.
     run.blur_ends(u64::from(weather.boot_ms) * 2 * MILLISECOND);
-    run.check(weather.slowed(SHORTEST_PERIOD_MS))
+    run.check(weather.scale_time(SHORTEST_PERIOD_MS))
 }
 
 /// Judges the failure detector of real processes. A slow answer shows that the machine stalled, which excuses the detector.
-pub fn judge_processes(system: &str, cluster: &Cluster, finished: &Finished) -> Option<Finding> {
-    let mut run = Judged::new(system, cluster, finished)?;
+pub fn judge_processes(system: &str, cluster: &Cluster, finished: &FinishedTest) -> Option<Finding> {
+    let mut run = DetectionInput::new(system, cluster, finished)?;
     if run.settings.node_timeout.as_millis() < SHORTEST_REAL_TIMEOUT_MS {
         return None;
     }

@@ -36,7 +36,7 @@ impl fmt::Display for Difference {
 /// If the setup cannot be run.
 pub fn compare(setup: &Setup) -> Result<Option<Difference>, ConfigError> {
     with_system!(&*setup.system, R => compare_as::<R>(setup))
-        .unwrap_or_else(|| Err(systems::unknown(&setup.system)))
+        .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
 /// [`compare`], for a system that need not be among the bundled ones.

@@ -3,7 +3,7 @@
 use perjury_nemesis::StepKind;
 use perjury_systems::replica::ConfigError;
 
-use crate::hunt::Found;
+use crate::hunt::FailedRun;
 use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
 use crate::shrink::{Effort, shrink};
@@ -12,7 +12,7 @@ use crate::shrink::{Effort, shrink};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Distinct {
     /// The first of them.
-    pub found: Found,
+    pub found: FailedRun,
     /// What is left of it: the kinds of its faults, in their order.
     pub shape: Vec<String>,
     /// How many of the runs that were looked at are alike.
@@ -24,8 +24,8 @@ pub struct Distinct {
 ///
 /// # Errors
 /// If a run cannot be run any more.
-pub fn distinct(
-    found: &[Found],
+pub fn group_failures(
+    found: &[FailedRun],
     invariants: bool,
     effort: Effort,
     stop: &dyn Fn() -> bool,
@@ -33,7 +33,7 @@ pub fn distinct(
     let mut kinds: Vec<Distinct> = Vec::new();
     for one in found {
         let shrunk = shrink(&one.setup, invariants, effort, stop, &mut |_, _| {})?;
-        let shape = shape(shrunk.as_ref().map_or(&one.setup, |shrunk| &shrunk.setup));
+        let shape = fault_kinds(shrunk.as_ref().map_or(&one.setup, |shrunk| &shrunk.setup));
         let known = kinds
             .iter_mut()
             .find(|known| known.shape == shape && known.found.property() == one.property());
@@ -50,7 +50,7 @@ pub fn distinct(
 }
 
 /// The kinds of a run's faults, each once, those that come at their times first.
-fn shape(setup: &Setup) -> Vec<String> {
+fn fault_kinds(setup: &Setup) -> Vec<String> {
     let timed = setup.plan.steps.iter().filter_map(|step| match &step.what {
         StepKind::Inject(fault) => Some(fault.kind().to_owned()),
         StepKind::Heal => None,

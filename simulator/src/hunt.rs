@@ -47,7 +47,7 @@ impl Campaign {
     ///
     /// # Errors
     /// If the run goes differently here.
-    pub fn repeat(&self, summary: &RunSummary) -> Result<Option<Found>, ConfigError> {
+    pub fn repeat_run(&self, summary: &RunSummary) -> Result<Option<FailedRun>, ConfigError> {
         let (repeated, found) = self.run_seed(summary.seed)?;
         if repeated != *summary {
             return Err(ConfigError(format!(
@@ -58,7 +58,7 @@ impl Campaign {
         Ok(found)
     }
 
-    fn run_seed(&self, seed: u64) -> Result<(RunSummary, Option<Found>), ConfigError> {
+    fn run_seed(&self, seed: u64) -> Result<(RunSummary, Option<FailedRun>), ConfigError> {
         let setup = draw(&self.swarm, seed)?;
         let wanted = RunOptions {
             invariants: self.invariants,
@@ -66,7 +66,7 @@ impl Campaign {
         };
         let outcome = run(&setup, &wanted)?;
         let summary = RunSummary::new(seed, &outcome, &Costs::new(&self.swarm));
-        let found = (!outcome.is_clean()).then_some(Found {
+        let found = (!outcome.is_clean()).then_some(FailedRun {
             seed,
             setup,
             violations: outcome.violations,
@@ -127,7 +127,7 @@ impl RunSummary {
 
 /// A run that failed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Found {
+pub struct FailedRun {
     /// Its seed.
     pub seed: u64,
     /// Everything that is needed to run it again.
@@ -142,7 +142,7 @@ pub struct Found {
     pub hash: u64,
 }
 
-impl Found {
+impl FailedRun {
     /// The property that it is counted under.
     pub fn property(&self) -> String {
         self.violations
@@ -184,7 +184,7 @@ pub struct Tally {
     /// Property → how many runs broke it.
     pub properties: BTreeMap<String, u64>,
     /// The failed runs that are kept: the first few of each property, by seed.
-    pub found: Vec<Found>,
+    pub found: Vec<FailedRun>,
     /// What the runs cost, held against the system's budgets.
     pub costs: Costs,
 }
@@ -204,9 +204,9 @@ impl Tally {
     }
 
     /// Counts the next run. Returns whether it is a failure that belongs in [`Self::found`].
-    pub fn count(&mut self, run: &RunSummary) -> bool {
+    pub fn count_run(&mut self, run: &RunSummary) -> bool {
         self.runs += 1;
-        self.costs.count(run.operations, &run.costs);
+        self.costs.count_run(run.operations, &run.costs);
         self.events += run.events;
         self.virtual_ns += run.virtual_ns;
         self.operations += run.operations;
@@ -237,7 +237,7 @@ impl Tally {
     }
 
     /// Of these marks, those that no run reached: what was never tried.
-    pub fn unreached<'a>(&self, all: impl IntoIterator<Item = &'a str>) -> BTreeSet<&'a str> {
+    pub fn unreached_marks<'a>(&self, all: impl IntoIterator<Item = &'a str>) -> BTreeSet<&'a str> {
         all.into_iter()
             .filter(|mark| !self.marks.contains_key(mark))
             .collect()
@@ -274,7 +274,7 @@ pub fn hunt_shard(
     campaign.validate()?;
     let next = AtomicU64::new(0);
     // Runs from this number on do not count any more.
-    let end = AtomicU64::new(shard.share(campaign.runs));
+    let end = AtomicU64::new(shard.share_of(campaign.runs));
     let mut tally = if shard == Shard::WHOLE {
         Tally::new(&campaign.swarm)
     } else {
@@ -319,7 +319,7 @@ pub fn hunt_shard(
                 counted += 1;
                 match came {
                     Ok((run, found)) => {
-                        if tally.count(&run) {
+                        if tally.count_run(&run) {
                             tally.found.extend(found);
                         }
                         progress(&tally, &run);
@@ -338,5 +338,7 @@ pub fn hunt_shard(
 }
 
 fn draw(swarm: &Swarm, seed: u64) -> Result<Setup, ConfigError> {
-    swarm.setup(seed).map_err(|error| ConfigError(error.to_string()))
+    swarm
+        .draw_setup(seed)
+        .map_err(|error| ConfigError(error.to_string()))
 }

@@ -120,7 +120,7 @@ pub fn likelihood(
         moments.extend(at(end * number / estimate.moments.max(1))?);
     }
     for _ in 0..estimate.moments {
-        let Some((from, to)) = steepest(&moments) else {
+        let Some((from, to)) = steepest_rise(&moments) else {
             break;
         };
         let middle = moments[from].event.midpoint(moments[to].event);
@@ -132,7 +132,8 @@ pub fn likelihood(
             None => break,
         }
     }
-    let decisive = steepest(&moments).filter(|(from, to)| rises(&moments[*from], &moments[*to]));
+    let decisive =
+        steepest_rise(&moments).filter(|(from, to)| rises_significantly(&moments[*from], &moments[*to]));
     let happened = match decisive {
         Some((from, to)) => describe_events(setup, wanted, moments[from].event + 1, moments[to].event + 1)?,
         None => Vec::new(),
@@ -170,7 +171,7 @@ fn describe_events(
 
 /// Whether the likelihood rises from one moment to another by more than twice what chance explains: the standard error of
 /// the difference of two shares, if both were drawn from what they have in common.
-fn rises(from: &Moment, to: &Moment) -> bool {
+fn rises_significantly(from: &Moment, to: &Moment) -> bool {
     let branches = (from.branches + to.branches) as f64;
     let shared = (from.failed + to.failed) as f64 / branches.max(1.0);
     let inverse = 1.0 / from.branches.max(1) as f64 + 1.0 / to.branches.max(1) as f64;
@@ -180,7 +181,7 @@ fn rises(from: &Moment, to: &Moment) -> bool {
 }
 
 /// Between which neighbours it rises most; the earlier ones, where several rise as much.
-fn steepest(moments: &[Moment]) -> Option<(usize, usize)> {
+fn steepest_rise(moments: &[Moment]) -> Option<(usize, usize)> {
     let mut best: Option<(usize, f64)> = None;
     for (place, pair) in moments.windows(2).enumerate() {
         let rise = pair[1].likelihood() - pair[0].likelihood();
@@ -206,9 +207,12 @@ mod tests {
 
     #[test]
     fn what_was_certain_from_the_start_has_no_decisive_moment() {
-        assert!(!rises(&moment(20), &moment(20)));
-        assert!(!rises(&moment(18), &moment(20)), "chance explains that");
-        assert!(rises(&moment(2), &moment(12)) && rises(&moment(0), &moment(20)));
-        assert!(!rises(&moment(12), &moment(2)));
+        assert!(!rises_significantly(&moment(20), &moment(20)));
+        assert!(
+            !rises_significantly(&moment(18), &moment(20)),
+            "chance explains that"
+        );
+        assert!(rises_significantly(&moment(2), &moment(12)) && rises_significantly(&moment(0), &moment(20)));
+        assert!(!rises_significantly(&moment(12), &moment(2)));
     }
 }

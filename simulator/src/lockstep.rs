@@ -5,7 +5,7 @@ use perjury_systems::replica::ConfigError;
 
 use crate::run::{RunOptions, Violation, run, runner_of};
 use crate::setup::Setup;
-pub use crate::world::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect};
+pub use crate::world::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect_hash};
 
 /// A run for processes to repeat.
 #[derive(Debug)]

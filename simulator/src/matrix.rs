@@ -44,7 +44,7 @@ pub struct Matrix {
 
 /// What a hunt took, up to some moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Spent {
+pub struct HuntCost {
     /// Runs.
     pub runs: u64,
     /// Virtual seconds.
@@ -63,23 +63,23 @@ pub struct Sighting {
     /// The seed of the run.
     pub seed: u64,
     /// What the hunt took until then, this run included.
-    pub spent: Spent,
+    pub spent: HuntCost,
 }
 
 /// One hunt.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Hunted {
+pub struct HuntResult {
     /// The first sighting of each kind, in the order in which they came.
     pub sightings: Vec<Sighting>,
     /// What it took in all.
-    pub spent: Spent,
+    pub spent: HuntCost,
     /// In how many runs the rule was asked.
     pub reached: u64,
     /// In how many it decided otherwise.
     pub differed: u64,
 }
 
-impl Hunted {
+impl HuntResult {
     /// The first sighting of this kind.
     pub fn of(&self, kind: Kind) -> Option<&Sighting> {
         self.sightings.iter().find(|sighting| sighting.kind == kind)
@@ -90,14 +90,14 @@ impl Hunted {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
     /// With invariants; ends with the first sighting.
-    pub watched: Hunted,
+    pub watched: HuntResult,
     /// Without; ends when the history convicts.
-    pub unwatched: Hunted,
+    pub unwatched: HuntResult,
 }
 
 /// What a directed schedule that is about a mutant came to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Directed {
+pub struct ScheduleResult {
     /// The schedule's name.
     pub schedule: String,
     /// What was broken, by what convicts; empty if the mutant got away with it.
@@ -106,7 +106,7 @@ pub struct Directed {
 
 /// One mutant, or the correct system.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Row {
+pub struct MatrixRow {
     /// The system.
     pub system: String,
     /// Its name, `raft/double-vote`; none for the correct system.
@@ -118,10 +118,10 @@ pub struct Row {
     /// The campaigns.
     pub attempts: Vec<Attempt>,
     /// The directed schedules that are about it; for the correct system all of them.
-    pub directed: Vec<Directed>,
+    pub directed: Vec<ScheduleResult>,
 }
 
-impl Row {
+impl MatrixRow {
     /// In how many campaigns something was found, by whatever means.
     pub fn found(&self) -> usize {
         let found = |attempt: &&Attempt| !attempt.watched.sightings.is_empty();
@@ -129,13 +129,13 @@ impl Row {
     }
 
     /// In how many campaigns the history alone convicted.
-    pub fn convicted(&self) -> usize {
+    pub fn count_convicted(&self) -> usize {
         let convicted = |attempt: &&Attempt| attempt.unwatched.of(Kind::History).is_some();
         self.attempts.iter().filter(convicted).count()
     }
 
     /// Whether a schedule that is about it shows it by this kind of evidence; by any, if none is named.
-    pub fn directed(&self, kind: Option<Kind>) -> bool {
+    pub fn is_shown_by_schedule(&self, kind: Option<Kind>) -> bool {
         let shows = |broken: &(Kind, String)| kind.is_none_or(|kind| broken.0 == kind);
         self.directed.iter().any(|played| played.broken.iter().any(shows))
     }
@@ -169,8 +169,8 @@ pub fn matrix(
     matrix: &Matrix,
     clock: &(dyn Fn() -> Duration + Sync),
     stop: &(dyn Fn() -> bool + Sync),
-    each: &mut dyn FnMut(&Row),
-) -> Result<Vec<Row>, ConfigError> {
+    each: &mut dyn FnMut(&MatrixRow),
+) -> Result<Vec<MatrixRow>, ConfigError> {
     let mutants = &matrix.subjects;
     let jobs: Vec<Job> = (0..mutants.len())
         .flat_map(|row| (0..matrix.campaigns).map(move |campaign| (row, campaign)))
@@ -183,7 +183,7 @@ pub fn matrix(
         })
         .collect();
     let per_row = 2 * matrix.campaigns as usize;
-    let mut hunts: Vec<Vec<Option<Hunted>>> = vec![vec![None; per_row]; mutants.len()];
+    let mut hunts: Vec<Vec<Option<HuntResult>>> = vec![vec![None; per_row]; mutants.len()];
     let mut rows = Vec::new();
     let mut error = None;
     let next = AtomicUsize::new(0);
@@ -218,8 +218,8 @@ pub fn matrix(
                 }
             }
             while let Some(row) = complete(&matrix.base.system, &hunts, mutants, rows.len()) {
-                let played = play(matrix, row.mutant.as_deref());
-                let row = Row {
+                let played = play_schedules(matrix, row.mutant.as_deref());
+                let row = MatrixRow {
                     directed: played.unwrap_or_else(|problem| {
                         error.get_or_insert(problem);
                         Vec::new()
@@ -237,13 +237,13 @@ pub fn matrix(
 /// The row in this place, if all its hunts are over.
 fn complete(
     system: &str,
-    hunts: &[Vec<Option<Hunted>>],
+    hunts: &[Vec<Option<HuntResult>>],
     mutants: &[Option<&'static MutantInfo>],
     place: usize,
-) -> Option<Row> {
-    let hunts: Vec<Hunted> = hunts.get(place)?.iter().cloned().collect::<Option<_>>()?;
+) -> Option<MatrixRow> {
+    let hunts: Vec<HuntResult> = hunts.get(place)?.iter().cloned().collect::<Option<_>>()?;
     let mutant = mutants[place];
-    Some(Row {
+    Some(MatrixRow {
         system: system.to_owned(),
         mutant: mutant.map(|mutant| mutant.name.to_owned()),
         id: mutant.map_or("", |mutant| mutant.id).to_owned(),
@@ -260,7 +260,7 @@ fn complete(
 }
 
 /// Plays the schedules that are about a mutant; to the correct system all of them.
-fn play(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<Directed>, ConfigError> {
+fn play_schedules(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<ScheduleResult>, ConfigError> {
     let mut directed = Vec::new();
     for (name, text) in SCHEDULES {
         let schedule: Schedule = text
@@ -272,7 +272,7 @@ fn play(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<Directed>, ConfigEr
                 .play(mutant)
                 .map_err(|error| ConfigError(format!("the schedule {name}: {error}")))?;
             let broken = played.violations.iter();
-            directed.push(Directed {
+            directed.push(ScheduleResult {
                 schedule: name.to_string(),
                 broken: broken.map(|one| (one.kind(), one.property())).collect(),
             });
@@ -287,7 +287,7 @@ fn hunt(
     job: Job,
     clock: &(dyn Fn() -> Duration + Sync),
     stop: &(dyn Fn() -> bool + Sync),
-) -> Result<Hunted, ConfigError> {
+) -> Result<HuntResult, ConfigError> {
     let swarm = match mutant {
         Some(mutant) => Swarm::for_mutant(matrix.base.clone(), mutant),
         None => Swarm::new(matrix.base.clone()),
@@ -299,7 +299,7 @@ fn hunt(
     // Far apart, so that campaigns share no run.
     let first_seed = matrix.seed.wrapping_add(job.campaign << 32);
     let began = clock();
-    let mut hunted = Hunted::default();
+    let mut hunted = HuntResult::default();
     let mut costs = Costs::new(&swarm);
     for number in 0..matrix.runs {
         let cpu = clock().saturating_sub(began);
@@ -308,18 +308,18 @@ fn hunt(
         }
         let seed = first_seed.wrapping_add(number);
         let setup = swarm
-            .setup(seed)
+            .draw_setup(seed)
             .map_err(|error| ConfigError(format!("the run of seed {seed}: {error}")))?;
         let outcome = run(&setup, &wanted)?;
-        hunted.spent = Spent {
+        hunted.spent = HuntCost {
             runs: hunted.spent.runs + 1,
             virtual_s: hunted.spent.virtual_s + outcome.virtual_ns as f64 / 1e9,
             cpu_s: clock().saturating_sub(began).as_secs_f64(),
         };
         hunted.reached += u64::from(outcome.mutant.reached > 0);
         hunted.differed += u64::from(outcome.mutant.differed > 0);
-        see(&mut hunted, seed, &outcome);
-        costs.count(outcome.summary.operations, &costs.measure(&outcome));
+        note_violations(&mut hunted, seed, &outcome);
+        costs.count_run(outcome.summary.operations, &costs.measure(&outcome));
         if job.watched && !costs.overspent.is_empty() && hunted.of(Kind::Cost).is_none() {
             hunted.sightings.push(Sighting {
                 property: OVERSPENT.to_owned(),
@@ -340,7 +340,7 @@ fn hunt(
 }
 
 /// Takes note of the first of each kind.
-fn see(hunted: &mut Hunted, seed: u64, outcome: &Outcome) {
+fn note_violations(hunted: &mut HuntResult, seed: u64, outcome: &Outcome) {
     for violation in &outcome.violations {
         let kind = violation.kind();
         if hunted.of(kind).is_none() {

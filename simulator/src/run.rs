@@ -7,7 +7,7 @@ use std::num::NonZero;
 use perjury_checker::budget::Budget;
 use perjury_checker::{Finding, Options as Checking, Verdict};
 use perjury_nemesis::Node;
-use perjury_runner::{Failure, Finished, Messages, Notice, Runner, Summary};
+use perjury_runner::{Failure, FinishedTest, Messages, Notice, Runner, Summary};
 use perjury_systems::api::Command;
 use perjury_systems::invariants::Breach;
 use perjury_systems::observation::Observation;
@@ -20,7 +20,9 @@ use crate::environment::{End, Environment};
 use crate::setup::{Branch, Setup};
 use crate::systems::{self, Simulated, agrees_within_ms_as, promise_of};
 use crate::world::turns::TurnLog;
-use crate::world::{Invariants, Line, MILLISECOND, Played, Post, Recording, Transcript, Unwatched};
+use crate::world::{
+    Invariants, Line, MILLISECOND, MessageLog, Recording, ScriptEffects, Transcript, Unwatched,
+};
 
 /// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
 /// breach ends the run) and `branch`.
@@ -175,7 +177,7 @@ pub type Asked = (u64, Node, Command);
 #[derive(Debug)]
 pub struct Outcome {
     /// Everything that the test left behind.
-    pub finished: Finished,
+    pub finished: FinishedTest,
     /// What it came to, judged; without findings, if no judgement was wanted.
     pub summary: Summary,
     /// Everything that is wrong, what the history proves first; empty for a clean run.
@@ -205,7 +207,7 @@ pub struct Outcome {
     /// When the noise was drawn anew, if it was, in nanoseconds.
     pub branched_ns: Option<u64>,
     /// What of the script took effect, if there was one.
-    pub played: Played,
+    pub played: ScriptEffects,
     /// What a script could be made of, if it was wanted; with what the operator asked, and when.
     pub recording: Option<(Recording, Vec<Asked>)>,
     /// What processes can be led through, if it was wanted.
@@ -238,13 +240,14 @@ const TWO_LEADERS: Mark = Mark {
 };
 
 fn declared_marks(system: &str) -> &'static [Mark] {
-    registry::system(system).map_or(&[], |known| known.marks)
+    registry::find_system(system).map_or(&[], |known| known.marks)
 }
 
 /// Everything that runs of this system should reach.
 pub fn all_marks(system: &str) -> impl Iterator<Item = &'static Mark> {
     // Systems whose first node always coordinates declare no marks, and cannot reach this one.
-    let leads = registry::system(system).is_none_or(|known| !known.leaderless && !known.marks.is_empty());
+    let leads =
+        registry::find_system(system).is_none_or(|known| !known.leaderless && !known.marks.is_empty());
     declared_marks(system).iter().chain(leads.then_some(&TWO_LEADERS))
 }
 
@@ -254,7 +257,7 @@ pub fn all_marks(system: &str) -> impl Iterator<Item = &'static Mark> {
 /// What cannot be, and what would be right.
 pub fn validate(setup: &Setup) -> Result<(), ConfigError> {
     with_system!(&*setup.system, R => validate_as::<R>(setup))
-        .unwrap_or_else(|| Err(systems::unknown(&setup.system)))
+        .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
 fn validate_as<R: Simulated>(setup: &Setup) -> Result<(), ConfigError> {
@@ -276,7 +279,7 @@ fn workload_options<R: Simulated>(setup: &Setup) -> perjury_workloads::Options {
     let agrees_within_ms = agrees_within_ms_as::<R>(&cluster);
     setup
         .workload
-        .options(promise_of::<R>(&setup.as_asked()), agrees_within_ms)
+        .to_options(promise_of::<R>(&setup.as_asked()), agrees_within_ms)
 }
 
 /// The runner of a setup that is valid.
@@ -297,7 +300,7 @@ fn runner_as<R: Simulated>(setup: &Setup) -> Result<Runner, ConfigError> {
 /// The same, of a bundled system.
 pub(crate) fn runner_of(setup: &Setup) -> Result<Runner, ConfigError> {
     with_system!(&*setup.system, R => runner_as::<R>(setup))
-        .unwrap_or_else(|| Err(systems::unknown(&setup.system)))
+        .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
 /// Runs a test.
@@ -318,7 +321,7 @@ pub fn run_until(
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, ConfigError> {
     with_system!(&*setup.system, R => run_as_until::<R>(setup, wanted, stop))
-        .unwrap_or_else(|| Err(systems::unknown(&setup.system)))
+        .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
 /// The user is asked once in so many events.
@@ -365,7 +368,7 @@ pub fn run_watched<R: Simulated>(
         to,
         lines: Vec::new(),
     });
-    environment.world.taps.post = wanted.messages.then(Box::default);
+    environment.world.taps.messages = wanted.messages.then(Box::default);
     environment.world.taps.turn_log = wanted.turn_log.then(TurnLog::default);
     if wanted.recording {
         environment.world.taps.recording = Some(Recording::default());
@@ -420,7 +423,7 @@ pub fn run_watched<R: Simulated>(
     }
     let summary = if wanted.judge {
         let detection = crate::detection::judge_simulated(setup, &finished);
-        finished.judge_with(&checking(), Vec::from_iter(detection))
+        finished.judge_with(&checker_options(), Vec::from_iter(detection))
     } else {
         finished.sum_up(Vec::new())
     };
@@ -447,8 +450,8 @@ pub fn run_watched<R: Simulated>(
     }
     violations.extend(finished.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
-    let (messages, syncs, observations) = world.taps.post.take().map_or_else(Default::default, |post| {
-        let Post {
+    let (messages, syncs, observations) = world.taps.messages.take().map_or_else(Default::default, |post| {
+        let MessageLog {
             messages,
             syncs,
             observations,
@@ -470,7 +473,7 @@ pub fn run_watched<R: Simulated>(
         packets: (traffic.sent, traffic.lost),
         delivered: world.delivered,
         fsyncs: world.fsyncs,
-        leaderless_ms: leadership.vacant_ns / setup.weather.slowed(MILLISECOND).max(1),
+        leaderless_ms: leadership.vacant_ns / setup.weather.scale_time(MILLISECOND).max(1),
         branched_ns,
         played: world.play.map(|play| play.played).unwrap_or_default(),
         recording: world.taps.recording.zip(asked),
@@ -489,7 +492,7 @@ pub fn run_watched<R: Simulated>(
 }
 
 /// One thread, since campaigns run on all of them, and a budget that no single run may exceed.
-pub(crate) fn checking() -> Checking {
+pub(crate) fn checker_options() -> Checking {
     Checking {
         budget: Budget::default().with_states(2_000_000).with_bytes(256 << 20),
         threads: NonZero::<usize>::MIN,

@@ -5,7 +5,7 @@
 //! script has no noise, so that one thing can be taken out of it without changing what is drawn for all others.
 
 use perjury_nemesis::Node;
-use perjury_runner::Scripted;
+use perjury_runner::ScriptedOperation;
 use perjury_systems::api::Command;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub struct Script {
     /// Whose timers run out.
     #[serde(default)]
-    pub timers: Vec<Firing>,
+    pub timers: Vec<TimerFiring>,
     /// Which messages arrive.
     #[serde(default)]
     pub deliveries: Vec<Delivery>,
@@ -25,10 +25,10 @@ pub struct Script {
     pub mishaps: Vec<ScriptedFault>,
     /// What clients ask.
     #[serde(default)]
-    pub operations: Vec<Scripted>,
+    pub operations: Vec<ScriptedOperation>,
     /// What the operator asks.
     #[serde(default)]
-    pub requests: Vec<Asked>,
+    pub requests: Vec<OperatorRequest>,
     /// The weather is fair before the first and after the second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weather_ns: Option<(u64, u64)>,
@@ -39,7 +39,7 @@ pub struct Script {
 /// From its time on, the node's next timer goes off as soon as it is due: once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Firing {
+pub struct TimerFiring {
     /// When.
     pub at_ns: u64,
     /// Whose.
@@ -95,7 +95,7 @@ pub enum ScriptedFaultKind {
 /// The operator asks a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Asked {
+pub struct OperatorRequest {
     /// When.
     pub at_ns: u64,
     /// Whom.

@@ -36,7 +36,7 @@ pub struct Setup {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traitors: BTreeMap<NodeId, Lie>,
     /// The workload.
-    pub workload: Work,
+    pub workload: WorkloadSpec,
     /// Clients, limits and the seed.
     pub options: Options,
     /// Faults that come at their times.
@@ -69,7 +69,7 @@ pub struct Setup {
 /// A workload by its name, and its shape.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Work {
+pub struct WorkloadSpec {
     /// The name: `cas`.
     pub name: String,
     /// Keys in use at a time; none for the workload's own choice.
@@ -89,10 +89,10 @@ pub struct Work {
     pub reads: Option<u32>,
 }
 
-impl Work {
+impl WorkloadSpec {
     /// A workload in its usual shape.
     pub fn named(name: &str) -> Self {
-        Work {
+        WorkloadSpec {
             name: name.to_owned(),
             keys: None,
             values: None,
@@ -104,7 +104,7 @@ impl Work {
 
     /// Its shape, as the workloads take it, for a system that promises so much, and that agrees within so many milliseconds
     /// once nothing is written any more.
-    pub fn options(&self, promise: Promise, agrees_within_ms: u64) -> perjury_workloads::Options {
+    pub fn to_options(&self, promise: Promise, agrees_within_ms: u64) -> perjury_workloads::Options {
         perjury_workloads::Options {
             keys: self.keys,
             values: self.values,
@@ -132,7 +132,7 @@ impl Setup {
             quorums: None,
             members: None,
             traitors: BTreeMap::new(),
-            workload: Work::named(workload),
+            workload: WorkloadSpec::named(workload),
             options,
             plan: Plan::default(),
             triggers: Vec::new(),

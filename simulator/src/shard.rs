@@ -40,7 +40,7 @@ impl Shard {
     }
 
     /// The number of items that fall to this shard, of `total`.
-    pub fn share(self, total: u64) -> u64 {
+    pub fn share_of(self, total: u64) -> u64 {
         total
             .saturating_sub(u64::from(self.number - 1))
             .div_ceil(u64::from(self.count))

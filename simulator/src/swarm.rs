@@ -9,7 +9,7 @@ pub(crate) mod slowness;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use perjury_nemesis::menu::TRAITORS;
+use perjury_nemesis::catalogue::TRAITORS;
 use perjury_nemesis::{Nemesis, Options as Planning, Part, Plan, kinds, plan, stream};
 use perjury_systems::registry;
 use perjury_systems::replica::{ConfigError, MutantInfo, NodeId};
@@ -17,9 +17,9 @@ use perjury_systems::traitor::Lie;
 use rand_chacha::ChaCha8Rng;
 
 use crate::run::validate;
-use crate::setup::{Setup, Work};
+use crate::setup::{Setup, WorkloadSpec};
 use crate::systems::{self, Draws};
-use crate::world::{Weather, below, percent, pick};
+use crate::world::{Weather, chance_percent, draw_below, pick};
 use moments::draw_triggers;
 
 /// What a campaign leaves to chance.
@@ -72,9 +72,9 @@ pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie>
     let mut rng = stream(seed, "traitors");
     let mut traitors = BTreeMap::new();
     // Traitors with one strategy support each other's lies.
-    let shared = percent(&mut rng, 50).then(|| pick(&mut rng, &Lie::ALL));
+    let shared = chance_percent(&mut rng, 50).then(|| pick(&mut rng, &Lie::ALL));
     while traitors.len() < usize::from(count.min(nodes)) {
-        let node = NodeId(1 + below(&mut rng, u64::from(nodes)) as u16);
+        let node = NodeId(1 + draw_below(&mut rng, u64::from(nodes)) as u16);
         traitors.insert(node, shared.unwrap_or_else(|| pick(&mut rng, &Lie::ALL)));
     }
     traitors
@@ -87,7 +87,7 @@ impl Swarm {
     /// Everything that can be drawn is, but what `base` sets of the system's settings.
     pub fn new(base: Setup) -> Self {
         Swarm {
-            nemesis: perjury_nemesis::menu::SWARM.to_owned(),
+            nemesis: perjury_nemesis::catalogue::SWARM.to_owned(),
             draws: Draws::ALL.unless_timed(&base),
             base,
             hint: None,
@@ -100,7 +100,7 @@ impl Swarm {
         base.mutant = Some(name.to_owned());
         let draws = Draws::ALL.unless_timed(&base);
         let mut timing = BTreeMap::new();
-        for (name, value) in mutant.given() {
+        for (name, value) in mutant.unmasking_settings() {
             let given = base
                 .settings
                 .entry(name.to_owned())
@@ -130,7 +130,7 @@ impl Swarm {
         nemesis: &Nemesis,
         hint: Option<&Hint>,
     ) -> Result<(), ConfigError> {
-        let Some(system) = registry::system(&setup.system) else {
+        let Some(system) = registry::find_system(&setup.system) else {
             return Ok(());
         };
         let hinted = hint.is_some_and(|hint| hint.nemesis.contains(TRAITORS));
@@ -139,14 +139,14 @@ impl Swarm {
             setup.options.nodes = setup.options.nodes.max(system.nodes_for_traitors(1).unwrap_or(0));
         }
         let (nodes, seed) = (setup.options.nodes, setup.options.seed);
-        let bears = (system.bears)(nodes);
+        let bears = (system.max_traitors)(nodes);
         if nemesis.has_traitors() && bears == 0 {
             return Err(ConfigError(format!(
                 "{} with {nodes} nodes promises nothing if one of them lies",
                 setup.system
             )));
         }
-        let lies = asked || (nemesis.is_swarm() && percent(&mut stream(seed, "liars"), 80));
+        let lies = asked || (nemesis.is_swarm() && chance_percent(&mut stream(seed, "liars"), 80));
         if lies && setup.traitors.is_empty() {
             setup.traitors = draw_traitors(bears, nodes, seed);
         }
@@ -158,11 +158,11 @@ impl Swarm {
     ///
     /// # Errors
     /// If there is no such system or nemesis, or the cluster cannot have it.
-    pub fn setup(&self, seed: u64) -> Result<Setup, ConfigError> {
-        let drawing = systems::drawing(&self.base.system)?;
+    pub fn draw_setup(&self, seed: u64) -> Result<Setup, ConfigError> {
+        let drawing = systems::draw_table(&self.base.system)?;
         let mut rng = stream(seed, "swarm");
         let rng = &mut rng;
-        let looks = percent(rng, 75);
+        let looks = chance_percent(rng, 75);
         let hint = self.hint.as_ref().filter(|_| looks);
         let mut setup = self.base.clone();
         setup.options.seed = seed;
@@ -171,7 +171,7 @@ impl Swarm {
         if self.draws.nodes {
             setup.options.nodes = pick(rng, &[3, 3, 3, 4, 5, 5, 5, 5, 5, 7]);
         }
-        let moment = hint.and_then(|hint| drawing.moment(&hint.moment));
+        let moment = hint.and_then(|hint| drawing.find_moment(&hint.moment));
         let sizes = moment.map_or(&[][..], |moment| moment.nodes);
         if self.draws.nodes && !sizes.is_empty() {
             setup.options.nodes = pick(rng, sizes);
@@ -195,7 +195,7 @@ impl Swarm {
             Some(_) => 20,
             None => 35,
         };
-        let hectic = percent(rng, hurried);
+        let hectic = chance_percent(rng, hurried);
         if let Some(hint) = &self.hint
             && !(hectic && self.draws.settings)
         {
@@ -211,10 +211,10 @@ impl Swarm {
             draw_quorums(&mut setup, &self.base, &mut stream(seed, "quorums"));
         }
         let cluster = setup.as_asked();
-        let promise = systems::promised(&setup.system, &cluster);
+        let promise = systems::promise_for(&setup.system, &cluster);
         // A planted bug names its workload together with its settings.
         let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);
-        let judges = |name: &str| perjury_workloads::judges(name, promise) && can_pass(name);
+        let judges = |name: &str| perjury_workloads::can_judge(name, promise) && can_pass(name);
         if !judges(&setup.workload.name)
             && let Some(fit) = drawing.workloads.iter().find(|name| judges(name))
         {
@@ -249,19 +249,19 @@ impl Swarm {
             planning.duration_ms = Some(pick(rng, &[100, 150, 300]));
         }
         let claimed =
-            registry::system(&setup.system).and_then(|system| (system.drift_limit_ppm)(&setup.settings));
+            registry::find_system(&setup.system).and_then(|system| (system.drift_limit_ppm)(&setup.settings));
         if let Some(limit) = claimed {
             planning.drift_limit_ppm = limit;
-            if self.draws.weather && percent(rng, 60) {
+            if self.draws.weather && chance_percent(rng, 60) {
                 setup.weather.drift_ppm = planning.drift_limit_ppm;
             }
         }
         setup.weather.drift_ppm = setup.weather.drift_ppm.min(planning.drift_limit_ppm);
         if setup.members.is_some_and(|members| members < setup.options.nodes) {
-            planning.can.remove(kinds::MEMBERSHIP);
+            planning.supported_kinds.remove(kinds::MEMBERSHIP);
         }
-        for kind in registry::system(&setup.system).map_or(&[][..], |system| system.cannot) {
-            planning.can.remove(kind);
+        for kind in registry::find_system(&setup.system).map_or(&[][..], |system| system.unsupported_faults) {
+            planning.supported_kinds.remove(kind);
         }
         let draw = |nemesis: &Nemesis| plan(nemesis, &planning, &mut stream(seed, "nemesis"));
         let hinted = hint.map(|hint| hint.nemesis.parse().and_then(|nemesis| draw(&nemesis)));
@@ -270,10 +270,10 @@ impl Swarm {
             // So few nodes cannot have what the hint asks for.
             Some(Err(_)) | None => draw(&nemesis).map_err(|error| ConfigError(error.to_string()))?,
         };
-        setup.quorum_trial |= self.draws.trial && percent(rng, 50);
+        setup.quorum_trial |= self.draws.trial && chance_percent(rng, 50);
         if self.draws.triggers {
             let drawn = draw_triggers(&setup, &drawing, hint.map(|hint| hint.moment.as_str()), rng);
-            if drawn.len() > 8 && percent(rng, 40) {
+            if drawn.len() > 8 && chance_percent(rng, 40) {
                 setup.plan = Plan::default();
             }
             setup.triggers.extend(drawn);
@@ -286,7 +286,7 @@ impl Swarm {
             slowness,
             ..
         } = self.draws;
-        let may_slow = systems::adapt(&mut setup, self.draws);
+        let may_slow = systems::adapt_setup(&mut setup, self.draws);
         if may_slow && workload && pace && settings && weather && slowness {
             let times = slowness::draw(&mut stream(seed, "slowness"));
             let mut slow = setup.clone();
@@ -302,20 +302,22 @@ impl Swarm {
 
 fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
     // Several systems may be of one type, and serve different ones of its workloads.
-    let served = registry::system(&setup.system).map_or(workloads, |system| system.workloads);
+    let served = registry::find_system(&setup.system).map_or(workloads, |system| system.workloads);
     let served: Vec<&str> = workloads
         .iter()
         .copied()
         .filter(|name| served.contains(name))
         .collect();
-    setup.workload = Work::named(pick(rng, &served));
-    if percent(rng, 60) {
+    setup.workload = WorkloadSpec::named(pick(rng, &served));
+    if chance_percent(rng, 60) {
         setup.workload.keys = Some(pick(rng, &[1, 1, 2, 3, 5]));
     }
     setup.options.concurrency = pick(rng, &[3, 5, 8, 10, 15]);
     setup.options.rate = pick(rng, &[30.0, 60.0, 100.0, 200.0, 400.0]);
     // To tolerate traitors all nodes talk to all, so an operation takes n times as many messages.
-    if registry::system(&setup.system).is_some_and(|system| (system.bears)(setup.options.nodes) > 0) {
+    if registry::find_system(&setup.system)
+        .is_some_and(|system| (system.max_traitors)(setup.options.nodes) > 0)
+    {
         setup.options.rate /= f64::from(setup.options.nodes);
     }
     setup.options.request_timeout_ms = pick(rng, &[250, 500, 1_000]);
@@ -323,13 +325,13 @@ fn draw_workload(setup: &mut Setup, workloads: &[&str], rng: &mut ChaCha8Rng) {
 
 /// Now and then transactions take the place of what was drawn, where the system has them.
 fn draw_transactions(setup: &mut Setup, rng: &mut ChaCha8Rng) {
-    let served = registry::system(&setup.system).map_or(&[][..], |system| system.workloads);
+    let served = registry::find_system(&setup.system).map_or(&[][..], |system| system.workloads);
     let served: Vec<&str> = served
         .iter()
         .copied()
         .filter(|name| TRANSACTIONS.contains(name))
         .collect();
-    if !served.is_empty() && percent(rng, 15) {
+    if !served.is_empty() && chance_percent(rng, 15) {
         setup.workload.name = pick(rng, &served).to_owned();
         setup.workload.txn_length = pick(rng, &[None, None, Some(2), Some(8)]);
         setup.workload.reads = pick(rng, &[None, None, Some(20), Some(80)]);
@@ -338,10 +340,10 @@ fn draw_transactions(setup: &mut Setup, rng: &mut ChaCha8Rng) {
 
 /// Logs that keep next to nothing: what comes late finds that everything around it is gone.
 fn draw_small_logs(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
-    if !percent(rng, 20) {
+    if !chance_percent(rng, 20) {
         return;
     }
-    let known = registry::system(&setup.system).map_or(&[][..], |system| system.settings);
+    let known = registry::find_system(&setup.system).map_or(&[][..], |system| system.settings);
     for (name, value) in [("snapshot-every", "5"), ("snapshot-keep", "0")] {
         if known.iter().any(|setting| setting.name == name) && !base.settings.contains_key(name) {
             setup.settings.insert(name.to_owned(), value.to_owned());
@@ -359,7 +361,7 @@ fn draw_quorums(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
     let (Some(n), Some(w), Some(r)) = (number("n"), number("w"), number("r")) else {
         return;
     };
-    if given || w + r <= n || !percent(rng, 25) {
+    if given || w + r <= n || !chance_percent(rng, 25) {
         return;
     }
     setup.quorums = Some((w, r));
@@ -370,13 +372,13 @@ fn draw_quorums(setup: &mut Setup, base: &Setup, rng: &mut ChaCha8Rng) {
 
 /// Whether nodes answer whatever they are told, late copies too: those that bring services to one outcome.
 fn answers_everything(system: &str) -> bool {
-    registry::system(system)
+    registry::find_system(system)
         .is_some_and(|system| system.workloads.contains(&"commit") || system.workloads.contains(&"orders"))
 }
 
 /// Copies of packets that come back seconds later, more often if packets are what matters.
 fn draw_echoes(weather: &mut Weather, packets: bool, rng: &mut ChaCha8Rng) {
-    if percent(rng, if packets { 75 } else { 25 }) {
+    if chance_percent(rng, if packets { 75 } else { 25 }) {
         weather.echo_ppm = pick(rng, &[20_000, 200_000, 500_000]);
         weather.echo_ms = pick(rng, &[500, 2_000, 5_000]);
     }
@@ -384,46 +386,46 @@ fn draw_echoes(weather: &mut Weather, packets: bool, rng: &mut ChaCha8Rng) {
 
 fn draw_weather(rng: &mut ChaCha8Rng) -> Weather {
     let mut weather = Weather::FAIR;
-    if percent(rng, 50) {
+    if chance_percent(rng, 50) {
         weather.latency_us = pick(rng, &[50, 200, 1_000, 4_000]);
         weather.jitter_us = pick(rng, &[50, 500, 3_000, 10_000]);
         weather.spread = pick(rng, &[1, 2, 5]);
     }
-    if percent(rng, 20) {
+    if chance_percent(rng, 20) {
         weather.heavy_percent = pick(rng, &[20, 50, 100]);
     }
-    weather.connections = percent(rng, 20);
-    if percent(rng, 30) {
+    weather.connections = chance_percent(rng, 20);
+    if chance_percent(rng, 30) {
         weather.loss_ppm = pick(rng, &[1_000, 10_000, 50_000]);
     }
-    if percent(rng, 30) {
+    if chance_percent(rng, 30) {
         weather.duplicate_ppm = pick(rng, &[1_000, 20_000, 100_000]);
     }
-    if percent(rng, 40) {
+    if chance_percent(rng, 40) {
         weather.reorder_ppm = pick(rng, &[10_000, 50_000, 200_000]);
         weather.reorder_ms = pick(rng, &[5, 30, 200]);
     }
-    if percent(rng, 30) {
+    if chance_percent(rng, 30) {
         weather.clog_every_ms = pick(rng, &[200, 800, 2_000]);
         weather.clog_ms = pick(rng, &[50, 300, 1_000]);
     }
-    if percent(rng, 50) {
+    if chance_percent(rng, 50) {
         weather.fsync_us = pick(rng, &[20, 200, 2_000]);
         weather.fsync_jitter_us = pick(rng, &[50, 1_000, 5_000]);
     }
-    if percent(rng, 25) {
+    if chance_percent(rng, 25) {
         weather.stall_ppm = pick(rng, &[1_000, 20_000]);
         weather.stall_ms = pick(rng, &[50, 300]);
     }
-    if percent(rng, 40) {
+    if chance_percent(rng, 40) {
         // As much as the system bears, at most.
         weather.drift_ppm = pick(rng, &[500, 10_000, u32::MAX, u32::MAX]);
         weather.offset_ms = pick(rng, &[0, 1_000]);
     }
-    if percent(rng, 25) {
+    if chance_percent(rng, 25) {
         weather.transfer_every_ms = pick(rng, &[100, 300, 1_000]);
     }
-    if percent(rng, 20) {
+    if chance_percent(rng, 20) {
         weather.client_loss_ppm = pick(rng, &[1_000, 20_000]);
     }
     weather.boot_ms = pick(rng, &[1, 20, 20, 200]);

@@ -7,7 +7,7 @@ use perjury_systems::replica::ConfigError;
 use rand_chacha::ChaCha8Rng;
 
 use crate::setup::Setup;
-use crate::world::{Weather, below, exponential, happens, heavy_tailed, usual_delay};
+use crate::world::{Weather, chance_ppm, draw_below, draw_exponential, heavy_tailed, usual_delay};
 
 const MICROSECOND: u64 = 1_000;
 
@@ -31,8 +31,8 @@ pub fn predicted_visibility(
     };
     let mut needed: Vec<u64> = (0..trials)
         .map(|_| {
-            let replicas = trial.replicas();
-            visible_after_ns(settings.w, settings.r, &replicas).saturating_sub(trial.clients())
+            let replicas = trial.replica_delays();
+            visible_after_ns(settings.w, settings.r, &replicas).saturating_sub(trial.client_delay())
         })
         .collect();
     needed.sort_unstable();
@@ -55,25 +55,25 @@ struct Trial {
 
 impl Trial {
     /// The delays at each replica: any node coordinates.
-    fn replicas(&mut self) -> Vec<Delays> {
-        let [writer, reader] = [(); 2].map(|()| below(&mut self.rng, self.nodes) as usize);
+    fn replica_delays(&mut self) -> Vec<Delays> {
+        let [writer, reader] = [(); 2].map(|()| draw_below(&mut self.rng, self.nodes) as usize);
         (0..self.replicas)
             .map(|replica| Delays {
-                write: self.way(replica == writer),
-                acknowledge: self.fsync() + self.way(replica == writer),
-                read: self.way(replica == reader),
-                respond: self.way(replica == reader),
+                write: self.link_delay(replica == writer),
+                acknowledge: self.fsync() + self.link_delay(replica == writer),
+                read: self.link_delay(replica == reader),
+                respond: self.link_delay(replica == reader),
             })
             .collect()
     }
 
     /// From one node to another; what is lost is sent again.
-    fn way(&mut self, itself: bool) -> u64 {
+    fn link_delay(&mut self, itself: bool) -> u64 {
         if itself {
             return 0;
         }
         let mut takes = usual_delay(&self.weather, &mut self.rng);
-        while happens(&mut self.rng, self.weather.loss_ppm) {
+        while chance_ppm(&mut self.rng, self.weather.loss_ppm) {
             takes += self.retry;
         }
         takes
@@ -89,10 +89,10 @@ impl Trial {
     }
 
     /// From the coordinator's last word on the write to its client, and from the reading client to its coordinator.
-    fn clients(&mut self) -> u64 {
+    fn client_delay(&mut self) -> u64 {
         let ways = [(); 2].map(|()| {
             let rng = &mut self.rng;
-            self.weather.client_latency(|mean| exponential(rng, mean))
+            self.weather.client_latency(|mean| draw_exponential(rng, mean))
         });
         ways.iter().sum()
     }

@@ -18,7 +18,10 @@ fn is_reported(bug: &str, settings: &[&str], report: &[&str]) -> bool {
         swarm.base.settings.insert(name.to_owned(), value.to_owned());
     }
     (1..=1_000).any(|seed| {
-        let outcome = run(&swarm.setup(seed).expect("it is drawn"), &RunOptions::default());
+        let outcome = run(
+            &swarm.draw_setup(seed).expect("it is drawn"),
+            &RunOptions::default(),
+        );
         let violations = outcome.expect("it can be run").violations;
         let mut sentences = violations.iter().map(ToString::to_string);
         sentences.any(|sentence| report.iter().all(|words| sentence.contains(words)))

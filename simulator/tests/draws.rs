@@ -19,7 +19,7 @@ fn every_setting_of_a_system_is_drawn_and_takes_several_values() {
         swarm.draws.slowness = false;
         let mut drawn = BTreeSet::new();
         for seed in 1..=400 {
-            let setup = swarm.setup(seed).expect("a bundled system");
+            let setup = swarm.draw_setup(seed).expect("a bundled system");
             drawn.extend(setup.settings);
         }
         for setting in system.settings {
@@ -42,7 +42,9 @@ fn clusters_are_large_enough_for_the_faults_that_were_asked_for() {
     let mut swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
     swarm.nemesis = "kill,membership".to_owned();
     for seed in 1..=100 {
-        let setup = swarm.setup(seed).expect("its nodes are drawn so that it can be");
+        let setup = swarm
+            .draw_setup(seed)
+            .expect("its nodes are drawn so that it can be");
         assert!(setup.options.nodes >= 4, "{seed}");
     }
 }

@@ -1,8 +1,10 @@
 //! Walking everything that can happen to a tiny Raft cluster.
 
-use perjury_simulator::explore::{Bounds, Disk, Doing, Exploration, Limits, Walked, explore};
+use perjury_simulator::explore::{
+    Bounds, ClientOperation, Disk, Exploration, ExploreResult, Limits, explore,
+};
 
-fn bounds(nodes: u16, elections: u8, operations: &[Doing]) -> Bounds {
+fn bounds(nodes: u16, elections: u8, operations: &[ClientOperation]) -> Bounds {
     Bounds {
         nodes,
         elections,
@@ -20,7 +22,7 @@ fn with_a_crash(bounds: Bounds) -> Bounds {
 }
 
 #[track_caller]
-fn walk(exploration: &Exploration) -> Walked {
+fn walk(exploration: &Exploration) -> ExploreResult {
     explore(exploration, &mut |_| true).expect("it can be explored")
 }
 
@@ -47,10 +49,10 @@ fn found(mutant: &str, bounds: Bounds, property: &str, steps: usize) {
 #[test]
 fn with_and_without_symmetry_the_same_states_are_seen() {
     let cases = [
-        bounds(2, 1, &[Doing::Write, Doing::Read]),
+        bounds(2, 1, &[ClientOperation::Write, ClientOperation::Read]),
         bounds(2, 2, &[]),
         bounds(3, 1, &[]),
-        with_a_crash(bounds(2, 1, &[Doing::Write])),
+        with_a_crash(bounds(2, 1, &[ClientOperation::Write])),
         Bounds {
             duplicates: 1,
             heartbeats: 1,
@@ -76,7 +78,7 @@ fn with_and_without_symmetry_the_same_states_are_seen() {
 #[test]
 fn what_is_remembered_is_what_would_be_computed_again() {
     for bounds in [
-        bounds(2, 1, &[Doing::Write]),
+        bounds(2, 1, &[ClientOperation::Write]),
         with_a_crash(bounds(2, 1, &[])),
         bounds(3, 1, &[]),
     ] {
@@ -85,7 +87,7 @@ fn what_is_remembered_is_what_would_be_computed_again() {
         let remembered = walk(&exploration);
         exploration.memo = false;
         let computed = walk(&exploration);
-        let told = |walked: &Walked| {
+        let told = |walked: &ExploreResult| {
             (
                 walked.seen.states,
                 walked.seen.steps,
@@ -113,7 +115,10 @@ fn planted_bugs_are_found_with_the_fewest_steps() {
 
 #[test]
 fn what_clients_can_see_is_found_in_their_history_alone() {
-    let mut exploration = Exploration::new("raft", bounds(2, 1, &[Doing::Write, Doing::Read]));
+    let mut exploration = Exploration::new(
+        "raft",
+        bounds(2, 1, &[ClientOperation::Write, ClientOperation::Read]),
+    );
     exploration.black_box = true;
     assert!(walk(&exploration).exhausted);
     exploration.mutant = Some("read-local-at-any-node".to_owned());
@@ -152,7 +157,7 @@ fn a_path_is_told_from_the_first_step_to_the_one_that_breaks_something() {
 
 #[test]
 fn a_walk_stops_at_its_limits_and_when_it_is_told_to() {
-    let mut exploration = Exploration::new("raft", bounds(3, 2, &[Doing::Write]));
+    let mut exploration = Exploration::new("raft", bounds(3, 2, &[ClientOperation::Write]));
     exploration.limits = Limits {
         states: 5_000,
         ..Limits::default()

@@ -2,11 +2,11 @@
 
 use perjury_runner::Options;
 use perjury_simulator::{
-    Campaign, Case, Comparison, Effort, Estimate, Expected, Found, Setup, Swarm, hunt, likelihood, run,
-    shrink, story,
+    Campaign, Case, Comparison, Effort, Estimate, ExpectedOutcome, FailedRun, Setup, Swarm, hunt, likelihood,
+    run, shrink, story,
 };
 
-fn found(mutant: &str) -> Found {
+fn found(mutant: &str) -> FailedRun {
     let mutants = perjury_systems::raft::MUTANTS;
     let info = mutants
         .iter()
@@ -24,7 +24,7 @@ fn found(mutant: &str) -> Found {
     tally.found.into_iter().next().expect("it is found")
 }
 
-fn case_of(found: &Found) -> Case {
+fn case_of(found: &FailedRun) -> Case {
     let mut case = Case {
         version: "1".to_owned(),
         invariants: true,
@@ -32,12 +32,12 @@ fn case_of(found: &Found) -> Case {
         expected: None,
         story: Vec::new(),
     };
-    let outcome = run(&case.setup, &case.wanted()).expect("it can be run");
+    let outcome = run(&case.setup, &case.run_options()).expect("it can be run");
     assert_eq!(
         outcome.hash, found.hash,
         "a run does not depend on what is wanted of it"
     );
-    case.expected = Some(Expected::of(&outcome));
+    case.expected = Some(ExpectedOutcome::of(&outcome));
     case
 }
 
@@ -47,10 +47,10 @@ fn a_failure_that_was_sent_as_a_file_is_the_same_bit_for_bit_and_another_run_dif
     let file = serde_json::to_string(&case).expect("JSON");
     let mut read: Case = serde_json::from_str(&file).expect("the same");
     assert_eq!(read, case);
-    let outcome = run(&read.setup, &read.wanted()).expect("it can be run");
+    let outcome = run(&read.setup, &read.run_options()).expect("it can be run");
     assert_eq!(read.compare(&outcome), Ok(Comparison::Identical));
     read.setup.noise = Some(read.setup.noise() + 1);
-    let other = run(&read.setup, &read.wanted()).expect("it can be run");
+    let other = run(&read.setup, &read.run_options()).expect("it can be run");
     let Ok(Comparison::Different {
         event: Some(event),
         now,

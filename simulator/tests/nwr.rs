@@ -6,7 +6,7 @@ use campaigns::campaign;
 use perjury_checker::quorum::{Visibility, staleness};
 use perjury_checker::{Function, History, Operation, Outcome};
 use perjury_runner::Options;
-use perjury_simulator::{RunOptions, Setup, Weather, Work, all_marks, predicted_visibility, run};
+use perjury_simulator::{RunOptions, Setup, Weather, WorkloadSpec, all_marks, predicted_visibility, run};
 use perjury_systems::nwr::MUTANTS;
 
 #[test]
@@ -24,12 +24,12 @@ fn where_nobody_leads_no_run_is_to_reach_two_leaders() {
 fn removals_that_are_forgotten_as_soon_as_may_be_do_not_come_back() {
     let mut deletes = campaign("nwr", 40);
     let swarm = &mut deletes.swarm;
-    swarm.base.workload = Work::named("delete");
+    swarm.base.workload = WorkloadSpec::named("delete");
     swarm.draws.workload = false;
     let grace = ("gc-grace-ms".to_owned(), "20".to_owned());
     swarm.base.settings.extend([grace]);
     let tally = campaigns::never_accused(deletes, 4);
-    let left = tally.unreached(["forgotten", "doubted", "asked-anew"]);
+    let left = tally.unreached_marks(["forgotten", "doubted", "asked-anew"]);
     assert!(left.is_empty(), "{left:?}");
 }
 
@@ -142,7 +142,7 @@ fn sets_are_drawn_only_with_settings_that_keep_them() {
     ] {
         let mut swarm = campaign("nwr", 1).swarm;
         swarm.base.settings.insert(name.to_owned(), value.to_owned());
-        let mut setups = (0..50).filter_map(|seed| swarm.setup(seed).ok());
+        let mut setups = (0..50).filter_map(|seed| swarm.draw_setup(seed).ok());
         assert_eq!(
             setups.any(|setup| setup.workload.name == "set"),
             drawn,

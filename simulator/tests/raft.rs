@@ -37,9 +37,9 @@ fn correct_raft_is_never_accused_in_a_swarm() {
         "HandedOver",
     ];
     assert!(
-        tally.unreached(wanted).is_empty(),
+        tally.unreached_marks(wanted).is_empty(),
         "never reached: {:?}",
-        tally.unreached(wanted)
+        tally.unreached_marks(wanted)
     );
 }
 
@@ -48,7 +48,7 @@ fn correct_raft_is_never_accused_over_connections() {
     let swarm = campaign("raft", 1).swarm;
     let (mut lost, mut told) = (0, 0);
     for seed in 500..512 {
-        let mut setup = swarm.setup(seed).expect("drawn");
+        let mut setup = swarm.draw_setup(seed).expect("drawn");
         setup.weather.connections = true;
         setup.weather.loss_ppm = 2_000;
         let wanted = RunOptions {
@@ -185,7 +185,7 @@ fn a_swarm_run_is_the_same_every_time() {
 fn drawing_less_leaves_the_rest_as_it_was() {
     let mut swarm = campaign("raft", 1).swarm;
     swarm.draws = Draws::NONE;
-    let setup = swarm.setup(7).expect("drawn");
+    let setup = swarm.draw_setup(7).expect("drawn");
     assert_eq!(setup.options.nodes, 5);
     assert_eq!(
         (setup.settings, setup.weather),
@@ -267,7 +267,7 @@ fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
 #[test]
 fn what_a_hunt_comes_to_does_not_depend_on_the_number_of_threads() {
     let mutant =
-        perjury_systems::registry::mutant("raft/log-check-index-before-term").expect("it is planted");
+        perjury_systems::registry::find_mutant("raft/log-check-index-before-term").expect("it is planted");
     for keep_going in [false, true] {
         let mut campaign = campaign("raft", 40);
         campaign.swarm = Swarm::for_mutant(campaign.swarm.base, mutant);
@@ -285,9 +285,9 @@ fn a_campaign_says_which_marks_it_did_not_reach() {
     let tally = hunt(&campaign("raft", 60));
     let all: Vec<&str> = all_marks("raft").map(|mark| mark.name).collect();
     assert!(
-        tally.unreached(all.iter().copied()).len() <= 3,
+        tally.unreached_marks(all.iter().copied()).len() <= 3,
         "{:?}",
-        tally.unreached(all)
+        tally.unreached_marks(all)
     );
-    assert_eq!(tally.unreached(["no-such-place"]).len(), 1);
+    assert_eq!(tally.unreached_marks(["no-such-place"]).len(), 1);
 }

@@ -29,7 +29,7 @@ impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
 
 /// Judges one node's traces after the other's: how they interleave must not matter.
 fn judge_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), Breach> {
-    let setup = swarm.setup(seed).expect("drawn");
+    let setup = swarm.draw_setup(seed).expect("drawn");
     let files = TraceFiles(Rc::default());
     run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
         .expect("it can be run");

@@ -5,7 +5,7 @@ mod campaigns;
 
 use campaigns::{campaign, hunt};
 use perjury_runner::Options;
-use perjury_simulator::{Effort, RunOptions, Setup, Swarm, Work, run, shrink};
+use perjury_simulator::{Effort, RunOptions, Setup, Swarm, WorkloadSpec, run, shrink};
 use perjury_systems::registry;
 
 const WORKLOADS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
@@ -31,7 +31,7 @@ fn transactions_of_correct_systems_are_never_accused() {
             let mut campaign = campaign(system, 10);
             campaign.keep_going = true;
             campaign.invariants = false;
-            campaign.swarm.base.workload = Work::named(workload);
+            campaign.swarm.base.workload = WorkloadSpec::named(workload);
             campaign.swarm.draws.workload = false;
             let tally = hunt(&campaign);
             let found: Vec<_> = tally
@@ -54,7 +54,7 @@ fn transactions_of_correct_systems_are_never_accused() {
 fn mistakes_about_transactions_are_convicted_by_the_history_alone() {
     let mut unfound = Vec::new();
     for name in MISTAKES {
-        let info = registry::mutant(name).expect("it is planted");
+        let info = registry::find_mutant(name).expect("it is planted");
         let (system, _) = name.split_once('/').expect("a system before it");
         let mut campaign = campaign(system, 12);
         campaign.keep_going = true;

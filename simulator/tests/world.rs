@@ -2,7 +2,9 @@
 
 mod toy;
 
-use perjury_nemesis::{Crash, Fault, Node, Options as Planning, Plan, Step, StepKind, Target, plan, stream};
+use perjury_nemesis::{
+    Crash, Fault, Node, Options as Planning, Plan, PlanStep, StepKind, Target, plan, stream,
+};
 use perjury_runner::{Failure, Options};
 use perjury_simulator::determinism::compare_as;
 use perjury_simulator::{Outcome, RunOptions, Setup, Strike, Trigger, TriggerOn, Violation, run_as};
@@ -21,7 +23,7 @@ fn setup(seed: u64) -> Setup {
 fn with_nemesis(name: &str, seed: u64) -> Setup {
     let mut setup = setup(seed);
     let mut planning = Planning::new(3, setup.options.time_limit_ms);
-    planning.can.remove("membership");
+    planning.supported_kinds.remove("membership");
     let nemesis = name.parse().expect("a nemesis");
     setup.plan = plan(&nemesis, &planning, &mut stream(seed, "nemesis")).expect("a plan");
     setup
@@ -170,7 +172,7 @@ fn a_cluster_that_never_serves_again_is_found_out() {
     setup.mutant = Some("mute-after-restart".into());
     setup.options.recovery_limit_ms = 2_000;
     setup.plan = Plan {
-        steps: vec![Step {
+        steps: vec![PlanStep {
             at_ms: 1_000,
             id: 1,
             what: StepKind::Inject(Fault::Kill {

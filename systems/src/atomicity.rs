@@ -49,7 +49,7 @@ impl Aside {
     }
 
     /// Applies a transaction with a mistake.
-    pub(crate) fn transact(
+    pub(crate) fn apply_transaction(
         &mut self,
         store: &mut Store,
         position: u64,
@@ -111,7 +111,7 @@ impl Aside {
             }
             part => part.clone(),
         });
-        let reply = store.transact(position, &done.collect::<Vec<_>>(), place)?;
+        let reply = store.apply_transaction(position, &done.collect::<Vec<_>>(), place)?;
         let mut values = vec![Value::Nil; parts.len()];
         if let Value::List(results) = &reply.value {
             let results = now.iter().zip(results.iter());

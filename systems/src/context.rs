@@ -19,7 +19,7 @@ pub enum Output<R: Replica> {
     Write {
         lsn: Lsn,
         /// A record or a snapshot.
-        what: Written<R>,
+        what: LogWrite<R>,
     },
     /// Records below this position may be deleted.
     Release(Lsn),
@@ -33,7 +33,7 @@ pub enum Output<R: Replica> {
 
 /// What a log holds.
 #[derive(Clone, Debug)]
-pub enum Written<R: Replica> {
+pub enum LogWrite<R: Replica> {
     /// A record.
     Record(R::Record),
     /// A snapshot in the replica's encoding.
@@ -87,16 +87,16 @@ impl<R: Replica> Context<R> {
 
     /// Writes a record at the end of the log and returns its position.
     pub fn append(&mut self, record: R::Record) -> Lsn {
-        self.write(Written::Record(record))
+        self.write(LogWrite::Record(record))
     }
 
     /// Writes a snapshot in the replica's own encoding and returns its position; once durable it replaces the one
     /// before.
     pub fn snapshot(&mut self, bytes: Vec<u8>) -> Lsn {
-        self.write(Written::Snapshot(bytes))
+        self.write(LogWrite::Snapshot(bytes))
     }
 
-    fn write(&mut self, what: Written<R>) -> Lsn {
+    fn write(&mut self, what: LogWrite<R>) -> Lsn {
         self.written.0 += 1;
         let lsn = self.written;
         self.out.push(Output::Write { lsn, what });
@@ -105,12 +105,12 @@ impl<R: Replica> Context<R> {
 
     /// Lets go of the records below `before` once `after` is durable.
     pub fn release(&mut self, before: Lsn, after: Lsn) {
-        self.once(after, Output::Release(before));
+        self.emit_when_durable(after, Output::Release(before));
     }
 
     /// Sends a message that may leave once everything written so far is durable.
     pub fn send(&mut self, to: NodeId, message: R::Message) {
-        self.once(self.written, Output::Send { to, message });
+        self.emit_when_durable(self.written, Output::Send { to, message });
     }
 
     /// Sends a message that depends on nothing durable.
@@ -120,7 +120,7 @@ impl<R: Replica> Context<R> {
 
     /// Answers a client once everything written so far is durable.
     pub fn reply(&mut self, id: RequestId, response: Response) {
-        self.once(self.written, Output::Reply { id, response });
+        self.emit_when_durable(self.written, Output::Reply { id, response });
     }
 
     /// Answers a client with what depends on nothing durable.
@@ -164,7 +164,7 @@ impl<R: Replica> Context<R> {
     }
 
     /// Does it once `after` is durable.
-    fn once(&mut self, after: Lsn, output: Output<R>) {
+    fn emit_when_durable(&mut self, after: Lsn, output: Output<R>) {
         if after <= self.durable {
             self.out.push(output);
         } else {
@@ -175,7 +175,7 @@ impl<R: Replica> Context<R> {
     }
 
     /// Everything up to `lsn` is durable: what waited for it may be done. Says whether that is news.
-    pub(crate) fn synced(&mut self, lsn: Lsn) -> bool {
+    pub(crate) fn on_synced(&mut self, lsn: Lsn) -> bool {
         if lsn <= self.durable {
             return false;
         }

@@ -43,7 +43,7 @@ impl<R: Replica> Driver<R> {
         let replica = R::recover(cluster, me, durable, &mut context);
         std::mem::swap(&mut context.out, out);
         if let Some(liar) = &mut liar {
-            liar.rewrite(out, before);
+            liar.rewrite_outputs(out, before);
         }
         Driver {
             replica,
@@ -81,17 +81,17 @@ impl<R: Replica> Driver<R> {
     }
 
     /// How many sends and replies wait for the disk.
-    pub fn gated(&self) -> usize {
+    pub fn count_gated(&self) -> usize {
         self.context.gated().len()
     }
 
     /// What waits for the disk, each with the position that it waits for, in order.
-    pub fn waiting(&self) -> impl Iterator<Item = &(Lsn, Output<R>)> {
+    pub fn gated_outputs(&self) -> impl Iterator<Item = &(Lsn, Output<R>)> {
         self.context.gated().iter()
     }
 
     /// The timers that run, in no particular order.
-    pub fn armed(&self) -> impl Iterator<Item = R::Timer> {
+    pub fn armed_timers(&self) -> impl Iterator<Item = R::Timer> {
         self.context.timers().iter().map(|(timer, _)| *timer)
     }
 
@@ -115,16 +115,16 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Tells the replica that its connection with another node broke, and that there is a new one.
-    pub fn disconnected(&mut self, peer: NodeId, clocks: Clocks, out: &mut Vec<Output<R>>) {
+    pub fn on_disconnected(&mut self, peer: NodeId, clocks: Clocks, out: &mut Vec<Output<R>>) {
         self.with_context(clocks, out, |replica, context| {
             replica.disconnected(peer, context)
         });
     }
 
     /// Everything up to `lsn` is on disk: what waited for it leaves, then the replica is told.
-    pub fn durable(&mut self, lsn: Lsn, clocks: Clocks, out: &mut Vec<Output<R>>) {
+    pub fn on_durable(&mut self, lsn: Lsn, clocks: Clocks, out: &mut Vec<Output<R>>) {
         self.with_context(clocks, out, |replica, context| {
-            if context.synced(lsn) {
+            if context.on_synced(lsn) {
                 replica.step(Event::Durable(lsn), context);
             }
         });
@@ -141,7 +141,7 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Lets every timer that has run out by `now` go off, earliest first.
-    pub fn fire(&mut self, clocks: Clocks, out: &mut Vec<Output<R>>) {
+    pub fn fire_due_timers(&mut self, clocks: Clocks, out: &mut Vec<Output<R>>) {
         while let Some((_, timer)) = self
             .context
             .timers()
@@ -157,7 +157,7 @@ impl<R: Replica> Driver<R> {
 
     /// Lets one timer go off, if it runs, whenever it is due: for an explorer, in whose world time stands still.
     pub fn fire_one(&mut self, timer: R::Timer, clocks: Clocks, out: &mut Vec<Output<R>>) {
-        if self.armed().any(|armed| armed == timer) {
+        if self.armed_timers().any(|armed| armed == timer) {
             self.context.disarm(timer);
             self.step(Event::Timer(timer), clocks, out);
         }
@@ -179,7 +179,7 @@ impl<R: Replica> Driver<R> {
         what(&mut self.replica, &mut self.context);
         std::mem::swap(&mut self.context.out, out);
         if let Some(liar) = &mut self.liar {
-            liar.rewrite(out, before);
+            liar.rewrite_outputs(out, before);
         }
     }
 }

@@ -10,34 +10,34 @@ use crate::digest::digest;
 
 /// A value with its hash. Encoded, it is the value alone.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Sealed<T> {
+pub struct Hashed<T> {
     digest: u64,
     value: T,
 }
 
-impl<T> Sealed<T> {
+impl<T> Hashed<T> {
     /// The value's hash.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 }
 
-impl<T: Hash> From<T> for Sealed<T> {
+impl<T: Hash> From<T> for Hashed<T> {
     fn from(value: T) -> Self {
-        Sealed {
+        Hashed {
             digest: digest(&value),
             value,
         }
     }
 }
 
-impl<T: fmt::Debug> fmt::Debug for Sealed<T> {
+impl<T: fmt::Debug> fmt::Debug for Hashed<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.value.fmt(f)
     }
 }
 
-impl<T> Deref for Sealed<T> {
+impl<T> Deref for Hashed<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -45,14 +45,14 @@ impl<T> Deref for Sealed<T> {
     }
 }
 
-impl<T: Serialize> Serialize for Sealed<T> {
+impl<T: Serialize> Serialize for Hashed<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.value.serialize(serializer)
     }
 }
 
-impl<'de, T: Deserialize<'de> + Hash> Deserialize<'de> for Sealed<T> {
+impl<'de, T: Deserialize<'de> + Hash> Deserialize<'de> for Hashed<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(deserializer).map(Sealed::from)
+        T::deserialize(deserializer).map(Hashed::from)
     }
 }

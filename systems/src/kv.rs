@@ -29,14 +29,14 @@ pub fn at_the_end(length: usize) -> usize {
 /// The key-value store. A deleted key keeps the version of its deletion, so that versions never fall.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    keys: BTreeMap<Arc<str>, Held>,
+    keys: BTreeMap<Arc<str>, StoredValue>,
     /// The sum of the keys' shares.
     hash: u64,
 }
 
 /// What is held under a key, with hashes of it that are brought up to date rather than computed anew.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Held {
+struct StoredValue {
     is: Versioned,
     /// A hash of the value.
     content: u64,
@@ -47,7 +47,7 @@ struct Held {
 /// How to take back a change of a key.
 enum Undo {
     /// Put this back, or nothing.
-    Put(Option<Held>),
+    Put(Option<StoredValue>),
     /// Take this element out of the list; version and hashes were these.
     Shorten {
         place: usize,
@@ -62,13 +62,13 @@ type Log = Vec<(Arc<str>, Undo)>;
 
 fn content_of(value: &Value) -> u64 {
     match value {
-        Value::List(elements) => elements.iter().fold(0, extended),
+        Value::List(elements) => elements.iter().fold(0, extend_hash),
         single => digest(single),
     }
 }
 
 /// The hash of a list that grew by an element.
-fn extended(content: u64, element: &Value) -> u64 {
+fn extend_hash(content: u64, element: &Value) -> u64 {
     scatter(
         content
             .rotate_left(1)
@@ -133,7 +133,7 @@ impl Store {
             Command::Read { key } => Ok(self.get(key)),
             Command::Write { key, value } => {
                 self.put(position, key, value.clone(), None);
-                Ok(written(position))
+                Ok(write_reply(position))
             }
             Command::Cas { key, expected, new } => {
                 let found = self.keys.get(key);
@@ -145,13 +145,13 @@ impl Store {
                     });
                 }
                 self.put(position, key, new.clone(), None);
-                Ok(written(position))
+                Ok(write_reply(position))
             }
             Command::Delete { key } => {
                 self.put(position, key, Value::Nil, None);
-                Ok(written(position))
+                Ok(write_reply(position))
             }
-            Command::Txn(parts) => self.transact(position, parts, place),
+            Command::Txn(parts) => self.apply_transaction(position, parts, place),
             Command::Reconfigure(_) | Command::Transfer { .. } => {
                 Err(invalid("it is not a command of the store"))
             }
@@ -159,7 +159,7 @@ impl Store {
     }
 
     /// Does all parts, or none.
-    pub(crate) fn transact(
+    pub(crate) fn apply_transaction(
         &mut self,
         position: u64,
         parts: &[MicroOp],
@@ -244,7 +244,7 @@ impl Store {
         let at_the_end = place == list.len();
         Arc::make_mut(list).insert(place, element.clone());
         held.content = if at_the_end {
-            extended(held.content, element)
+            extend_hash(held.content, element)
         } else {
             content_of(&held.is.value)
         };
@@ -259,7 +259,7 @@ impl Store {
         let content = content_of(&value);
         let share = share_of(key, content, version);
         let is = Versioned { value, version };
-        let held = Held { is, content, share };
+        let held = StoredValue { is, content, share };
         let old = match self.keys.get_mut(key) {
             Some(there) => Some(std::mem::replace(there, held)),
             None => self.keys.insert(key.clone(), held),
@@ -305,7 +305,7 @@ impl Store {
     }
 
     /// Every key after this one that was ever written, in order; all of them after none.
-    pub fn after(&self, key: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &Versioned)> {
+    pub fn keys_after(&self, key: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &Versioned)> {
         let from = key.map_or(Bound::Unbounded, Bound::Excluded);
         self.keys
             .range::<Arc<str>, _>((from, Bound::Unbounded))
@@ -328,7 +328,7 @@ impl FromIterator<(Arc<str>, Versioned)> for Store {
     }
 }
 
-fn written(version: u64) -> Reply {
+fn write_reply(version: u64) -> Reply {
     Reply {
         value: Value::Nil,
         version,

@@ -34,6 +34,6 @@ pub mod wal;
 pub mod zab;
 
 pub use api::{Command, Failure, MicroOp, Request, RequestOptions, Response, Value};
-pub use context::{Context, Output, Written};
+pub use context::{Context, LogWrite, Output};
 pub use driver::Driver;
 pub use replica::{Cluster, Durable, Event, Lsn, NodeId, Replica, RequestId, Role, Status};

@@ -13,7 +13,7 @@ use crate::api::{Command, Failure, Reply, Request, Session, Value};
 use crate::atomicity::{Aside, Atomicity};
 use crate::digest::scatter;
 use crate::kv::{Store, Versioned, at_the_end};
-use crate::sessions::{Admission, Known, Outcome, Sessions};
+use crate::sessions::{Admission, Outcome, SessionState, Sessions};
 
 /// Where a command stands in a system's order: a number that rises, and whatever else the system knows it by.
 pub trait Place: Copy + Default {
@@ -55,7 +55,7 @@ pub(crate) trait Conduct {
 }
 
 /// What applying a request did.
-pub(crate) struct Effected {
+pub(crate) struct ApplyResult {
     pub(crate) outcome: Result<Reply, Failure>,
     /// The session whose request took effect.
     pub(crate) effect: Option<Session>,
@@ -75,15 +75,15 @@ pub struct Machine<P = u64> {
 
 /// The state as snapshots hold it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stored {
+pub(crate) struct MachineSnapshot {
     keys: Vec<(Arc<str>, Versioned)>,
-    sessions: Vec<(u64, Known)>,
+    sessions: Vec<(u64, SessionState)>,
 }
 
-impl Stored {
+impl MachineSnapshot {
     /// The state that these keys and clients are.
-    pub(crate) fn of(keys: Vec<(Arc<str>, Versioned)>, sessions: Vec<(u64, Known)>) -> Self {
-        Stored { keys, sessions }
+    pub(crate) fn of(keys: Vec<(Arc<str>, Versioned)>, sessions: Vec<(u64, SessionState)>) -> Self {
+        MachineSnapshot { keys, sessions }
     }
 
     /// The machine that is in this state after `applied`.
@@ -100,10 +100,10 @@ impl Stored {
 
 impl<P: Place> Machine<P> {
     /// The state, to be put in a snapshot; it belongs there whole, and only a planted mistake leaves the sessions out.
-    pub(crate) fn stored(&self, with_sessions: bool) -> Stored {
+    pub(crate) fn to_snapshot(&self, with_sessions: bool) -> MachineSnapshot {
         let keys = self.store.iter();
         let sessions = self.sessions.iter().filter(|_| with_sessions);
-        Stored {
+        MachineSnapshot {
             keys: keys.map(|(key, value)| (key.clone(), value.clone())).collect(),
             sessions: sessions.map(|(client, known)| (*client, known.clone())).collect(),
         }
@@ -184,16 +184,16 @@ impl<P: Place> Machine<P> {
         capacity: usize,
         wall: Duration,
         conduct: &impl Conduct,
-    ) -> Effected {
+    ) -> ApplyResult {
         let idle = wall.saturating_sub(self.looked);
         if self.has_sessions() && conduct.expires_sessions(idle) {
             self.looked = wall;
-            self.sessions.expire(at.index());
+            self.sessions.expire_before(at.index());
         }
         self.applied = at;
         match request {
             Some(request) => self.execute(at.index(), request, capacity, conduct),
-            None => Effected {
+            None => ApplyResult {
                 outcome: Ok(Reply::default()),
                 effect: None,
             },
@@ -206,14 +206,14 @@ impl<P: Place> Machine<P> {
         request: &Request,
         capacity: usize,
         conduct: &impl Conduct,
-    ) -> Effected {
+    ) -> ApplyResult {
         let session = request.session;
         if let Some(session) = session
-            && conduct.was_applied(self.sessions.last(session.client), session.sequence)
-            && let Admission::Answered(outcome) = self.sessions.admit(session)
+            && conduct.was_applied(self.sessions.last_sequence(session.client), session.sequence)
+            && let Admission::Answered(outcome) = self.sessions.admit_request(session)
         {
             conduct.answers_duplicate();
-            return Effected {
+            return ApplyResult {
                 outcome,
                 effect: None,
             };
@@ -226,13 +226,13 @@ impl<P: Place> Machine<P> {
                 let left = aside.take_left();
                 let outcome = match command {
                     Command::Txn(parts) if parts.len() > 1 => {
-                        aside.transact(&mut self.store, index, parts, how, &mut place)
+                        aside.apply_transaction(&mut self.store, index, parts, how, &mut place)
                     }
                     command => self.store.apply(index, command, &mut place),
                 };
                 for part in left {
                     // Nobody hears of it if it fails.
-                    let _ = self.store.transact(index, &[part], &mut place);
+                    let _ = self.store.apply_transaction(index, &[part], &mut place);
                 }
                 self.aside = Some(aside);
                 outcome
@@ -241,7 +241,7 @@ impl<P: Place> Machine<P> {
         if let Some(session) = session {
             self.sessions.record(session, index, outcome.clone(), capacity);
         }
-        Effected {
+        ApplyResult {
             outcome,
             effect: session,
         }

@@ -23,7 +23,7 @@ impl<T: fmt::Debug> fmt::Debug for NodeMap<T> {
 
 impl<T> NodeMap<T> {
     /// Where a node is; otherwise where it would be.
-    fn place(&self, node: NodeId) -> Result<usize, usize> {
+    fn find_place(&self, node: NodeId) -> Result<usize, usize> {
         // Nodes are counted from 1, so with all of them there this is the place, and without one the place before.
         let usual = usize::from(node.0).wrapping_sub(1);
         for place in [usual, usual.wrapping_sub(1)] {
@@ -41,19 +41,19 @@ impl<T> NodeMap<T> {
 
     /// What is known of a node.
     pub fn get(&self, node: NodeId) -> Option<&T> {
-        let place = self.place(node).ok()?;
+        let place = self.find_place(node).ok()?;
         Some(&self.0[place].1)
     }
 
     /// The same, to be changed.
     pub fn get_mut(&mut self, node: NodeId) -> Option<&mut T> {
-        let place = self.place(node).ok()?;
+        let place = self.find_place(node).ok()?;
         Some(&mut self.0[place].1)
     }
 
     /// What is known of a node; `value` from now on, if nothing was.
     pub fn get_or_insert_with(&mut self, node: NodeId, value: impl FnOnce() -> T) -> &mut T {
-        let place = self.place(node).unwrap_or_else(|place| {
+        let place = self.find_place(node).unwrap_or_else(|place| {
             self.0.insert(place, (node, value()));
             place
         });
@@ -62,7 +62,7 @@ impl<T> NodeMap<T> {
 
     /// Sets what is known of a node; gives back what was.
     pub fn insert(&mut self, node: NodeId, value: T) -> Option<T> {
-        match self.place(node) {
+        match self.find_place(node) {
             Ok(place) => Some(std::mem::replace(&mut self.0[place].1, value)),
             Err(place) => {
                 self.0.insert(place, (node, value));
@@ -73,7 +73,7 @@ impl<T> NodeMap<T> {
 
     /// Forgets a node; gives back what was known of it.
     pub fn remove(&mut self, node: NodeId) -> Option<T> {
-        let place = self.place(node).ok()?;
+        let place = self.find_place(node).ok()?;
         Some(self.0.remove(place).1)
     }
 
@@ -83,7 +83,7 @@ impl<T> NodeMap<T> {
     }
 
     /// The first node after this one; the first of all for none.
-    pub fn after(&self, node: Option<NodeId>) -> Option<NodeId> {
+    pub fn next_after(&self, node: Option<NodeId>) -> Option<NodeId> {
         let mut nodes = self.0.iter().map(|(other, _)| *other);
         nodes.find(|other| node.is_none_or(|node| *other > node))
     }
@@ -148,10 +148,10 @@ mod tests {
                 _ => assert_eq!(map.get(node), tree.get(&node)),
             }
             let next = tree.range(NodeId(node.0 + 1)..).next().map(|(next, _)| *next);
-            assert_eq!(map.after(Some(node)), next);
+            assert_eq!(map.next_after(Some(node)), next);
             assert_eq!(map.len(), tree.len());
             assert!(map.iter().eq(tree.iter().map(|(node, value)| (*node, value))));
         }
-        assert_eq!(map.after(None), tree.keys().next().copied());
+        assert_eq!(map.next_after(None), tree.keys().next().copied());
     }
 }

@@ -20,11 +20,11 @@ pub struct System {
     /// The workloads that it serves, by their names; the first is the usual one.
     pub workloads: &'static [&'static str],
     /// The kinds of faults that it has no answer to, by their names, such as a change of members that it does not know.
-    pub cannot: &'static [&'static str],
+    pub unsupported_faults: &'static [&'static str],
     /// Every node serves clients, and none ever leads.
     pub leaderless: bool,
     /// How many of so many nodes may lie without harm.
-    pub bears: fn(u16) -> u16,
+    pub max_traitors: fn(u16) -> u16,
     /// By how much its nodes' clocks may drift from each other under these settings, in parts per million; none if
     /// nothing rests on clocks.
     pub drift_limit_ppm: fn(&BTreeMap<String, String>) -> Option<u32>,
@@ -41,7 +41,7 @@ pub struct System {
 impl System {
     /// The size of the smallest cluster that tolerates so many traitors, if any does.
     pub fn nodes_for_traitors(&self, traitors: u16) -> Option<u16> {
-        (1..=u16::from(u8::MAX)).find(|nodes| (self.bears)(*nodes) >= traitors)
+        (1..=u16::from(u8::MAX)).find(|nodes| (self.max_traitors)(*nodes) >= traitors)
     }
 }
 
@@ -82,9 +82,9 @@ const RAFT: System = System {
     about: "Raft: a linearizable key-value store with elections, snapshots, sessions, membership changes",
     promise: "linearizable",
     workloads: REPLICATED,
-    cannot: &[],
+    unsupported_faults: &[],
     leaderless: raft::Raft::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: raft::settings::drift_limit_ppm,
     milestones: &[
         "Recovered",
@@ -107,9 +107,9 @@ const BASIC_PAXOS: System = System {
             proposer, acceptor and learner",
     promise: "linearizable",
     workloads: &["once", "probe-once"],
-    cannot: &["membership"],
+    unsupported_faults: &["membership"],
     leaderless: paxos::BasicPaxos::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: |_| None,
     milestones: &[
         "Recovered",
@@ -131,9 +131,9 @@ const PAXOS: System = System {
             changes",
     promise: "linearizable",
     workloads: REPLICATED,
-    cannot: &[],
+    unsupported_faults: &[],
     leaderless: paxos::Paxos::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: paxos::multi::settings::drift_limit_ppm,
     milestones: &[
         "Recovered",
@@ -156,9 +156,9 @@ const ZAB: System = System {
             state; observers",
     promise: "linearizable; with reads=local sequentially consistent",
     workloads: REPLICATED,
-    cannot: &["membership", "wipe"],
+    unsupported_faults: &["membership", "wipe"],
     leaderless: zab::Zab::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: |_| None,
     milestones: &[
         "Recovered",
@@ -180,9 +180,9 @@ const NWR: System = System {
     about: "Quorum NWR: a store without a leader; W replicas store a write, R answer a read, any node coordinates",
     promise: "regular with W + R > N, linearizable with reads=abd, convergence otherwise",
     workloads: &["register", "set", "delete", "probe"],
-    cannot: &[],
+    unsupported_faults: &[],
     leaderless: nwr::Nwr::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: |_| None,
     milestones: &[
         "Recovered",
@@ -198,20 +198,20 @@ const NWR: System = System {
     marks: nwr::MARKS,
 };
 
-const TWO_PHASE: System = committing(
+const TWO_PHASE: System = commit_system(
     Scheme::TwoPhase,
     "two-phase commit: transactions over rows of several participants; presumed abort, cooperative termination; the first \
      node coordinates",
     "strictly serializable; blocks while the coordinator is away",
 );
 
-const THREE_PHASE: System = committing(
+const THREE_PHASE: System = commit_system(
     Scheme::ThreePhase,
     "three-phase commit: as 2pc, but whoever is left decides without the coordinator; with quorums, or as in the textbook",
     "strictly serializable; with quorum=off only without partitions",
 );
 
-const TCC: System = committing(
+const TCC: System = commit_system(
     Scheme::Tcc,
     "try, confirm, cancel: participants freeze what a transaction needs, then spend it or let it go; the first node \
      coordinates",
@@ -220,7 +220,7 @@ const TCC: System = committing(
 
 const SAGA: System = System {
     workloads: &["commit", "transfers", "probe-add"],
-    ..committing(
+    ..commit_system(
         Scheme::Saga,
         "sagas: steps that take effect at once, and compensations in reverse order; the first node orchestrates",
         "all or nothing in the end",
@@ -229,7 +229,7 @@ const SAGA: System = System {
 
 const OUTBOX: System = System {
     workloads: &["orders", "transfers", "probe"],
-    ..committing(
+    ..commit_system(
         Scheme::Outbox,
         "the local message table: a local transaction leaves an event behind, which a relay publishes and a broker, the first \
          node, delivers",
@@ -239,7 +239,7 @@ const OUTBOX: System = System {
 
 const MQ: System = System {
     workloads: &["orders", "transfers", "probe"],
-    ..committing(
+    ..commit_system(
         Scheme::Mq,
         "transactional messages: the broker, the first node, has the message before the local transaction decides whether it \
          counts, and asks if it hears no more",
@@ -248,15 +248,15 @@ const MQ: System = System {
 };
 
 /// A way in which a coordinator brings participants to one outcome.
-const fn committing(scheme: Scheme, about: &'static str, promise: &'static str) -> System {
+const fn commit_system(scheme: Scheme, about: &'static str, promise: &'static str) -> System {
     System {
         name: scheme.name(),
         about,
         promise,
         workloads: &["commit", "transfers", "probe"],
-        cannot: &["membership", "wipe"],
+        unsupported_faults: &["membership", "wipe"],
         leaderless: false,
-        bears: |_| 0,
+        max_traitors: |_| 0,
         drift_limit_ppm: |_| None,
         milestones: commit::MILESTONES,
         settings: scheme.settings(),
@@ -293,9 +293,9 @@ const GOSSIP: System = System {
             rumours and anti-entropy",
     promise: "convergence: what is acknowledged reaches all nodes",
     workloads: &["view", "register", "delete", "probe"],
-    cannot: &["wipe"],
+    unsupported_faults: &["wipe"],
     leaderless: gossip::Gossip::LEADERLESS,
-    bears: |_| 0,
+    max_traitors: |_| 0,
     drift_limit_ppm: |_| None,
     milestones: &[
         "Recovered",
@@ -319,9 +319,9 @@ const PBFT: System = System {
     about: "PBFT: a key-value store that tolerates nodes that lie; three phases, checkpoints, view changes, state transfer",
     promise: "linearizable, with up to f traitors among 3f + 1 nodes",
     workloads: REPLICATED,
-    cannot: &["membership", "wipe"],
+    unsupported_faults: &["membership", "wipe"],
     leaderless: pbft::Pbft::LEADERLESS,
-    bears: pbft::max_traitors,
+    max_traitors: pbft::max_traitors,
     drift_limit_ppm: |_| None,
     milestones: &[
         "Recovered",
@@ -368,12 +368,12 @@ macro_rules! with_system {
 }
 
 /// The system of this name.
-pub fn system(name: &str) -> Option<&'static System> {
+pub fn find_system(name: &str) -> Option<&'static System> {
     SYSTEMS.iter().find(|system| system.name == name)
 }
 
 /// The planted bug of this whole name: `raft/double-vote`.
-pub fn mutant(name: &str) -> Option<&'static MutantInfo> {
+pub fn find_mutant(name: &str) -> Option<&'static MutantInfo> {
     SYSTEMS
         .iter()
         .flat_map(|system| system.mutants)
@@ -520,7 +520,7 @@ mod tests {
             for info in system.mutants {
                 assert!(system.workloads.contains(&info.workload), "{}", info.name);
                 let settings: BTreeMap<String, String> = info
-                    .given()
+                    .unmasking_settings()
                     .map(|(name, value)| (name.to_owned(), value.to_owned()))
                     .collect();
                 assert_eq!(settings.len(), info.settings.len(), "{}", info.name);

@@ -195,7 +195,7 @@ pub struct MutantInfo {
 
 impl MutantInfo {
     /// The settings that unmask it, as names and values.
-    pub fn given(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
+    pub fn unmasking_settings(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         self.settings.iter().filter_map(|setting| setting.split_once('='))
     }
 }

@@ -17,7 +17,7 @@ pub type Outcome = Result<Reply, Failure>;
 
 /// What the table knows of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Known {
+pub struct SessionState {
     /// The highest sequence that was applied.
     pub sequence: u64,
     /// The position at which the client was last heard of.
@@ -37,13 +37,13 @@ pub enum Admission {
 
 /// What is kept of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Kept {
-    known: Known,
+struct SessionEntry {
+    known: SessionState,
     /// What the client adds to the table's hash.
     share: u64,
 }
 
-impl Kept {
+impl SessionEntry {
     /// Whether the client was last heard of there, and has its answer.
     fn answered_at(&self, position: u64) -> bool {
         self.known.touched == position && self.known.answer.is_some()
@@ -56,7 +56,7 @@ const USELESS: usize = 64;
 /// The table.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
-    clients: BTreeMap<u64, Kept>,
+    clients: BTreeMap<u64, SessionEntry>,
     /// When clients were heard of, in that order: of those that were last heard of then and have an answer, the first
     /// is forgotten first. The others are of no use any more, and cleared away when there are too many.
     heard: VecDeque<(u64, u64)>,
@@ -90,7 +90,7 @@ impl Sessions {
     }
 
     /// The highest sequence of a client that was applied.
-    pub fn last(&self, client: u64) -> Option<u64> {
+    pub fn last_sequence(&self, client: u64) -> Option<u64> {
         self.clients.get(&client).map(|kept| kept.known.sequence)
     }
 
@@ -98,8 +98,8 @@ impl Sessions {
     ///
     /// A request behind the last one was superseded by its own client; whether it was applied is no longer known,
     /// so the answer must not claim that it was not.
-    pub fn admit(&self, session: Session) -> Admission {
-        let Some(Kept { known, .. }) = self.clients.get(&session.client) else {
+    pub fn admit_request(&self, session: Session) -> Admission {
+        let Some(SessionEntry { known, .. }) = self.clients.get(&session.client) else {
             return Admission::New;
         };
         if session.sequence > known.sequence {
@@ -122,7 +122,7 @@ impl Sessions {
     /// Notes the answer to a request that was applied at `position`; more than `capacity` answers are forgotten,
     /// oldest first.
     pub fn record(&mut self, session: Session, position: u64, answer: Outcome, capacity: usize) {
-        let known = Known {
+        let known = SessionState {
             sequence: session.sequence,
             touched: position,
             answer: Some(answer),
@@ -145,7 +145,7 @@ impl Sessions {
 
     /// Drops every client last heard of before `position`. The correct system never does: a retry that comes
     /// later would be applied again.
-    pub fn expire(&mut self, position: u64) {
+    pub fn expire_before(&mut self, position: u64) {
         let old: Vec<u64> = self
             .clients
             .iter()
@@ -158,7 +158,7 @@ impl Sessions {
     }
 
     /// Every client that is known, in order.
-    pub fn iter(&self) -> impl Iterator<Item = (&u64, &Known)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&u64, &SessionState)> {
         self.clients.iter().map(|(client, kept)| (client, &kept.known))
     }
 
@@ -174,7 +174,7 @@ impl Sessions {
         }
     }
 
-    fn put(&mut self, client: u64, known: Known) {
+    fn put(&mut self, client: u64, known: SessionState) {
         let share = digest(&(client, &known));
         self.hash = self.hash.wrapping_add(share);
         if known.answer.is_some() {
@@ -184,7 +184,7 @@ impl Sessions {
             let place = self.heard.len() - later.count();
             self.heard.insert(place, (known.touched, client));
         }
-        if let Some(old) = self.clients.insert(client, Kept { known, share }) {
+        if let Some(old) = self.clients.insert(client, SessionEntry { known, share }) {
             self.gone(&old);
         }
     }
@@ -195,14 +195,14 @@ impl Sessions {
         }
     }
 
-    fn gone(&mut self, old: &Kept) {
+    fn gone(&mut self, old: &SessionEntry) {
         self.hash = self.hash.wrapping_sub(old.share);
         self.answered -= usize::from(old.known.answer.is_some());
     }
 }
 
-impl FromIterator<(u64, Known)> for Sessions {
-    fn from_iter<I: IntoIterator<Item = (u64, Known)>>(clients: I) -> Self {
+impl FromIterator<(u64, SessionState)> for Sessions {
+    fn from_iter<I: IntoIterator<Item = (u64, SessionState)>>(clients: I) -> Self {
         let mut sessions = Sessions::default();
         for (client, known) in clients {
             sessions.put(client, known);
@@ -229,17 +229,21 @@ mod tests {
     #[test]
     fn a_retry_gets_the_first_answer() {
         let mut sessions = Sessions::default();
-        assert_eq!(sessions.admit(session(1, 1)), Admission::New);
+        assert_eq!(sessions.admit_request(session(1, 1)), Admission::New);
         sessions.record(session(1, 1), 10, answer(10), 8);
-        assert_eq!(sessions.admit(session(1, 1)), Admission::Answered(answer(10)));
-        assert_eq!(sessions.admit(session(1, 2)), Admission::New);
+        assert_eq!(
+            sessions.admit_request(session(1, 1)),
+            Admission::Answered(answer(10))
+        );
+        assert_eq!(sessions.admit_request(session(1, 2)), Admission::New);
     }
 
     #[test]
     fn a_superseded_request_is_neither_applied_nor_said_not_to_be() {
         let mut sessions = Sessions::default();
         sessions.record(session(1, 5), 10, answer(10), 8);
-        let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit(session(1, 4)) else {
+        let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit_request(session(1, 4))
+        else {
             panic!("an old sequence must get an indefinite answer");
         };
     }
@@ -250,11 +254,15 @@ mod tests {
         for client in 1..=3 {
             sessions.record(session(client, 1), client * 10, answer(client), 2);
         }
-        let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit(session(1, 1)) else {
+        let Admission::Answered(Err(Failure::Indefinite { .. })) = sessions.admit_request(session(1, 1))
+        else {
             panic!("the oldest answer was to be forgotten, not the request");
         };
-        assert_eq!(sessions.admit(session(2, 1)), Admission::Answered(answer(2)));
-        assert_eq!(sessions.admit(session(1, 2)), Admission::New);
+        assert_eq!(
+            sessions.admit_request(session(2, 1)),
+            Admission::Answered(answer(2))
+        );
+        assert_eq!(sessions.admit_request(session(1, 2)), Admission::New);
     }
 
     #[test]

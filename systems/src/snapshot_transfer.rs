@@ -30,36 +30,41 @@ impl Chunk {
 
 /// A snapshot that is arriving; `L` is what tells it from others.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Incoming<L> {
+pub(crate) struct IncomingSnapshot<L> {
     from: NodeId,
     label: L,
     bytes: Vec<u8>,
 }
 
 /// What came of a chunk.
-pub(crate) enum Taken {
+pub(crate) enum ChunkResult {
     /// The byte that is wanted next.
     Wanted(u64),
     /// All bytes are there.
     Whole(Vec<u8>),
 }
 
-impl<L: PartialEq> Incoming<L> {
+impl<L: PartialEq> IncomingSnapshot<L> {
     /// What tells it from others.
     pub(crate) fn label(&self) -> &L {
         &self.label
     }
 
     /// The byte that is wanted next.
-    pub(crate) fn wanted(&self) -> u64 {
+    pub(crate) fn next_offset(&self) -> u64 {
         self.bytes.len() as u64
     }
 
     /// Adds a chunk to what is arriving. A chunk of another snapshot begins anew; one that does not follow is not
     /// taken.
-    pub(crate) fn take(arriving: &mut Option<Self>, from: NodeId, label: L, chunk: &Chunk) -> Taken {
+    pub(crate) fn add_chunk(
+        arriving: &mut Option<Self>,
+        from: NodeId,
+        label: L,
+        chunk: &Chunk,
+    ) -> ChunkResult {
         let same = |incoming: &Self| incoming.from == from && incoming.label == label;
-        let mut incoming = arriving.take().filter(same).unwrap_or(Incoming {
+        let mut incoming = arriving.take().filter(same).unwrap_or(IncomingSnapshot {
             from,
             label,
             bytes: Vec::new(),
@@ -68,12 +73,12 @@ impl<L: PartialEq> Incoming<L> {
         if chunk.offset == incoming.bytes.len() as u64 && fits {
             incoming.bytes.extend_from_slice(&chunk.data);
             if chunk.done {
-                return Taken::Whole(incoming.bytes);
+                return ChunkResult::Whole(incoming.bytes);
             }
         }
-        let wanted = incoming.wanted();
+        let wanted = incoming.next_offset();
         *arriving = Some(incoming);
-        Taken::Wanted(wanted)
+        ChunkResult::Wanted(wanted)
     }
 }
 
@@ -86,17 +91,17 @@ mod tests {
         let (one, two) = (b"0123456789".to_vec(), b"abcdefghij".to_vec());
         let mut arriving = None;
         let mut wanted = 0;
-        let mut give = |label: u8, bytes: &[u8], offset| match Incoming::take(
+        let mut give = |label: u8, bytes: &[u8], offset| match IncomingSnapshot::add_chunk(
             &mut arriving,
             NodeId(1),
             label,
             &Chunk::of(bytes, offset, 4),
         ) {
-            Taken::Wanted(next) => {
+            ChunkResult::Wanted(next) => {
                 wanted = next;
                 None
             }
-            Taken::Whole(bytes) => Some(bytes),
+            ChunkResult::Whole(bytes) => Some(bytes),
         };
         assert_eq!(give(1, &one, 0), None);
         assert_eq!(give(1, &one, 8), None, "the second was lost");

@@ -136,7 +136,7 @@ impl<R: Replica> Liar<R> {
     }
 
     /// Rewrites the messages among the outputs from index `from` on.
-    pub(crate) fn rewrite(&mut self, out: &mut Vec<Output<R>>, from: usize) {
+    pub(crate) fn rewrite_outputs(&mut self, out: &mut Vec<Output<R>>, from: usize) {
         for output in out.split_off(from) {
             match output {
                 Output::Send { to, message } if !R::is_of_a_client(&message) => self.send(to, message, out),

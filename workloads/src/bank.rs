@@ -13,9 +13,9 @@ use perjury_checker::{Finding, Function, History, Key, Value, transactions};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, percent};
+use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{call, step};
+use crate::transactions::{step, transaction_call};
 use crate::workload::{Call, Minimum, Workload};
 
 const ACCOUNTS: usize = 6;
@@ -47,7 +47,7 @@ impl Bank {
     }
 
     fn read(&self) -> Call {
-        call(
+        transaction_call(
             self.accounts
                 .iter()
                 .map(|account| step("r", account, Value::Nil))
@@ -62,13 +62,13 @@ impl Workload for Bank {
     }
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
-        if percent(rng, self.reads) {
+        if chance_percent(rng, self.reads) {
             return self.read();
         }
         let from = rng.random_range(0..self.accounts.len());
         let to = (from + rng.random_range(1..self.accounts.len())) % self.accounts.len();
         let amount = rng.random_range(1..=MOST);
-        call(vec![
+        transaction_call(vec![
             step("add", &self.accounts[from], Value::Int(-amount)),
             step("add", &self.accounts[to], Value::Int(amount)),
         ])

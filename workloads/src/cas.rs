@@ -13,7 +13,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, percent};
+use crate::common::{self, FINAL_KEYS, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -30,17 +30,17 @@ const OUTDATED_PERCENT: u32 = 25;
 pub struct Cas {
     keys: Keys,
     values: Values,
-    seen: Vec<Seen>,
+    seen: Vec<SeenValues>,
 }
 
 /// What was seen of a key.
 #[derive(Clone, Debug, Default)]
-struct Seen {
+struct SeenValues {
     last: Value,
     before: Value,
 }
 
-impl Seen {
+impl SeenValues {
     fn see(&mut self, value: Value) {
         if value != self.last {
             self.before = std::mem::replace(&mut self.last, value);
@@ -54,7 +54,7 @@ impl Cas {
         let share = if options.values.is_some() { 100 } else { 300 };
         let keys = Keys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share));
         Cas {
-            seen: vec![Seen::default(); keys.places().len()],
+            seen: vec![SeenValues::default(); keys.places().len()],
             keys,
             values: Values::new(options.values),
         }
@@ -69,13 +69,13 @@ impl Workload for Cas {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (place, key, fresh) = self.keys.draw(rng);
         if fresh {
-            self.seen[place] = Seen::default();
+            self.seen[place] = SeenValues::default();
         }
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
         let new = Value::Int(self.values.next(rng));
-        if percent(rng, WRITES_PERCENT) {
+        if chance_percent(rng, WRITES_PERCENT) {
             return Call {
                 f: Function::Write,
                 key,
@@ -83,7 +83,7 @@ impl Workload for Cas {
             };
         }
         let seen = &self.seen[place];
-        let expected = if percent(rng, OUTDATED_PERCENT) {
+        let expected = if chance_percent(rng, OUTDATED_PERCENT) {
             &seen.before
         } else {
             &seen.last
@@ -97,7 +97,7 @@ impl Workload for Cas {
     }
 
     fn completed(&mut self, operation: &Operation) {
-        let Some(place) = operation.key.as_ref().and_then(|key| self.keys.place(key)) else {
+        let Some(place) = operation.key.as_ref().and_then(|key| self.keys.find_place(key)) else {
             return;
         };
         let completion = &operation.completion;
@@ -117,7 +117,7 @@ impl Workload for Cas {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used_keys(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {

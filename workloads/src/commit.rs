@@ -14,7 +14,7 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, percent};
+use crate::common::{self, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
@@ -57,8 +57,8 @@ impl Workload for Commit {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
-            return if percent(rng, 30) {
+        if chance_percent(rng, READS_PERCENT) {
+            return if chance_percent(rng, 30) {
                 rows::read_all(&key)
             } else {
                 rows::read_one(&key, rng)
@@ -70,7 +70,7 @@ impl Workload for Commit {
         let mut parts: Vec<Value> = appends
             .map(|place| part("append", &row(&key, place), number.clone()))
             .collect();
-        if percent(rng, REFUSED_PERCENT) {
+        if chance_percent(rng, REFUSED_PERCENT) {
             let account = format!("empty.{}", rng.random_range(0..ROWS));
             let place = rng.random_range(0..=parts.len());
             parts.insert(place, part("add", &account, Value::Int(-1)));
@@ -79,7 +79,7 @@ impl Workload for Commit {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        rows::final_reads(self.keys.used(FINAL_KEYS), self.isolated)
+        rows::final_reads(self.keys.used_keys(FINAL_KEYS), self.isolated)
     }
 
     fn retries(&self) -> bool {

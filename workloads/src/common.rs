@@ -39,7 +39,7 @@ impl Values {
 }
 
 /// Whether to do what comes up so many times in a hundred.
-pub(crate) fn percent(rng: &mut ChaCha8Rng, share: u32) -> bool {
+pub(crate) fn chance_percent(rng: &mut ChaCha8Rng, share: u32) -> bool {
     rng.random_range(0..100) < share
 }
 
@@ -80,6 +80,6 @@ pub(crate) fn minimum(functions: &[(Function, u64)]) -> Minimum {
 }
 
 /// What follows a test while it runs: only linearizability can be proven broken before the end.
-pub(crate) fn watch(model: Cell, promise: Promise) -> Option<Box<dyn Watch>> {
+pub(crate) fn online_checker(model: Cell, promise: Promise) -> Option<Box<dyn Watch>> {
     (promise == Promise::Linearizable).then(|| Box::new(Online::new(model)) as Box<dyn Watch>)
 }

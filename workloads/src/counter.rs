@@ -10,7 +10,7 @@
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, percent};
+use crate::common::{self, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -44,7 +44,7 @@ impl Workload for Counter {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
         Call {
@@ -56,7 +56,7 @@ impl Workload for Counter {
 
     /// Every key: only the read at rest has bounds that meet.
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(usize::MAX))
+        common::reads(self.keys.used_keys(usize::MAX))
     }
 
     fn retries(&self) -> bool {

@@ -66,7 +66,7 @@ impl Workload for Delete {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used_keys(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -83,7 +83,7 @@ impl Workload for Delete {
     }
 
     fn watch(&self) -> Option<Box<dyn Watch>> {
-        common::watch(Cell::key_value(), self.promise)
+        common::online_checker(Cell::key_value(), self.promise)
     }
 
     fn minimum(&self) -> Minimum {

@@ -10,13 +10,13 @@ use rand_chacha::ChaCha8Rng;
 /// high, and each key's history stays short enough to be checked and understood.
 #[derive(Clone, Debug)]
 pub(crate) struct Keys {
-    active: Vec<Active>,
+    active: Vec<ActiveKey>,
     used: Vec<Key>,
     share: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Active {
+struct ActiveKey {
     key: Key,
     left: u64,
 }
@@ -36,10 +36,10 @@ impl Keys {
         keys
     }
 
-    fn fresh(&mut self) -> Active {
+    fn fresh(&mut self) -> ActiveKey {
         let key: Key = format!("k{}", self.used.len()).into();
         self.used.push(key.clone());
-        Active {
+        ActiveKey {
             key,
             left: self.share,
         }
@@ -59,7 +59,7 @@ impl Keys {
     }
 
     /// The place in which a key stands; none once it was replaced.
-    pub(crate) fn place(&self, key: &Key) -> Option<usize> {
+    pub(crate) fn find_place(&self, key: &Key) -> Option<usize> {
         self.active.iter().position(|active| active.key == *key)
     }
 
@@ -69,7 +69,7 @@ impl Keys {
     }
 
     /// The keys that were drawn from, at most the `limit` newest.
-    pub(crate) fn used(&self, limit: usize) -> &[Key] {
+    pub(crate) fn used_keys(&self, limit: usize) -> &[Key] {
         &self.used[self.used.len().saturating_sub(limit)..]
     }
 }

@@ -14,9 +14,9 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, percent};
+use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{call, step};
+use crate::transactions::{step, transaction_call};
 use crate::workload::{Call, Minimum, Workload};
 
 /// Keys of a group.
@@ -72,7 +72,7 @@ impl LongFork {
 }
 
 fn read(group: &Group) -> Call {
-    call(group.keys.iter().map(|key| step("r", key, Value::Nil)).collect())
+    transaction_call(group.keys.iter().map(|key| step("r", key, Value::Nil)).collect())
 }
 
 impl Workload for LongFork {
@@ -82,7 +82,7 @@ impl Workload for LongFork {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let place = rng.random_range(0..self.groups.len());
-        if percent(rng, self.reads) {
+        if chance_percent(rng, self.reads) {
             return read(&self.groups[place]);
         }
         if self.groups[place].unwritten.is_empty() {
@@ -92,7 +92,7 @@ impl Workload for LongFork {
         let next = group
             .unwritten
             .swap_remove(rng.random_range(0..group.unwritten.len()));
-        call(vec![step("w", &group.keys[next], Value::Int(1))])
+        transaction_call(vec![step("w", &group.keys[next], Value::Int(1))])
     }
 
     fn final_calls(&mut self) -> Vec<Call> {

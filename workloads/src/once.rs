@@ -13,7 +13,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, percent};
+use crate::common::{self, FINAL_KEYS, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -49,7 +49,7 @@ impl Workload for Once {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
         Call {
@@ -60,7 +60,7 @@ impl Workload for Once {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used_keys(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {

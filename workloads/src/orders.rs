@@ -12,7 +12,7 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, percent};
+use crate::common::{self, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::rows::{self, part, row, transaction};
@@ -53,8 +53,8 @@ impl Workload for Orders {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
-            return if percent(rng, 20) {
+        if chance_percent(rng, READS_PERCENT) {
+            return if chance_percent(rng, 20) {
                 rows::read_all(&key)
             } else {
                 rows::read_one(&key, rng)
@@ -66,7 +66,7 @@ impl Workload for Orders {
             .iter()
             .map(|place| part("append", &row(&key, *place), number.clone()));
         let mut parts: Vec<Value> = appends.collect();
-        if percent(rng, REFUSED_PERCENT) {
+        if chance_percent(rng, REFUSED_PERCENT) {
             // The same participant has that account.
             let account = format!("empty.{}", places[0]);
             parts.insert(1, part("add", &account, Value::Int(-1)));
@@ -75,7 +75,7 @@ impl Workload for Orders {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        rows::final_reads(self.keys.used(FINAL_KEYS), false)
+        rows::final_reads(self.keys.used_keys(FINAL_KEYS), false)
     }
 
     fn retries(&self) -> bool {

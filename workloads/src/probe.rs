@@ -17,7 +17,7 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, percent};
+use crate::common::{self, FINAL_KEYS, Values, chance_percent};
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
 
@@ -31,7 +31,7 @@ const EARLIER_PERCENT: u32 = 40;
 
 /// What clients do besides reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Does {
+enum ProbeWrite {
     /// Write registers.
     Write,
     /// Write each register once: by a compare-and-set from nil.
@@ -43,7 +43,7 @@ enum Does {
 /// The workloads `probe`, `probe-once` and `probe-add`.
 #[derive(Clone, Debug)]
 pub struct Probe {
-    does: Does,
+    does: ProbeWrite,
     writes_per_key: u64,
     shared: Vec<Place>,
     /// By client.
@@ -86,12 +86,12 @@ impl Place {
 impl Probe {
     /// Registers that are written again and again.
     pub fn new(options: &Options) -> Self {
-        Self::with(options, Does::Write)
+        Self::with(options, ProbeWrite::Write)
     }
 
     /// Registers that are written once.
     pub fn once(options: &Options) -> Self {
-        Self::with(options, Does::Once)
+        Self::with(options, ProbeWrite::Once)
     }
 
     /// Counters that are added to once.
@@ -101,12 +101,16 @@ impl Probe {
                 ops_per_key: Some(1),
                 ..*options
             },
-            Does::Add,
+            ProbeWrite::Add,
         )
     }
 
-    fn with(options: &Options, does: Does) -> Self {
-        let usual = if does == Does::Once { 1 } else { WRITES_PER_KEY };
+    fn with(options: &Options, does: ProbeWrite) -> Self {
+        let usual = if does == ProbeWrite::Once {
+            1
+        } else {
+            WRITES_PER_KEY
+        };
         let writes_per_key = options.ops_per_key.unwrap_or(usual).max(1);
         let shared = 0..options.keys.unwrap_or(SHARED_KEYS).max(1);
         let mut probe = Probe {
@@ -173,9 +177,9 @@ pub fn additions_as_writes(mut history: History) -> History {
 impl Workload for Probe {
     fn name(&self) -> &'static str {
         match self.does {
-            Does::Write => "probe",
-            Does::Once => "probe-once",
-            Does::Add => "probe-add",
+            ProbeWrite::Write => "probe",
+            ProbeWrite::Once => "probe-once",
+            ProbeWrite::Add => "probe-add",
         }
     }
 
@@ -185,28 +189,31 @@ impl Workload for Probe {
             self.used.push(place.key.clone());
             self.own.push(place);
         }
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             let drawn = rng.random_range(0..self.shared.len() + self.own.len());
             let place = match drawn.checked_sub(self.shared.len()) {
                 None => &self.shared[drawn],
                 Some(own) => &self.own[own],
             };
-            let before = place.before.clone().filter(|_| percent(rng, EARLIER_PERCENT));
+            let before = place
+                .before
+                .clone()
+                .filter(|_| chance_percent(rng, EARLIER_PERCENT));
             return common::read(before.unwrap_or_else(|| place.key.clone()));
         }
-        let key = if percent(rng, SHARED_PERCENT) {
+        let key = if chance_percent(rng, SHARED_PERCENT) {
             let place = rng.random_range(0..self.shared.len());
             self.draw(true, place)
         } else {
             self.draw(false, client)
         };
         let value = Value::Int(self.values.next(rng));
-        if self.does == Does::Once {
+        if self.does == ProbeWrite::Once {
             let f = Function::Cas;
             let value = vec![Value::Nil, value].into();
             return Call { f, key, value };
         }
-        let f = if self.does == Does::Add {
+        let f = if self.does == ProbeWrite::Add {
             Function::Increment
         } else {
             Function::Write
@@ -248,17 +255,17 @@ impl Workload for Probe {
 
     fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
         match self.does {
-            Does::Write => quorum::judge(history, self.promise, options),
-            Does::Add => quorum::judge(&additions_as_writes(history.clone()), self.promise, options),
-            Does::Once => vec![perjury_checker::check(history, &Cell::cas_register(), options)],
+            ProbeWrite::Write => quorum::judge(history, self.promise, options),
+            ProbeWrite::Add => quorum::judge(&additions_as_writes(history.clone()), self.promise, options),
+            ProbeWrite::Once => vec![perjury_checker::check(history, &Cell::cas_register(), options)],
         }
     }
 
     fn minimum(&self) -> Minimum {
         let write = match self.does {
-            Does::Once => Function::Cas,
-            Does::Add => Function::Increment,
-            Does::Write => Function::Write,
+            ProbeWrite::Once => Function::Cas,
+            ProbeWrite::Add => Function::Increment,
+            ProbeWrite::Write => Function::Write,
         };
         common::minimum(&[(Function::Read, 10), (write, 10)])
     }

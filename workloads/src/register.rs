@@ -15,7 +15,7 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, percent};
+use crate::common::{self, FINAL_KEYS, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -50,7 +50,7 @@ impl Workload for Register {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
         Call {
@@ -61,7 +61,7 @@ impl Workload for Register {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(FINAL_KEYS))
+        common::reads(self.keys.used_keys(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {
@@ -73,7 +73,7 @@ impl Workload for Register {
     }
 
     fn watch(&self) -> Option<Box<dyn Watch>> {
-        common::watch(Cell::register(), self.promise)
+        common::online_checker(Cell::register(), self.promise)
     }
 
     fn minimum(&self) -> Minimum {

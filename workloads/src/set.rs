@@ -10,7 +10,7 @@
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, percent};
+use crate::common::{self, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -46,7 +46,7 @@ impl Workload for Set {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, _) = self.keys.draw(rng);
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(key);
         }
         Call {
@@ -58,7 +58,7 @@ impl Workload for Set {
 
     /// Every key: what is not read at the end cannot be said to be lost.
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used(usize::MAX))
+        common::reads(self.keys.used_keys(usize::MAX))
     }
 
     fn retries(&self) -> bool {

@@ -14,7 +14,7 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, percent};
+use crate::common::{self, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -64,7 +64,7 @@ impl Transactions {
 }
 
 /// A transaction of these steps.
-pub(crate) fn call(steps: Vec<Value>) -> Call {
+pub(crate) fn transaction_call(steps: Vec<Value>) -> Call {
     Call {
         f: Function::Txn,
         key: Key::from(""),
@@ -78,10 +78,10 @@ pub(crate) fn step(f: &str, key: &Key, value: Value) -> Value {
 }
 
 /// Reads of all keys, in transactions of some each.
-pub(crate) fn reads(keys: &[Key]) -> Vec<Call> {
+pub(crate) fn read_all_keys(keys: &[Key]) -> Vec<Call> {
     let read = |key: &Key| step("r", key, Value::Nil);
     keys.chunks(KEYS_AT_ONCE)
-        .map(|keys| call(keys.iter().map(read).collect()))
+        .map(|keys| transaction_call(keys.iter().map(read).collect()))
         .collect()
 }
 
@@ -97,7 +97,7 @@ impl Workload for Transactions {
         let length = rng.random_range(1..=self.length);
         let steps = (0..length).map(|_| {
             let (_, key, _) = self.keys.draw(rng);
-            if percent(rng, self.reads) {
+            if chance_percent(rng, self.reads) {
                 return step("r", &key, Value::Nil);
             }
             let value = Value::Int(self.values.next(rng));
@@ -107,11 +107,11 @@ impl Workload for Transactions {
             };
             step(f, &key, value)
         });
-        call(steps.collect())
+        transaction_call(steps.collect())
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        reads(self.keys.used(FINAL_KEYS))
+        read_all_keys(self.keys.used_keys(FINAL_KEYS))
     }
 
     fn retries(&self) -> bool {

@@ -12,7 +12,7 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, percent};
+use crate::common::{self, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
@@ -62,18 +62,22 @@ impl Workload for Transfers {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let (_, key, fresh) = self.keys.draw(rng);
         let add = |place, amount| part("add", &row(&key, place), Value::Int(amount));
-        if fresh || percent(rng, DEPOSITS_PERCENT) {
+        if fresh || chance_percent(rng, DEPOSITS_PERCENT) {
             let deposits = (0..ROWS).map(|place| add(place, DEPOSIT)).collect();
             return transaction(key, deposits);
         }
-        if percent(rng, COUNTS_PERCENT) {
+        if chance_percent(rng, COUNTS_PERCENT) {
             return rows::read_all(&key);
         }
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return rows::read_one(&key, rng);
         }
         // Now and then two pay a third: then one of them may have paid already when the other cannot.
-        let payers = if percent(rng, TOGETHER_PERCENT) { 2 } else { 1 };
+        let payers = if chance_percent(rng, TOGETHER_PERCENT) {
+            2
+        } else {
+            1
+        };
         let mut places = rows::draw(payers + 1, rng);
         let payee = places.remove(0);
         let mut sum = 0;
@@ -88,7 +92,7 @@ impl Workload for Transfers {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        rows::final_reads(self.keys.used(FINAL_KEYS), false)
+        rows::final_reads(self.keys.used_keys(FINAL_KEYS), false)
     }
 
     fn retries(&self) -> bool {

@@ -9,7 +9,7 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, convergence};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, percent};
+use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::probe::Probe;
 use crate::workload::{Call, Minimum, Workload};
@@ -40,7 +40,7 @@ impl View {
 }
 
 /// Turns operations into ones that checkers pass over; the others keep their numbers.
-fn hide(mut history: History, hidden: fn(&Operation) -> bool) -> History {
+fn hide_operations(mut history: History, hidden: fn(&Operation) -> bool) -> History {
     for operation in history.operations.iter_mut().filter(|one| hidden(one)) {
         (operation.f, operation.argument) = (Function::Read, Value::Nil);
         (operation.completion.outcome, operation.completion.error) = (Outcome::Fail, None);
@@ -54,10 +54,10 @@ impl Workload for View {
     }
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
-        if percent(rng, LISTS_PERCENT) {
+        if chance_percent(rng, LISTS_PERCENT) {
             return common::read(MEMBERS_KEY.into());
         }
-        if percent(rng, LOCKS_PERCENT) && !self.locks_refused {
+        if chance_percent(rng, LOCKS_PERCENT) && !self.locks_refused {
             let key = format!("lock-{}", self.attempts / ATTEMPTS_PER_LOCK).into();
             self.attempts += 1;
             return Call {
@@ -67,7 +67,7 @@ impl Workload for View {
             };
         }
         let mut call = self.probe.next(client, rng);
-        if call.f == Function::Write && percent(rng, REMOVALS_PERCENT) {
+        if call.f == Function::Write && chance_percent(rng, REMOVALS_PERCENT) {
             (call.f, call.value) = (Function::Delete, Value::Nil);
         }
         call
@@ -98,7 +98,7 @@ impl Workload for View {
     }
 
     fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        let registers = hide(history.clone(), |one| {
+        let registers = hide_operations(history.clone(), |one| {
             one.f == Function::Cas || one.key.as_deref() == Some(MEMBERS_KEY)
         });
         let mut findings = self.probe.judge(&common::writing_nil(&registers), options);
@@ -110,7 +110,7 @@ impl Workload for View {
             .iter()
             .any(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok)
         {
-            let locks = hide(history.clone(), |one| one.f != Function::Cas);
+            let locks = hide_operations(history.clone(), |one| one.f != Function::Cas);
             findings.push(perjury_checker::check(&locks, &Cell::cas_register(), options));
         }
         findings

@@ -131,7 +131,7 @@ pub struct Counts {
 
 impl Counts {
     /// How many did what they are for: succeeded, or compared and differed.
-    pub fn succeeded(&self) -> u64 {
+    pub fn count_succeeded(&self) -> u64 {
         self.ok + self.differed
     }
 }

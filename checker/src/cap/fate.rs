@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{reads, writes};
-use super::{Partition, Phase, ended, missed, written};
+use super::serve::{reads, writes_by_key};
+use super::{Partition, Phase, end_time, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::words;
 
@@ -50,9 +50,10 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
     }
     let mut fate = Fate::default();
     let mut agreed_after = 0;
-    for (key, writes) in writes(history) {
-        let before =
-            |write: &&&Operation| write.completion.outcome == Outcome::Ok && ended(write) < partition.until;
+    for (key, writes) in writes_by_key(history) {
+        let before = |write: &&&Operation| {
+            write.completion.outcome == Outcome::Ok && end_time(write) < partition.until
+        };
         let reads = late.get(key).map_or(&[][..], Vec::as_slice);
         let last: Vec<&Operation> = reads
             .iter()
@@ -63,13 +64,13 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
             continue;
         }
         fate.keys += 1;
-        if let Some(discarded) = discarded(partition, &writes, &last) {
+        if let Some(discarded) = count_discarded(partition, &writes, &last) {
             fate.contested += 1;
             fate.discarded += discarded;
         }
         // Writes at one node are in order there; of others, a later one may lose to an earlier one that it had not heard of.
         if writes.windows(2).all(|pair| pair[0].node == pair[1].node) {
-            let behind = |read: &&&Operation| !missed(read, &writes, partition.until).is_empty();
+            let behind = |read: &&&Operation| !missed_writes(read, &writes, partition.until).is_empty();
             let lag = reads
                 .iter()
                 .filter(behind)
@@ -79,7 +80,10 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
                 let lost = last.iter().all(|read| behind(&read));
                 fate.lost += u64::from(lost);
                 fate.differing += u64::from(!lost);
-                fate.tell(missed(read, &writes, partition.until).last().copied(), read);
+                fate.tell(
+                    missed_writes(read, &writes, partition.until).last().copied(),
+                    read,
+                );
                 continue;
             }
         }
@@ -98,15 +102,15 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
 }
 
 /// How many sides lost their last write to another one's, if more than one wrote the key while they were apart.
-fn discarded(partition: &Partition, writes: &[&Operation], last: &[&Operation]) -> Option<u64> {
-    let times = partition.times(Phase::Partitioned);
+fn count_discarded(partition: &Partition, writes: &[&Operation], last: &[&Operation]) -> Option<u64> {
+    let times = partition.phase_times(Phase::Partitioned);
     let apart = |write: &&&Operation| {
         let acknowledged = write.completion.outcome == Outcome::Ok;
-        acknowledged && times.contains(&write.invoked.time) && ended(write) < times.end
+        acknowledged && times.contains(&write.invoked.time) && end_time(write) < times.end
     };
     let mut newest: BTreeMap<usize, &Operation> = BTreeMap::new();
     for write in writes.iter().filter(apart) {
-        if let Some(side) = partition.side(write) {
+        if let Some(side) = partition.side_of(write) {
             newest.insert(side, write);
         }
     }
@@ -114,8 +118,14 @@ fn discarded(partition: &Partition, writes: &[&Operation], last: &[&Operation]) 
         return None;
     }
     let stays = last.first().map(|read| &read.completion.value);
-    let from_apart = writes.iter().filter(apart).any(|write| written(write) == stays);
-    let gone = newest.values().filter(|write| written(write) != stays).count() as u64;
+    let from_apart = writes
+        .iter()
+        .filter(apart)
+        .any(|write| written_value(write) == stays);
+    let gone = newest
+        .values()
+        .filter(|write| written_value(write) != stays)
+        .count() as u64;
     Some(if from_apart {
         gone.min(newest.len() as u64 - 1)
     } else {
@@ -126,7 +136,11 @@ fn discarded(partition: &Partition, writes: &[&Operation], last: &[&Operation]) 
 impl Fate {
     fn tell(&mut self, one: Option<&Operation>, other: &Operation) {
         if self.story.is_empty() {
-            self.story = one.into_iter().chain([other]).map(words::did).collect();
+            self.story = one
+                .into_iter()
+                .chain([other])
+                .map(words::describe_operation)
+                .collect();
         }
     }
 }

@@ -128,7 +128,7 @@ impl Probed {
         let stalest = self.sessions.iter().max_by_key(|session| session.staleness_ns);
         if let Some(session) = stalest.filter(|one| one.staleness_ns > bound_ns && self.kind != Kind::Broken)
         {
-            let (stale, bound) = (words::span(session.staleness_ns), words::span(bound_ns));
+            let (stale, bound) = (words::duration(session.staleness_ns), words::duration(bound_ns));
             self.kind = Kind::Broken;
             self.sentence = format!("A read was stale by {stale}; the bound is {bound}.");
             self.operations.clone_from(&session.stalest);
@@ -137,12 +137,12 @@ impl Probed {
 }
 
 /// Whether the store said what it was asked: that a compare-and-set differed is an answer too.
-fn answered(operation: &Operation) -> bool {
+fn is_answered(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
 }
 
 /// What an operation that succeeded, or may have, wrote; nil for a removal.
-pub(crate) fn written(operation: &Operation) -> Option<&Value> {
+pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         _ if operation.completion.outcome == Outcome::Fail => None,
         (Function::Write, value) => Some(value),
@@ -153,18 +153,18 @@ pub(crate) fn written(operation: &Operation) -> Option<&Value> {
 }
 
 /// When it ended, in nanoseconds; never, if that was not recorded.
-fn ended(operation: &Operation) -> u64 {
+fn end_time(operation: &Operation) -> u64 {
     operation.completion.at.map_or(u64::MAX, |at| at.time)
 }
 
 /// The acknowledged writes that are newer than what a read returned, of those that were over at some time: each began
 /// when the write that the read saw was over. `writes` are all that wrote the key.
-pub(crate) fn missed<'h>(read: &Operation, writes: &[&'h Operation], over: u64) -> Vec<&'h Operation> {
+pub(crate) fn missed_writes<'h>(read: &Operation, writes: &[&'h Operation], over: u64) -> Vec<&'h Operation> {
     let saw = &read.completion.value;
     // Removals are alike: it may have seen the last one.
     let source = writes
         .iter()
-        .filter(|write| written(write) == Some(saw))
+        .filter(|write| written_value(write) == Some(saw))
         .max_by_key(|write| write.returned());
     let since = match (source, saw) {
         (Some(source), _) => source.returned(),
@@ -175,26 +175,26 @@ pub(crate) fn missed<'h>(read: &Operation, writes: &[&'h Operation], over: u64) 
     let newer = |write: &&&Operation| {
         let acknowledged = write.completion.outcome == Outcome::Ok;
         let began_later = source.is_none() || write.invoked.index > since;
-        acknowledged && began_later && ended(write) < over
+        acknowledged && began_later && end_time(write) < over
     };
     writes.iter().filter(newer).copied().collect()
 }
 
 impl Partition {
     /// The side that an operation was on: that of the node that was asked first.
-    fn side(&self, operation: &Operation) -> Option<usize> {
+    fn side_of(&self, operation: &Operation) -> Option<usize> {
         let node = operation.node.as_ref()?;
         self.sides.iter().position(|side| side.contains(node))
     }
 
     /// `{n1,n2}`.
-    fn name(&self, side: usize) -> String {
+    fn side_name(&self, side: usize) -> String {
         let nodes: Vec<&str> = self.sides[side].iter().map(|node| &**node).collect();
         format!("{{{}}}", nodes.join(","))
     }
 
     /// From when to when a phase lasted.
-    fn times(&self, phase: Phase) -> std::ops::Range<u64> {
+    fn phase_times(&self, phase: Phase) -> std::ops::Range<u64> {
         match phase {
             Phase::Healthy => 0..self.from,
             Phase::Partitioned => self.from..self.until,
@@ -203,8 +203,8 @@ impl Partition {
     }
 
     /// The second half of a phase: elections and the like are over by then.
-    fn settled(&self, phase: Phase) -> std::ops::Range<u64> {
-        let times = self.times(phase);
+    fn settled_half(&self, phase: Phase) -> std::ops::Range<u64> {
+        let times = self.phase_times(phase);
         times.start.midpoint(times.end)..times.end
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Partition, Phase, answered, ended, missed, written};
+use super::{Partition, Phase, end_time, is_answered, missed_writes, written_value};
 use crate::history::{Function, History, Key, Operation, Outcome};
 
 /// How requests of one kind were served.
@@ -31,8 +31,8 @@ impl Served {
         let (mut asked, mut took) = (0, Vec::new());
         for operation in operations {
             asked += 1;
-            if answered(operation) {
-                took.push(ended(operation) - operation.invoked.time);
+            if is_answered(operation) {
+                took.push(end_time(operation) - operation.invoked.time);
             }
         }
         took.sort_unstable();
@@ -64,7 +64,7 @@ pub struct Stretch {
 }
 
 /// The operations that were asked on a side within a time, and had the time to end in it.
-pub(super) fn asked<'h>(
+pub(super) fn operations_on_side<'h>(
     history: &'h History,
     partition: &'h Partition,
     side: usize,
@@ -72,8 +72,8 @@ pub(super) fn asked<'h>(
 ) -> impl Iterator<Item = &'h Operation> + Clone {
     history.operations.iter().filter(move |operation| {
         times.contains(&operation.invoked.time)
-            && ended(operation) < times.end
-            && partition.side(operation) == Some(side)
+            && end_time(operation) < times.end
+            && partition.side_of(operation) == Some(side)
     })
 }
 
@@ -81,16 +81,16 @@ pub(crate) fn reads(operation: &&Operation) -> bool {
     operation.f == Function::Read
 }
 
-pub(super) fn served<'h>(operations: impl Iterator<Item = &'h Operation> + Clone) -> [Served; 2] {
+pub(super) fn measure_service<'h>(operations: impl Iterator<Item = &'h Operation> + Clone) -> [Served; 2] {
     let of = |reading: bool| Served::of(operations.clone().filter(|one| reads(one) == reading));
     [of(true), of(false)]
 }
 
 /// What wrote each key, or may have.
-pub(super) fn writes(history: &History) -> BTreeMap<&Key, Vec<&Operation>> {
+pub(super) fn writes_by_key(history: &History) -> BTreeMap<&Key, Vec<&Operation>> {
     let mut writes: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
-        if let (Some(key), Some(_)) = (&operation.key, written(operation)) {
+        if let (Some(key), Some(_)) = (&operation.key, written_value(operation)) {
             writes.entry(key).or_default().push(operation);
         }
     }
@@ -98,25 +98,27 @@ pub(super) fn writes(history: &History) -> BTreeMap<&Key, Vec<&Operation>> {
 }
 
 /// How each side was served in each phase.
-pub(super) fn stretches(history: &History, partition: &Partition) -> Vec<Stretch> {
-    let writes = writes(history);
+pub(super) fn service_by_phase(history: &History, partition: &Partition) -> Vec<Stretch> {
+    let writes = writes_by_key(history);
     let mut stretches = Vec::new();
     for phase in [Phase::Healthy, Phase::Partitioned, Phase::Healed] {
         for side in 0..partition.sides.len() {
-            let operations = asked(history, partition, side, partition.times(phase));
-            let [reads, others] = served(operations.clone());
+            let operations = operations_on_side(history, partition, side, partition.phase_times(phase));
+            let [reads, others] = measure_service(operations.clone());
             let (mut stale, mut behind_ns) = (0, 0);
             for read in operations.filter(|one| self::reads(one) && one.completion.outcome == Outcome::Ok) {
                 let of_key = read.key.as_ref().and_then(|key| writes.get(key));
-                let missed = of_key.map_or(Vec::new(), |writes| missed(read, writes, read.invoked.time));
-                if let Some(first) = missed.iter().map(|write| ended(write)).min() {
+                let missed = of_key.map_or(Vec::new(), |writes| {
+                    missed_writes(read, writes, read.invoked.time)
+                });
+                if let Some(first) = missed.iter().map(|write| end_time(write)).min() {
                     stale += 1;
                     behind_ns = behind_ns.max(read.invoked.time - first);
                 }
             }
             stretches.push(Stretch {
                 phase,
-                side: partition.name(side),
+                side: partition.side_name(side),
                 reads,
                 writes: others,
                 stale,

@@ -8,8 +8,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{reads, writes};
-use super::{Partition, Phase, ended, written};
+use super::serve::{reads, writes_by_key};
+use super::{Partition, Phase, end_time, written_value};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::words;
 
@@ -129,7 +129,7 @@ impl<'h> Sightings<'h> {
 
 /// Judges every session, and measures the lag in each phase.
 pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, Vec<Lag>) {
-    let writes = writes(history);
+    let writes = writes_by_key(history);
     let mut lags = [Phase::Healthy, Phase::Partitioned, Phase::Healed].map(|phase| Lag {
         phase,
         versions: [0; INTERVALS],
@@ -151,7 +151,7 @@ pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, 
         };
         let source = of_key
             .iter()
-            .find(|write| written(write) == Some(&read.completion.value));
+            .find(|write| written_value(write) == Some(&read.completion.value));
         let missed = of_key.iter().filter(|write| match source {
             Some(source) => source.process == write.process && source.returned() < write.invoked.index,
             None => read.completion.value == Value::Nil,
@@ -165,19 +165,19 @@ pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, 
                     .into_iter()
                     .chain(between)
                     .chain([read])
-                    .map(words::did)
+                    .map(words::describe_operation)
                     .collect()
             };
             for (guarantee, between) in sightings.obligations(process, write, acknowledged) {
                 session.broken.entry(guarantee).or_insert_with(|| tell(between));
             }
             behind += u64::from(acknowledged);
-            if acknowledged && at.saturating_sub(ended(write)) > session.staleness_ns {
-                (session.staleness_ns, session.stalest) = (at - ended(write), tell(Vec::new()));
+            if acknowledged && at.saturating_sub(end_time(write)) > session.staleness_ns {
+                (session.staleness_ns, session.stalest) = (at - end_time(write), tell(Vec::new()));
             }
         }
         for lag in &mut lags {
-            let times = partition.times(lag.phase);
+            let times = partition.phase_times(lag.phase);
             if times.contains(&at) {
                 let most = &mut lag.versions
                     [((at - times.start) * INTERVALS as u64 / (times.end - times.start)) as usize];

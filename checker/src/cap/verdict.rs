@@ -12,8 +12,8 @@
 use std::collections::BTreeMap;
 
 use super::fate::fate;
-use super::serve::{Served, asked, reads, served, stretches, writes};
-use super::{Kind, Partition, Phase, Probed, answered, ended, missed};
+use super::serve::{Served, measure_service, operations_on_side, reads, service_by_phase, writes_by_key};
+use super::{Kind, Partition, Phase, Probed, end_time, is_answered, missed_writes};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::linearizability::Options;
 use crate::models::Cell;
@@ -41,7 +41,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
         Promise::Regular => quorum::regularity(history),
         Promise::Eventual => quorum::validity(history),
     };
-    let seen = Seen::new(history, partition);
+    let seen = SettledService::new(history, partition);
     let fate = fate(history, partition);
     let unserved = seen.not_again();
     let broken = |why: String, operations: Vec<String>| (Kind::Broken, why, operations);
@@ -57,7 +57,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     {
         let node = operation.node.as_deref().unwrap_or("a node");
         let why = format!("Clients of {node} were not served again after the partition.");
-        broken(why, vec![words::did(operation)])
+        broken(why, vec![words::describe_operation(operation)])
     } else if !fate.is_good() {
         let why = if fate.lost > 0 {
             format!(
@@ -74,7 +74,11 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     } else if let Some(operation) = unserved.first() {
         let why =
             "Requests to a node still timed out after the partition: it hangs, or the machine is overloaded.";
-        (Kind::Undecided, why.to_owned(), vec![words::did(operation)])
+        (
+            Kind::Undecided,
+            why.to_owned(),
+            vec![words::describe_operation(operation)],
+        )
     } else if kept.verdict == Verdict::Unknown {
         (Kind::Undecided, kept.sentence, Vec::new())
     } else if fate.keys == 0 {
@@ -93,14 +97,14 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
         kind,
         sentence,
         operations,
-        stretches: stretches(history, partition),
+        stretches: service_by_phase(history, partition),
         fate,
         linearizability,
     }
 }
 
 /// What clients saw once the partition had settled.
-struct Seen<'h> {
+struct SettledService<'h> {
     history: &'h History,
     partition: &'h Partition,
     /// For each side, its reads and its writes.
@@ -109,13 +113,20 @@ struct Seen<'h> {
     shared: usize,
 }
 
-impl<'h> Seen<'h> {
+impl<'h> SettledService<'h> {
     fn new(history: &'h History, partition: &'h Partition) -> Self {
         let sides = 0..partition.sides.len();
-        let settled = |side| asked(history, partition, side, partition.settled(Phase::Partitioned));
+        let settled = |side| {
+            operations_on_side(
+                history,
+                partition,
+                side,
+                partition.settled_half(Phase::Partitioned),
+            )
+        };
         let mut keys: BTreeMap<&Key, Vec<usize>> = BTreeMap::new();
         for side in sides.clone() {
-            for operation in settled(side).filter(|one| answered(one)) {
+            for operation in settled(side).filter(|one| is_answered(one)) {
                 let Some(key) = &operation.key else { continue };
                 let served = keys.entry(key).or_default();
                 if !served.contains(&side) {
@@ -123,17 +134,17 @@ impl<'h> Seen<'h> {
                 }
             }
         }
-        Seen {
+        SettledService {
             history,
             partition,
-            served: sides.map(|side| served(settled(side))).collect(),
+            served: sides.map(|side| measure_service(settled(side))).collect(),
             shared: keys.values().filter(|sides| sides.len() > 1).count(),
         }
     }
 
-    fn settled(&self, side: usize) -> impl Iterator<Item = &'h Operation> + Clone {
-        let times = self.partition.settled(Phase::Partitioned);
-        asked(self.history, self.partition, side, times)
+    fn settled_operations(&self, side: usize) -> impl Iterator<Item = &'h Operation> + Clone {
+        let times = self.partition.settled_half(Phase::Partitioned);
+        operations_on_side(self.history, self.partition, side, times)
     }
 
     fn sides(&self) -> std::ops::Range<usize> {
@@ -145,14 +156,14 @@ impl<'h> Seen<'h> {
         let mut groups: BTreeMap<_, (bool, Vec<&Operation>)> = BTreeMap::new();
         for operation in &self.history.operations {
             let (served_before, later) = groups.entry((&operation.node, reads(&operation))).or_default();
-            *served_before |= answered(operation) && ended(operation) < self.partition.from;
+            *served_before |= is_answered(operation) && end_time(operation) < self.partition.from;
             // Final reads count too: a node that answers them was only slow.
-            if operation.invoked.time >= self.partition.settled(Phase::Healed).start {
+            if operation.invoked.time >= self.partition.settled_half(Phase::Healed).start {
                 later.push(operation);
             }
         }
         let never =
-            |later: &[&Operation]| later.len() as u64 >= ENOUGH && !later.iter().any(|one| answered(one));
+            |later: &[&Operation]| later.len() as u64 >= ENOUGH && !later.iter().any(|one| is_answered(one));
         groups
             .into_values()
             .filter(|(served_before, later)| *served_before && never(later))
@@ -166,13 +177,17 @@ impl<'h> Seen<'h> {
             let [reads, writes] = self.served[side];
             // Clients that wait for time-outs ask little; then the first half of the partition counts too.
             let silent = reads.asked + writes.asked > 0 && reads.answered + writes.answered == 0;
-            let whole = asked(
+            let whole = operations_on_side(
                 self.history,
                 self.partition,
                 side,
-                self.partition.times(Phase::Partitioned),
+                self.partition.phase_times(Phase::Partitioned),
             );
-            let [reads, writes] = if silent { served(whole) } else { [reads, writes] };
+            let [reads, writes] = if silent {
+                measure_service(whole)
+            } else {
+                [reads, writes]
+            };
             reads.asked + writes.asked >= ENOUGH && writes.asked > 0
         };
         if self.served.len() < 2 || !self.sides().all(enough) {
@@ -185,14 +200,14 @@ impl<'h> Seen<'h> {
         let any = |kind: usize| self.served.iter().filter(|side| side[kind].answered > 0).count();
         if any(0) + any(1) == 0 {
             let why = "Nobody was served, on whichever side.".to_owned();
-            return (Kind::Neither, why, self.refused(self.sides()));
+            return (Kind::Neither, why, self.find_refusals(self.sides()));
         }
         if self.served[0][1].answered == 0 {
             let why = format!(
                 "Clients of {} could not write, though no side is larger.",
-                self.partition.name(0)
+                self.partition.side_name(0)
             );
-            return (Kind::Neither, why, self.refused([0]));
+            return (Kind::Neither, why, self.find_refusals([0]));
         }
         if all(0) && all(1) {
             if linearizable == Verdict::Valid {
@@ -200,10 +215,10 @@ impl<'h> Seen<'h> {
             }
             let why = "Both sides were served, though they did not see each other's writes; afterwards all nodes agreed, and \
                        nothing acknowledged was missing that the other side had not overwritten.";
-            return (Kind::Ap, why.to_owned(), self.parted());
+            return (Kind::Ap, why.to_owned(), self.find_missed_write());
         }
         if linearizable == Verdict::Valid || (self.shared == 0 && promise != Promise::Eventual) {
-            return self.consistent(linearizability);
+            return self.classify_consistent(linearizability);
         }
         if all(0) && any(1) == 1 {
             let cut = self.sides().filter(|side| self.served[*side][1].answered == 0);
@@ -211,8 +226,8 @@ impl<'h> Seen<'h> {
                 "Everybody could read, and {} could not write.",
                 self.names(cut.clone())
             );
-            let mut operations = self.refused(cut);
-            operations.extend(self.parted());
+            let mut operations = self.find_refusals(cut);
+            operations.extend(self.find_missed_write());
             return (Kind::CpWrites, why, operations);
         }
         let worst = self
@@ -228,17 +243,17 @@ impl<'h> Seen<'h> {
         (
             Kind::Neither,
             why,
-            [self.parted(), self.refused(self.sides())].concat(),
+            [self.find_missed_write(), self.find_refusals(self.sides())].concat(),
         )
     }
 
     fn names(&self, sides: impl Iterator<Item = usize>) -> String {
-        let names: Vec<String> = sides.map(|side| self.partition.name(side)).collect();
+        let names: Vec<String> = sides.map(|side| self.partition.side_name(side)).collect();
         names.join(" and ")
     }
 
     /// Not everybody was served, and what was served is as it was promised.
-    fn consistent(&self, linearizability: &Finding) -> (Kind, String, Vec<String>) {
+    fn classify_consistent(&self, linearizability: &Finding) -> (Kind, String, Vec<String>) {
         let writes = |side: &usize| self.served[*side][1].answered > 0;
         let (on, off): (Vec<usize>, Vec<usize>) = self.sides().partition(writes);
         let history = if linearizability.verdict == Verdict::Valid {
@@ -252,7 +267,7 @@ impl<'h> Seen<'h> {
         } else {
             let again = on.first().and_then(|side| self.again_after(*side));
             let again = again.map_or(String::new(), |after| {
-                format!(", for the first time {} after the cut", words::span(after))
+                format!(", for the first time {} after the cut", words::duration(after))
             });
             let read = off.iter().any(|side| self.served[*side][0].answered > 0);
             let others = if read {
@@ -266,42 +281,56 @@ impl<'h> Seen<'h> {
                 names(&off)
             )
         };
-        let mut operations = self.refused(if off.is_empty() {
+        let mut operations = self.find_refusals(if off.is_empty() {
             self.sides().collect()
         } else {
             off
         });
-        let done = |side: &usize| self.settled(*side).find(|one| answered(one) && !reads(one));
-        operations.extend(on.first().and_then(done).map(words::did));
+        let done = |side: &usize| {
+            self.settled_operations(*side)
+                .find(|one| is_answered(one) && !reads(one))
+        };
+        operations.extend(on.first().and_then(done).map(words::describe_operation));
         (Kind::Cp, why, operations)
     }
 
     /// How long after the cut a side's first write succeeded that began after it.
     fn again_after(&self, side: usize) -> Option<u64> {
-        let times = self.partition.times(Phase::Partitioned);
+        let times = self.partition.phase_times(Phase::Partitioned);
         let from = times.start;
-        let written = asked(self.history, self.partition, side, times)
+        let written = operations_on_side(self.history, self.partition, side, times)
             .filter(|operation| !reads(operation) && operation.completion.outcome == Outcome::Ok);
-        written.map(|write| ended(write) - from).min()
+        written.map(|write| end_time(write) - from).min()
     }
 
     /// A request that was not answered on each of these sides; a write, if there is one.
-    fn refused(&self, sides: impl IntoIterator<Item = usize>) -> Vec<String> {
-        let refused = |side| self.settled(side).filter(|one| !answered(one)).min_by_key(reads);
-        sides.into_iter().filter_map(refused).map(words::did).collect()
+    fn find_refusals(&self, sides: impl IntoIterator<Item = usize>) -> Vec<String> {
+        let refused = |side| {
+            self.settled_operations(side)
+                .filter(|one| !is_answered(one))
+                .min_by_key(reads)
+        };
+        sides
+            .into_iter()
+            .filter_map(refused)
+            .map(words::describe_operation)
+            .collect()
     }
 
     /// A write on one side that a later read on the other one did not see, and the first read there that did.
-    fn parted(&self) -> Vec<String> {
-        let writes = writes(self.history);
+    fn find_missed_write(&self) -> Vec<String> {
+        let writes = writes_by_key(self.history);
         for side in self.sides() {
-            for read in self.settled(side).filter(|one| reads(one) && answered(one)) {
+            for read in self
+                .settled_operations(side)
+                .filter(|one| reads(one) && is_answered(one))
+            {
                 let Some(of_key) = read.key.as_ref().and_then(|key| writes.get(key)) else {
                     continue;
                 };
-                let missed_by = |read: &Operation| missed(read, of_key, read.invoked.time);
+                let missed_by = |read: &Operation| missed_writes(read, of_key, read.invoked.time);
                 let other = |write: &&Operation| {
-                    self.partition.side(write) != Some(side) && write.invoked.time > self.partition.from
+                    self.partition.side_of(write) != Some(side) && write.invoked.time > self.partition.from
                 };
                 let Some(write) = missed_by(read).into_iter().find(other) else {
                     continue;
@@ -311,10 +340,14 @@ impl<'h> Seen<'h> {
                         && later.key == read.key
                         && later.completion.outcome == Outcome::Ok
                         && later.invoked.time > self.partition.until
-                        && self.partition.side(later) == Some(side)
+                        && self.partition.side_of(later) == Some(side)
                         && missed_by(later).is_empty()
                 });
-                return [write, read].into_iter().chain(later).map(words::did).collect();
+                return [write, read]
+                    .into_iter()
+                    .chain(later)
+                    .map(words::describe_operation)
+                    .collect();
             }
         }
         Vec::new()

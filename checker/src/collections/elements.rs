@@ -57,7 +57,7 @@ impl Element {
 
 /// A removal that found nothing.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Nothing {
+pub(super) struct EmptyRemoval {
     pub window: Window,
     /// Its place among the moves.
     pub operation: usize,
@@ -70,7 +70,7 @@ pub(super) enum Conflict {
     Overtaken { first: Element, second: Element },
     /// All of its window is covered by values that must be inside.
     NeverEmpty {
-        nothing: Nothing,
+        nothing: EmptyRemoval,
         elements: Vec<Element>,
     },
     /// These have no order in which the last in is the first out.
@@ -83,7 +83,7 @@ type Moves<'h> = [(&'h Operation, QueueAction)];
 pub(super) struct Problem<'m> {
     moves: &'m Moves<'m>,
     elements: Vec<Element>,
-    empties: Vec<Nothing>,
+    empties: Vec<EmptyRemoval>,
     /// Removals of which it is not known what they took: their places, in the order of invocation.
     pending: Vec<usize>,
 }
@@ -107,7 +107,7 @@ impl<'m> Problem<'m> {
                         taken_by: None,
                     });
                 }
-                QueueAction::Empty => empties.push(Nothing {
+                QueueAction::Empty => empties.push(EmptyRemoval {
                     window: Window::of(operation),
                     operation: place,
                 }),
@@ -149,14 +149,14 @@ impl<'m> Problem<'m> {
     )]
     pub(super) fn decide(&self, discipline: Discipline, budget: &Budget) -> Option<Option<Conflict>> {
         let conflict =
-            |elements: &[Element]| super::conflict(discipline, elements, &self.empties, budget).ok();
+            |elements: &[Element]| super::find_conflict(discipline, elements, &self.empties, budget).ok();
         let found = conflict(&self.elements)?;
         let Some(first) = self.pending.first().filter(|_| found.is_some()) else {
             return Some(found);
         };
         // As if every value that stays had a pending removal of its own, as early as any.
         let earliest = self.moves[*first].0.invoked.index;
-        let freed = self.taking(|_| Some(earliest));
+        let freed = self.with_removals(|_| Some(earliest));
         if let Some(found) = conflict(&freed)? {
             return Some(Some(found));
         }
@@ -172,7 +172,7 @@ impl<'m> Problem<'m> {
             for (&index, &removal) in order.iter().zip(&self.pending) {
                 given[index] = Some(self.moves[removal].0.invoked.index);
             }
-            if conflict(&self.taking(|index| given[index]))?.is_none() {
+            if conflict(&self.with_removals(|index| given[index]))?.is_none() {
                 return Some(None);
             }
         }
@@ -180,7 +180,7 @@ impl<'m> Problem<'m> {
     }
 
     /// The elements, with removals from these positions on of those that stay.
-    fn taking(&self, from: impl Fn(usize) -> Option<u64>) -> Vec<Element> {
+    fn with_removals(&self, from: impl Fn(usize) -> Option<u64>) -> Vec<Element> {
         let mut elements = self.elements.clone();
         for (index, element) in elements
             .iter_mut()
@@ -203,7 +203,7 @@ impl<'m> Problem<'m> {
     }
 
     /// The ids of the operations of a conflict.
-    pub(super) fn core(&self, conflict: &Conflict) -> Vec<usize> {
+    pub(super) fn conflict_ids(&self, conflict: &Conflict) -> Vec<usize> {
         let (elements, nothing) = match conflict {
             Conflict::Overtaken { first, second } => (vec![*first, *second], None),
             Conflict::NeverEmpty { nothing, elements } => (elements.clone(), Some(nothing.operation)),
@@ -253,7 +253,7 @@ fn too_early(put: &Operation, take: &Operation, value: &Value) -> Refutation {
 /// An unordered queue that was never said to be empty: every value for itself, also where it was put in more than
 /// once. It is legal exactly if at the completion of every removal there are enough insertions; insertions do
 /// best as soon as they are invoked, removals when they complete, and pending removals not at all.
-pub(super) fn balance(moves: &Moves<'_>) -> Option<Decision> {
+pub(super) fn check_balance(moves: &Moves<'_>) -> Option<Decision> {
     if moves.iter().any(|(_, action)| *action == QueueAction::Empty) {
         return None;
     }

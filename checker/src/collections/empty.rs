@@ -1,9 +1,9 @@
 //! "There was nothing": an instant at which no value must be inside.
 
-use super::elements::{Conflict, Element, Nothing};
+use super::elements::{Conflict, Element, EmptyRemoval};
 
 /// A removal that found nothing although at every instant of its window something must have been inside.
-pub(super) fn conflict(elements: &[Element], empties: &[Nothing]) -> Option<Conflict> {
+pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> Option<Conflict> {
     if empties.is_empty() {
         return None;
     }
@@ -17,19 +17,19 @@ pub(super) fn conflict(elements: &[Element], empties: &[Nothing]) -> Option<Conf
             _ => stretches.push((from, to)),
         }
     }
-    let covered = |nothing: &&Nothing| {
+    let covered = |nothing: &&EmptyRemoval| {
         let count = stretches.partition_point(|&(from, _)| from <= nothing.window.invoked);
         count > 0 && stretches[count - 1].1 >= nothing.window.returned
     };
     let nothing = *empties.iter().find(covered)?;
     Some(Conflict::NeverEmpty {
         nothing,
-        elements: cover(elements, &nothing),
+        elements: find_cover(elements, &nothing),
     })
 }
 
 /// The fewest values that cover its window: always the one that reaches farthest.
-fn cover(elements: &[Element], nothing: &Nothing) -> Vec<Element> {
+fn find_cover(elements: &[Element], nothing: &EmptyRemoval) -> Vec<Element> {
     let mut sorted: Vec<(u64, u64, &Element)> = elements
         .iter()
         .filter_map(|element| element.inside().map(|(from, to)| (from, to, element)))

@@ -67,7 +67,7 @@ pub(crate) fn decide(
         }
     }
     if discipline == Discipline::Any
-        && let Some(decision) = elements::balance(&moves)
+        && let Some(decision) = elements::check_balance(&moves)
     {
         return Some(decision);
     }
@@ -83,24 +83,24 @@ pub(crate) fn decide(
 }
 
 /// Operations that have no legal order, given what each removal took.
-fn conflict(
+fn find_conflict(
     discipline: Discipline,
     elements: &[Element],
-    empties: &[elements::Nothing],
+    empties: &[elements::EmptyRemoval],
     budget: &Budget,
-) -> Result<Option<Conflict>, Spent> {
-    if let Some(conflict) = empty::conflict(elements, empties) {
+) -> Result<Option<Conflict>, BudgetSpent> {
+    if let Some(conflict) = empty::find_conflict(elements, empties) {
         return Ok(Some(conflict));
     }
     match discipline {
         Discipline::Any => Ok(None),
-        Discipline::Fifo => Ok(order::conflict(elements)),
-        Discipline::Lifo => stack::conflict(elements, budget),
+        Discipline::Fifo => Ok(order::find_conflict(elements)),
+        Discipline::Lifo => stack::find_conflict(elements, budget),
     }
 }
 
 /// The budget is spent.
-struct Spent;
+struct BudgetSpent;
 
 impl Problem<'_> {
     fn refute(&self, discipline: Discipline, conflict: &Conflict) -> Refutation {
@@ -150,7 +150,7 @@ impl Problem<'_> {
             }
         };
         Refutation {
-            core: self.core(conflict),
+            core: self.conflict_ids(conflict),
             what,
             sentence,
         }

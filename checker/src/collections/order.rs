@@ -8,7 +8,7 @@
 use super::elements::{Conflict, Element};
 
 /// Two values of which each must come before the other.
-pub(super) fn conflict(elements: &[Element]) -> Option<Conflict> {
+pub(super) fn find_conflict(elements: &[Element]) -> Option<Conflict> {
     let mut sorted: Vec<&Element> = elements.iter().collect();
     sorted.sort_unstable_by_key(|element| element.put.invoked);
     // Of the values from each place on, the one that was taken first.

@@ -17,7 +17,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Spent;
+use super::BudgetSpent;
 use super::elements::{Conflict, Element};
 use crate::budget::Budget;
 
@@ -27,7 +27,7 @@ const BETWEEN_CLOCK_READINGS: usize = 4096;
 const SHRINKING: usize = 4_000_000;
 
 /// Values that have no order in which the last in is the first out, few of them.
-pub(super) fn conflict(elements: &[Element], budget: &Budget) -> Result<Option<Conflict>, Spent> {
+pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Option<Conflict>, BudgetSpent> {
     let Some(mut crossed) = Peeling::new(elements).run(Some(budget))? else {
         return Ok(None);
     };
@@ -109,14 +109,14 @@ impl<'e> Peeling<'e> {
     }
 
     /// The values of a part in which none can be at the bottom.
-    fn run(mut self, budget: Option<&Budget>) -> Result<Option<Vec<Element>>, Spent> {
+    fn run(mut self, budget: Option<&Budget>) -> Result<Option<Vec<Element>>, BudgetSpent> {
         let mut parts = Vec::new();
         self.split(0, self.moments.len(), &mut parts);
         let mut peeled = 0;
         while let Some((from, to)) = parts.pop() {
             peeled += 1;
             if peeled % BETWEEN_CLOCK_READINGS == 0 && budget.is_some_and(Budget::expired) {
-                return Err(Spent);
+                return Err(BudgetSpent);
             }
             // The values of a part are those that begin to be inside in it.
             let low = self.inside.partition_point(|&(begins, _)| begins < from);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Look, finding, looks, parts};
+use super::{Look, build_finding, observations, parse_parts};
 use crate::counter;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
@@ -13,13 +13,13 @@ use crate::words;
 ///
 /// `single_rows`: also what reads of single accounts saw counts.
 pub fn transfers(history: &History, single_rows: bool) -> Vec<Finding> {
-    vec![conserved(history), never_overdrawn(history, single_rows)]
+    vec![check_conserved(history), never_overdrawn(history, single_rows)]
 }
 
 /// What a transaction adds to all accounts together; none if that cannot be said.
-fn added(operation: &Operation) -> Option<i64> {
+fn total_added(operation: &Operation) -> Option<i64> {
     let mut sum = 0_i64;
-    for part in parts(&operation.argument)? {
+    for part in parse_parts(&operation.argument)? {
         match (part.name, part.value) {
             ("read", _) => {}
             ("add", Value::Int(amount)) => sum = sum.checked_add(*amount)?,
@@ -30,8 +30,8 @@ fn added(operation: &Operation) -> Option<i64> {
 }
 
 /// What the accounts hold together that a transaction read; none if it changed any.
-fn counted(operation: &Operation) -> Option<i64> {
-    let read = parts(&operation.completion.value)?;
+fn total_read(operation: &Operation) -> Option<i64> {
+    let read = parse_parts(&operation.completion.value)?;
     let balance = |value: &Value| match value {
         Value::Nil => Some(0),
         Value::Int(balance) => Some(*balance),
@@ -48,33 +48,33 @@ fn counted(operation: &Operation) -> Option<i64> {
 }
 
 /// The key that a transaction's accounts belong to, `k0` for `k0.3`: transactions are filed under none.
-fn key(operation: &Operation) -> Option<Key> {
-    let parts = parts(&operation.argument)?;
+fn group_key(operation: &Operation) -> Option<Key> {
+    let parts = parse_parts(&operation.argument)?;
     let account = parts.first()?.row;
     let key = account.rsplit_once('.').map_or(account, |(key, _)| key);
     Some(key.into())
 }
 
 /// All accounts of a key are one counter, which deposits increment and transfers leave as it is.
-fn conserved(history: &History) -> Finding {
+fn check_conserved(history: &History) -> Finding {
     let mut sums = History::default();
     let mut original: BTreeMap<usize, &Operation> = BTreeMap::new();
     for operation in history.operations.iter().filter(|one| one.f == Function::Txn) {
-        let reads =
-            parts(&operation.argument).is_some_and(|parts| parts.iter().all(|part| part.name == "read"));
+        let reads = parse_parts(&operation.argument)
+            .is_some_and(|parts| parts.iter().all(|part| part.name == "read"));
         let mut one = operation.clone();
-        one.key = key(operation);
+        one.key = group_key(operation);
         if reads {
             if operation.completion.outcome != Outcome::Ok {
                 continue;
             }
-            let Some(sum) = counted(operation) else {
+            let Some(sum) = total_read(operation) else {
                 continue;
             };
             one.f = Function::Read;
             one.completion.value = Value::Int(sum);
         } else {
-            match added(operation) {
+            match total_added(operation) {
                 Some(0) => continue,
                 sum => {
                     one.f = Function::Increment;
@@ -92,7 +92,7 @@ fn conserved(history: &History) -> Finding {
         finding.sentence = "Whoever counted all accounts found what was paid in.".to_owned();
     }
     for witness in &mut finding.witnesses {
-        conserve(witness, &original);
+        restore_transactions(witness, &original);
     }
     if let Some(end) = finding.witnesses.first().and_then(|witness| witness.story.last()) {
         finding.sentence = end.clone();
@@ -101,7 +101,7 @@ fn conserved(history: &History) -> Finding {
 }
 
 /// Puts the transactions into a witness that the counter's operations stand for.
-fn conserve(witness: &mut Witness, original: &BTreeMap<usize, &Operation>) {
+fn restore_transactions(witness: &mut Witness, original: &BTreeMap<usize, &Operation>) {
     let sum = |operation: &Operation| match operation.completion.value {
         Value::Int(sum) => sum,
         _ => 0,
@@ -135,7 +135,7 @@ fn conserve(witness: &mut Witness, original: &BTreeMap<usize, &Operation>) {
             *operation = (*known).clone();
         }
     }
-    witness.story = witness.operations.iter().map(words::did).collect();
+    witness.story = witness.operations.iter().map(words::describe_operation).collect();
     let accounts = witness.key.as_deref().unwrap_or_default();
     witness.story.push(format!(
         "The accounts of {accounts} together held {found}, {expected}."
@@ -144,7 +144,7 @@ fn conserve(witness: &mut Witness, original: &BTreeMap<usize, &Operation>) {
 
 fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
     let overdrawn = |look: &Look| matches!(look.saw, Value::Int(..0));
-    let all = looks(history, single_rows);
+    let all = observations(history, single_rows);
     let witnesses: Vec<Witness> = all
         .iter()
         .filter(|look| overdrawn(look))
@@ -154,8 +154,12 @@ fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
             operations: vec![look.by.clone()],
             culprit: Some(look.by.id),
             story: vec![
-                words::did(look.by),
-                format!("{} is overdrawn: it held {}.", look.row, words::short(look.saw)),
+                words::describe_operation(look.by),
+                format!(
+                    "{} is overdrawn: it held {}.",
+                    look.row,
+                    words::short_value(look.saw)
+                ),
             ],
             orders: Vec::new(),
         })
@@ -164,9 +168,9 @@ fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
         Some(sentence) => (Verdict::Invalid, sentence.clone()),
         None if all.is_empty() => (
             Verdict::Unknown,
-            words::undecided(&["nobody saw what the accounts hold".to_owned()]),
+            words::describe_undecided(&["nobody saw what the accounts hold".to_owned()]),
         ),
         None => (Verdict::Valid, "No account was ever overdrawn.".to_owned()),
     };
-    finding(history, "no overdraft", verdict, sentence, witnesses)
+    build_finding(history, "no overdraft", verdict, sentence, witnesses)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Look, Part, looks, parts};
+use super::{Look, Part, observations, parse_parts};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::verdict::Witness;
 use crate::words;
@@ -37,7 +37,7 @@ impl Property {
     }
 
     /// What is said of a history that has it.
-    pub(super) fn holds(self, transactions: usize, looks: usize) -> String {
+    pub(super) fn valid_sentence(self, transactions: usize, looks: usize) -> String {
         match self {
             Property::Atomicity => {
                 format!("Each of {transactions} transactions took effect in all of its rows, or in none.")
@@ -90,7 +90,7 @@ impl<'h> Effects<'h> {
         let changes = |operation: &&Operation| operation.f == Function::Txn;
         let mut all: Vec<(&Operation, Vec<Part>)> = Vec::new();
         for by in history.operations.iter().filter(changes) {
-            all.extend(parts(&by.argument).map(|parts| (by, parts)));
+            all.extend(parse_parts(&by.argument).map(|parts| (by, parts)));
         }
         // Who was paid could be rich.
         let pays = |part: &&Part| match (part.name, part.value) {
@@ -117,7 +117,7 @@ impl<'h> Effects<'h> {
         });
         let transactions = transactions.filter(|one| !one.appends.is_empty()).collect();
         let mut rows: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for look in looks(history, single_rows) {
+        for look in observations(history, single_rows) {
             let shown = match look.saw {
                 Value::List(elements) => elements.iter().collect(),
                 _ => BTreeSet::new(),
@@ -136,10 +136,10 @@ impl<'h> Effects<'h> {
     }
 
     /// Everything that is broken, with what shows it.
-    pub(super) fn broken(&self) -> Vec<(Property, Witness)> {
+    pub(super) fn find_broken(&self) -> Vec<(Property, Witness)> {
         let each = self.transactions.iter();
         each.filter_map(|one| self.judge(one))
-            .chain(self.doubled())
+            .chain(self.find_doubled())
             .collect()
     }
 
@@ -169,7 +169,7 @@ impl<'h> Effects<'h> {
             .collect();
         let first = seen.iter().min_by_key(|look| look.by.returned());
         let is_told = one.by.completion.outcome == Outcome::Ok;
-        let named = format!("Transaction {}", words::short(one.appends[0].value));
+        let named = format!("Transaction {}", words::short_value(one.appends[0].value));
         if let Some(account) = one.overdraws
             && (is_told || first.is_some())
         {
@@ -178,14 +178,17 @@ impl<'h> Effects<'h> {
             });
             let end =
                 format!("{named} {how}, though it would overdraw {account}, into which nobody ever paid.");
-            return Some((Property::Validity, witness(one.by, first.copied(), None, end)));
+            return Some((
+                Property::Validity,
+                build_witness(one.by, first.copied(), None, end),
+            ));
         }
         if let (Outcome::Fail, Some(look)) = (one.by.completion.outcome, first) {
             let end = format!(
                 "{named} failed, as its client was told, and yet {} shows it.",
                 look.row
             );
-            return Some((Property::Answers, witness(one.by, Some(*look), None, end)));
+            return Some((Property::Answers, build_witness(one.by, Some(*look), None, end)));
         }
         let told = is_told.then(|| Proof::Told(one.by.returned()));
         let proof = [told, first.map(|look| Proof::Seen(*look))];
@@ -205,8 +208,8 @@ impl<'h> Effects<'h> {
             (Some(other), ..) => {
                 let end = format!(
                     "{named} took effect in {} and not in {}.",
-                    place(other),
-                    place(&missing)
+                    describe_place(other),
+                    describe_place(&missing)
                 );
                 (Property::Atomicity, Some(*other), end)
             }
@@ -214,23 +217,23 @@ impl<'h> Effects<'h> {
                 let end = format!(
                     "{} showed transaction {}, and later did not.",
                     part.row,
-                    words::short(part.value)
+                    words::short_value(part.value)
                 );
                 (Property::Permanence, Some(earlier), end)
             }
             _ => {
                 let end = format!(
                     "{named} was acknowledged, and {} does not show it.",
-                    place(&missing)
+                    describe_place(&missing)
                 );
                 (Property::Answers, None, end)
             }
         };
-        Some((property, witness(one.by, shows, Some(missing), end)))
+        Some((property, build_witness(one.by, shows, Some(missing), end)))
     }
 
     /// What one transaction read in two rows in different orders, though both began in the same row.
-    pub(super) fn disordered(&self) -> Vec<Witness> {
+    pub(super) fn find_disordered(&self) -> Vec<Witness> {
         let mut began: BTreeMap<&Value, &Transaction> = BTreeMap::new();
         for one in &self.transactions {
             began.insert(one.appends[0].value, one);
@@ -266,11 +269,11 @@ impl<'h> Effects<'h> {
                 {
                     let end = format!(
                         "{first} shows transaction {} before {}, and {} the other way round.",
-                        words::short(element),
-                        words::short(earlier),
+                        words::short_value(element),
+                        words::short_value(earlier),
                         look.row
                     );
-                    witnesses.push(witness(one.by, Some(*look), None, end));
+                    witnesses.push(build_witness(one.by, Some(*look), None, end));
                 }
             }
         }
@@ -278,7 +281,7 @@ impl<'h> Effects<'h> {
     }
 
     /// Rows that show an element more than once.
-    fn doubled(&self) -> impl Iterator<Item = (Property, Witness)> {
+    fn find_doubled(&self) -> impl Iterator<Item = (Property, Witness)> {
         let wrote = |element: &Value| {
             let mut all = self.transactions.iter();
             all.find(|one| one.appends.iter().any(|part| part.value == element))
@@ -296,16 +299,19 @@ impl<'h> Effects<'h> {
                 let end = format!(
                     "{} shows transaction {} more than once.",
                     look.row,
-                    words::short(twice)
+                    words::short_value(twice)
                 );
-                Some((Property::Once, witness(wrote(twice)?.by, Some(*look), None, end)))
+                Some((
+                    Property::Once,
+                    build_witness(wrote(twice)?.by, Some(*look), None, end),
+                ))
             })
         })
     }
 }
 
 /// The row, and who answered if that is who owns it: `k0.3 on n4`.
-fn place(look: &Look) -> String {
+fn describe_place(look: &Look) -> String {
     match &look.by.completion.node {
         Some(node) if look.by.f == Function::Read => format!("{} on {node}", look.row),
         _ => look.row.to_owned(),
@@ -313,7 +319,7 @@ fn place(look: &Look) -> String {
 }
 
 /// The transaction, where it was seen, and where it was missed.
-fn witness(by: &Operation, shows: Option<Look>, lacks: Option<Look>, end: String) -> Witness {
+fn build_witness(by: &Operation, shows: Option<Look>, lacks: Option<Look>, end: String) -> Witness {
     let culprit = lacks.or(shows).map_or(by.id, |look| look.by.id);
     let mut operations = vec![by.clone()];
     for look in [shows, lacks].into_iter().flatten() {
@@ -322,7 +328,7 @@ fn witness(by: &Operation, shows: Option<Look>, lacks: Option<Look>, end: String
         }
     }
     operations.sort_by_key(|operation| operation.id);
-    let mut story: Vec<String> = operations.iter().map(words::did).collect();
+    let mut story: Vec<String> = operations.iter().map(words::describe_operation).collect();
     story.push(end);
     Witness {
         key: by.key.clone(),

@@ -42,7 +42,7 @@ pub(crate) struct Part<'h> {
 }
 
 /// The parts that a value lists; none where it is no transaction.
-pub(crate) fn parts(value: &Value) -> Option<Vec<Part<'_>>> {
+pub(crate) fn parse_parts(value: &Value) -> Option<Vec<Part<'_>>> {
     match value {
         Value::List(parts) => parts.iter().map(part).collect(),
         _ => None,
@@ -68,7 +68,7 @@ pub(crate) struct Look<'h> {
 }
 
 /// Everything that clients saw; of reads of single rows only if these count.
-pub(crate) fn looks(history: &History, single_rows: bool) -> Vec<Look<'_>> {
+pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<Look<'_>> {
     let mut looks = Vec::new();
     let done = |operation: &&Operation| operation.completion.outcome == Outcome::Ok;
     for by in history.operations.iter().filter(done) {
@@ -76,7 +76,7 @@ pub(crate) fn looks(history: &History, single_rows: bool) -> Vec<Look<'_>> {
         match (&by.f, by.key.as_deref()) {
             (Function::Read, Some(row)) if single_rows => looks.push(Look { by, row, saw }),
             (Function::Txn, _) => {
-                let read = parts(saw)
+                let read = parse_parts(saw)
                     .into_iter()
                     .flatten()
                     .filter(|part| part.name == "read");
@@ -98,7 +98,7 @@ pub(crate) fn looks(history: &History, single_rows: bool) -> Vec<Look<'_>> {
 /// counts, and not what reads of single rows saw.
 pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
     let effects = Effects::new(history, isolated);
-    let mut left = effects.broken();
+    let mut left = effects.find_broken();
     let transactions = effects.transactions();
     let looks = effects.looks();
     let half_done = if isolated { 0 } else { half_done(history) };
@@ -112,12 +112,12 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
             let witnesses = broken.into_iter().map(|(_, witness)| witness);
             let witnesses: Vec<Witness> = witnesses.take(WITNESSES).collect();
             let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
-                Some(sentence) => (Verdict::Invalid, more(sentence, count)),
+                Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, count)),
                 None if looks == 0 => (
                     Verdict::Unknown,
-                    words::undecided(&["nobody saw what the rows hold".to_owned()]),
+                    words::describe_undecided(&["nobody saw what the rows hold".to_owned()]),
                 ),
-                None => (Verdict::Valid, property.holds(transactions, looks)),
+                None => (Verdict::Valid, property.valid_sentence(transactions, looks)),
             };
             let sentence = match half_done {
                 1.. if *property == Property::Atomicity && verdict == Verdict::Valid => {
@@ -125,7 +125,7 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
                 }
                 _ => sentence,
             };
-            finding(history, property.name(), verdict, sentence, witnesses)
+            build_finding(history, property.name(), verdict, sentence, witnesses)
         })
         .collect()
 }
@@ -133,12 +133,12 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
 /// Judges whether what began in one row comes in the same order everywhere, as events do that are delivered in order.
 pub fn in_order(history: &History) -> Finding {
     let effects = Effects::new(history, false);
-    let witnesses = effects.disordered();
+    let witnesses = effects.find_disordered();
     let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
-        Some(sentence) => (Verdict::Invalid, more(sentence, witnesses.len())),
+        Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, witnesses.len())),
         None if effects.looks() == 0 => (
             Verdict::Unknown,
-            words::undecided(&["nobody saw what the rows hold".to_owned()]),
+            words::describe_undecided(&["nobody saw what the rows hold".to_owned()]),
         ),
         None => (
             Verdict::Valid,
@@ -146,19 +146,19 @@ pub fn in_order(history: &History) -> Finding {
         ),
     };
     let witnesses = witnesses.into_iter().take(WITNESSES).collect();
-    finding(history, "order", verdict, sentence, witnesses)
+    build_finding(history, "order", verdict, sentence, witnesses)
 }
 
 /// How many transactions somebody saw half done, or saw and then not any more. Where nothing isolates them that is no
 /// violation, but what it costs.
 pub fn half_done(history: &History) -> usize {
-    let broken = Effects::new(history, true).broken();
+    let broken = Effects::new(history, true).find_broken();
     let seen = |property: &Property| matches!(property, Property::Atomicity | Property::Permanence);
     broken.iter().filter(|(property, _)| seen(property)).count()
 }
 
 /// The sentence, and how many others there are of which it could be said.
-fn more(sentence: &str, count: usize) -> String {
+fn with_count_of_others(sentence: &str, count: usize) -> String {
     match count.saturating_sub(1) {
         0 => sentence.to_owned(),
         1 => format!("{sentence} So it is with another one."),
@@ -166,7 +166,7 @@ fn more(sentence: &str, count: usize) -> String {
     }
 }
 
-fn finding(
+fn build_finding(
     history: &History,
     property: &str,
     verdict: Verdict,

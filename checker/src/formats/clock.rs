@@ -26,7 +26,9 @@ impl Clock {
         let time = match datum {
             Edn::Nil | Edn::Int(-1) => return Ok(None),
             Edn::Int(number) => {
-                let time = u64::try_from(*number).ok().and_then(|whole| self.scale(whole));
+                let time = u64::try_from(*number)
+                    .ok()
+                    .and_then(|whole| self.to_nanoseconds(whole));
                 time.ok_or_else(|| unreadable(&number.to_string(), line))
             }
             Edn::Number(text) | Edn::Text(text) | Edn::Symbol(text) => {
@@ -38,13 +40,13 @@ impl Clock {
     }
 
     /// A whole number of this clock's units in nanoseconds; none if that is too large.
-    pub(super) fn scale(self, whole: u64) -> Option<u64> {
+    pub(super) fn to_nanoseconds(self, whole: u64) -> Option<u64> {
         whole.checked_mul(self.unit_ns.unwrap_or(1))
     }
 
     fn parse(&mut self, text: &str) -> Option<u64> {
         if let Ok(whole) = text.parse() {
-            return self.scale(whole);
+            return self.to_nanoseconds(whole);
         }
         let Ok(number) = text.parse::<f64>() else {
             return parse_date(text);
@@ -53,13 +55,13 @@ impl Clock {
             return None;
         }
         if number.fract() == 0.0 {
-            return self.scale(number as u64);
+            return self.to_nanoseconds(number as u64);
         }
         let fits = |unit: &u64| number * (*unit as f64) < i64::MAX as f64;
         let unit = *self
             .unit_ns
             .get_or_insert_with(|| UNITS_NS.into_iter().find(fits).unwrap_or(1));
-        self.scale(number as u64)?
+        self.to_nanoseconds(number as u64)?
             .checked_add((number.fract() * unit as f64).round() as u64)
     }
 }

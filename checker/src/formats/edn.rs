@@ -30,7 +30,7 @@ pub(super) enum Edn {
 
 /// What comes next in a text.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Next {
+pub(super) enum NextItem {
     /// A datum.
     Datum(Edn),
     /// A closing bracket that nothing inside the data opened.
@@ -85,7 +85,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Whether the error that was given came from the end of the text.
-    pub(super) fn ended(&self) -> bool {
+    pub(super) fn hit_end(&self) -> bool {
         self.ended
     }
 
@@ -98,7 +98,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// The error of a text that ends too early.
-    fn short(&mut self, problem: impl Into<String>) -> FormatError {
+    fn truncation_error(&mut self, problem: impl Into<String>) -> FormatError {
         self.ended = true;
         FormatError {
             line: self.last,
@@ -153,7 +153,7 @@ impl<R: BufRead> Reader<R> {
                         return Ok(());
                     }
                     self.take()?;
-                    self.due(depth + 1)?;
+                    self.expect_datum(depth + 1)?;
                 }
                 b',' => {
                     self.take()?;
@@ -171,7 +171,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Enters a list or vector, if one comes next; its items are then read one by one with [`Reader::next`].
-    pub(super) fn enter(&mut self) -> Result<bool, FormatError> {
+    pub(super) fn enter_sequence(&mut self) -> Result<bool, FormatError> {
         self.skip(0)?;
         let enters = matches!(self.peek()?, Some(b'[' | b'('));
         if enters {
@@ -181,33 +181,33 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Goes to where the next datum begins, and gives its line.
-    pub(super) fn begin(&mut self) -> Result<u64, FormatError> {
+    pub(super) fn skip_to_datum(&mut self) -> Result<u64, FormatError> {
         self.skip(0)?;
         Ok(self.line)
     }
 
     /// The next datum, or what stands in its place. A closing bracket is consumed.
-    pub(super) fn next(&mut self) -> Result<Next, FormatError> {
+    pub(super) fn next(&mut self) -> Result<NextItem, FormatError> {
         self.datum(0)
     }
 
-    fn datum(&mut self, depth: usize) -> Result<Next, FormatError> {
+    fn datum(&mut self, depth: usize) -> Result<NextItem, FormatError> {
         if depth > DEEPEST {
             return Err(self.error(format!("data are nested deeper than {DEEPEST}")));
         }
         self.skip(depth)?;
         let Some(next) = self.peek()? else {
-            return Ok(Next::End);
+            return Ok(NextItem::End);
         };
-        Ok(Next::Datum(match next {
+        Ok(NextItem::Datum(match next {
             b']' | b')' | b'}' => {
                 self.take()?;
-                return Ok(Next::Close(char::from(next)));
+                return Ok(NextItem::Close(char::from(next)));
             }
             b'[' => Edn::Items(self.items(b']', depth)?),
             b'(' => Edn::Items(self.items(b')', depth)?),
             b'{' => self.map(depth)?,
-            b'"' => self.string()?,
+            b'"' => self.parse_string()?,
             b'\\' => self.character()?,
             b'#' => return self.dispatch(depth),
             _ => self.atom()?,
@@ -215,28 +215,30 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// A datum that has to be there.
-    fn due(&mut self, depth: usize) -> Result<Edn, FormatError> {
+    fn expect_datum(&mut self, depth: usize) -> Result<Edn, FormatError> {
         match self.datum(depth)? {
-            Next::Datum(datum) => Ok(datum),
-            Next::Close(close) => Err(self.error(format!("{close:?} where a datum was due"))),
-            Next::End => Err(self.short("the text ends where a datum was due")),
+            NextItem::Datum(datum) => Ok(datum),
+            NextItem::Close(close) => Err(self.error(format!("{close:?} where a datum was due"))),
+            NextItem::End => Err(self.truncation_error("the text ends where a datum was due")),
         }
     }
 
     fn items(&mut self, close: u8, depth: usize) -> Result<Vec<Edn>, FormatError> {
         self.take()?;
         let mut items = Vec::new();
-        while !self.closes(close, depth)? {
-            items.push(self.due(depth + 1)?);
+        while !self.take_closing(close, depth)? {
+            items.push(self.expect_datum(depth + 1)?);
         }
         Ok(items)
     }
 
     /// Whether the closing bracket comes next, which is then consumed.
-    fn closes(&mut self, close: u8, depth: usize) -> Result<bool, FormatError> {
+    fn take_closing(&mut self, close: u8, depth: usize) -> Result<bool, FormatError> {
         self.skip(depth)?;
         match self.peek()? {
-            None => Err(self.short(format!("the text ends before a closing {:?}", char::from(close)))),
+            None => {
+                Err(self.truncation_error(format!("the text ends before a closing {:?}", char::from(close))))
+            }
             Some(next) if next == close => {
                 self.take()?;
                 Ok(true)
@@ -252,26 +254,26 @@ impl<R: BufRead> Reader<R> {
     fn map(&mut self, depth: usize) -> Result<Edn, FormatError> {
         self.take()?;
         let mut pairs = Vec::new();
-        while !self.closes(b'}', depth)? {
-            let key = self.due(depth + 1)?;
-            if self.closes(b'}', depth)? {
+        while !self.take_closing(b'}', depth)? {
+            let key = self.expect_datum(depth + 1)?;
+            if self.take_closing(b'}', depth)? {
                 return Err(self.error("a map has a key without a value"));
             }
-            pairs.push((key, self.due(depth + 1)?));
+            pairs.push((key, self.expect_datum(depth + 1)?));
         }
         Ok(Edn::Map(pairs))
     }
 
-    fn string(&mut self) -> Result<Edn, FormatError> {
+    fn parse_string(&mut self) -> Result<Edn, FormatError> {
         self.take()?;
         self.token.clear();
         loop {
             match self.take()? {
-                None => return Err(self.short("the text ends inside a string")),
+                None => return Err(self.truncation_error("the text ends inside a string")),
                 Some(b'"') => break,
                 Some(b'\\') => {
                     let Some(escape) = self.take()? else {
-                        return Err(self.short("the text ends inside a string"));
+                        return Err(self.truncation_error("the text ends inside a string"));
                     };
                     match escape {
                         b'n' => self.token.push(b'\n'),
@@ -280,7 +282,7 @@ impl<R: BufRead> Reader<R> {
                         b'b' => self.token.push(8),
                         b'f' => self.token.push(12),
                         b'u' => {
-                            let letter = self.escaped()?;
+                            let letter = self.parse_unicode_escape()?;
                             self.token
                                 .extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes());
                         }
@@ -294,7 +296,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// The letter of `\u` and four digits; above U+FFFF it takes two such, a surrogate pair.
-    fn escaped(&mut self) -> Result<char, FormatError> {
+    fn parse_unicode_escape(&mut self) -> Result<char, FormatError> {
         let first = self.digits()?;
         let code = if (0xd800..0xdc00).contains(&first) && self.peek()? == Some(b'\\') {
             self.take()?;
@@ -314,7 +316,7 @@ impl<R: BufRead> Reader<R> {
         let mut code = 0;
         for _ in 0..4 {
             let digit = match self.peek()? {
-                None => return Err(self.short("the text ends inside a string")),
+                None => return Err(self.truncation_error("the text ends inside a string")),
                 Some(byte) => char::from(byte).to_digit(16),
             };
             let digit = digit.ok_or_else(|| self.error("\\u needs four hexadecimal digits"))?;
@@ -344,22 +346,22 @@ impl<R: BufRead> Reader<R> {
         ))
     }
 
-    fn dispatch(&mut self, depth: usize) -> Result<Next, FormatError> {
+    fn dispatch(&mut self, depth: usize) -> Result<NextItem, FormatError> {
         self.take()?;
         if self.peek()? == Some(b'{') {
-            return Ok(Next::Datum(Edn::Set(self.items(b'}', depth)?)));
+            return Ok(NextItem::Datum(Edn::Set(self.items(b'}', depth)?)));
         }
         if self.peek()? == Some(b'#') {
             // ##Inf, ##-Inf and ##NaN are numbers that have no digits.
             self.token.clear();
             self.token.push(b'#');
             self.rest_of_token()?;
-            return Ok(Next::Datum(Edn::Symbol(self.name(0)?)));
+            return Ok(NextItem::Datum(Edn::Symbol(self.intern_name(0)?)));
         }
         // A tag says which type a datum had; the datum is what counts.
         self.token.clear();
         self.rest_of_token()?;
-        Ok(Next::Datum(self.due(depth + 1)?))
+        Ok(NextItem::Datum(self.expect_datum(depth + 1)?))
     }
 
     /// Adds to the token what belongs to it.
@@ -395,7 +397,7 @@ impl<R: BufRead> Reader<R> {
             "false" => Edn::Bool(false),
             _ => {
                 if token.starts_with(':') {
-                    Edn::Keyword(self.name(1)?)
+                    Edn::Keyword(self.intern_name(1)?)
                 } else if let Ok(number) = digits.parse() {
                     Edn::Int(number)
                 } else if token
@@ -404,14 +406,14 @@ impl<R: BufRead> Reader<R> {
                 {
                     Edn::Number(token.into())
                 } else {
-                    Edn::Symbol(self.name(0)?)
+                    Edn::Symbol(self.intern_name(0)?)
                 }
             }
         })
     }
 
     /// The one copy of the name that the token holds from there on.
-    fn name(&mut self, from: usize) -> Result<Arc<str>, FormatError> {
+    fn intern_name(&mut self, from: usize) -> Result<Arc<str>, FormatError> {
         let name = &self.text()?[from..];
         if let Some(known) = self.names.get(name) {
             return Ok(Arc::clone(known));
@@ -426,7 +428,7 @@ impl<R: BufRead> Reader<R> {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Result<Next, FormatError> {
+    fn read(text: &str) -> Result<NextItem, FormatError> {
         Reader::new(text.as_bytes(), Notation::Edn).next()
     }
 
@@ -460,7 +462,7 @@ mod tests {
                 Edn::Map(vec![(keyword("a"), int(&[])), (keyword("b"), Edn::Nil)]),
             ),
         ] {
-            assert_eq!(read(text), Ok(Next::Datum(expected)), "{text}");
+            assert_eq!(read(text), Ok(NextItem::Datum(expected)), "{text}");
         }
     }
 
@@ -472,7 +474,7 @@ mod tests {
         let value = Edn::Items(vec![write, Edn::Bool(true), Edn::Number("-1e3".into())]);
         assert_eq!(
             Reader::new(text.as_bytes(), Notation::Json).next(),
-            Ok(Next::Datum(Edn::Map(vec![
+            Ok(NextItem::Datum(Edn::Map(vec![
                 (texts("f"), texts("r")),
                 (texts("value"), value),
                 (texts("e"), texts("/🦀é")),

@@ -7,14 +7,14 @@
 use std::io::BufRead;
 
 use super::edn::{Edn, Notation};
-use super::maps::{Pairs, each};
+use super::maps::{Pairs, for_each_map};
 use super::operations::Operations;
-use super::record::{text, whole};
+use super::record::{to_text, whole_number};
 use super::{FormatError, Raw};
 use crate::history::{Completion, Function, Key, Moment, Operation, Outcome, Value};
 
 /// The field of a map, in whichever case.
-fn field<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Edn> {
+fn find_field<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Edn> {
     pairs.iter().find_map(|(name, datum)| match name {
         Edn::Text(name) if name.eq_ignore_ascii_case(wanted) && *datum != Edn::Nil => Some(datum),
         _ => None,
@@ -22,14 +22,14 @@ fn field<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Edn> {
 }
 
 fn map<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Pairs> {
-    match field(pairs, wanted)? {
+    match find_field(pairs, wanted)? {
         Edn::Map(pairs) => Some(pairs),
         _ => None,
     }
 }
 
 fn maps<'e>(pairs: &'e Pairs, wanted: &str) -> Vec<&'e Pairs> {
-    let Some(Edn::Items(items)) = field(pairs, wanted) else {
+    let Some(Edn::Items(items)) = find_field(pairs, wanted) else {
         return Vec::new();
     };
     items
@@ -42,24 +42,24 @@ fn maps<'e>(pairs: &'e Pairs, wanted: &str) -> Vec<&'e Pairs> {
 }
 
 fn name(pairs: &Pairs, wanted: &str) -> String {
-    field(pairs, wanted).map(text).unwrap_or_default()
+    find_field(pairs, wanted).map(to_text).unwrap_or_default()
 }
 
 fn number(pairs: &Pairs, wanted: &str) -> Option<u64> {
-    whole(field(pairs, wanted)?).and_then(|number| u64::try_from(number).ok())
+    whole_number(find_field(pairs, wanted)?).and_then(|number| u64::try_from(number).ok())
 }
 
 /// Whether a map is such an operation.
 pub(super) fn is_operation(pairs: &Pairs) -> bool {
     let request = map(pairs, "input");
-    request.is_some_and(|request| field(request, "type").is_some())
+    request.is_some_and(|request| find_field(request, "type").is_some())
         && ["call", "output", "return"]
             .iter()
-            .all(|name| field(pairs, name).is_some())
+            .all(|name| find_field(pairs, name).is_some())
 }
 
 /// A value, or the hash that stands for a long one.
-fn value(pairs: &Pairs) -> Value {
+fn value_or_hash(pairs: &Pairs) -> Value {
     let Some(inner) = map(pairs, "value") else {
         return Value::from(&*name(pairs, "value"));
     };
@@ -75,8 +75,8 @@ fn value(pairs: &Pairs) -> Value {
 /// The first that is none.
 pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
     let mut operations = Operations::default();
-    let torn = each(input, Notation::Json, |pairs, line| {
-        Etcd::new(&pairs, line)?.take(&mut operations);
+    let torn = for_each_map(input, Notation::Json, |pairs, line| {
+        Etcd::new(&pairs, line)?.add_request(&mut operations);
         Ok(())
     })?;
     Ok(Raw {
@@ -109,7 +109,8 @@ impl<'e> Etcd<'e> {
                 end: number(pairs, "return")?,
                 answered: name(response, "error").is_empty()
                     && name(response, "clienterror").is_empty()
-                    && field(response, "persisted").is_none_or(|persisted| *persisted == Edn::Bool(false)),
+                    && find_field(response, "persisted")
+                        .is_none_or(|persisted| *persisted == Edn::Bool(false)),
                 line,
             })
         };
@@ -123,7 +124,7 @@ impl<'e> Etcd<'e> {
     }
 
     /// Makes one operation for each key that the request touched. Each alone says less than all together, never more.
-    fn take(&self, operations: &mut Operations) {
+    fn add_request(&self, operations: &mut Operations) {
         match &*name(self.request, "type") {
             "range" => {
                 if let Some(range) = map(self.request, "range") {
@@ -144,7 +145,7 @@ impl<'e> Etcd<'e> {
             return;
         };
         let response = map(self.response, "txn");
-        let failed = response.and_then(|response| field(response, "failure")) == Some(&Edn::Bool(true));
+        let failed = response.and_then(|response| find_field(response, "failure")) == Some(&Edn::Bool(true));
         let branches: &[&str] = match (self.answered, failed) {
             (true, false) => &["operationsonsuccess"],
             (true, true) => &["operationsonfailure"],
@@ -160,9 +161,9 @@ impl<'e> Etcd<'e> {
                 match &*name(step, "type") {
                     "put-operation" | "put" => {
                         let put = part("put");
-                        self.effect(Function::Write, &name(put, "key"), value(put), operations);
+                        self.effect(Function::Write, &name(put, "key"), value_or_hash(put), operations);
                         if number(put, "leaseid").unwrap_or(0) > 0 {
-                            self.expire(&name(put, "key"), operations);
+                            self.add_expiry(&name(put, "key"), operations);
                         }
                     }
                     "delete-operation" | "delete" => {
@@ -181,7 +182,7 @@ impl<'e> Etcd<'e> {
     }
 
     /// A deletion that nobody asked for, at some time or never.
-    fn expire(&self, key: &str, operations: &mut Operations) {
+    fn add_expiry(&self, key: &str, operations: &mut Operations) {
         let unanswered = Etcd {
             answered: false,
             ..*self
@@ -193,11 +194,11 @@ impl<'e> Etcd<'e> {
         if !self.answered {
             return;
         }
-        let start = match field(range, "start") {
-            Some(start) => text(start),
+        let start = match find_field(range, "start") {
+            Some(start) => to_text(start),
             None => name(range, "key"),
         };
-        let one = name(range, "end").is_empty() && field(range, "withprefix") != Some(&Edn::Bool(true));
+        let one = name(range, "end").is_empty() && find_field(range, "withprefix") != Some(&Edn::Bool(true));
         let mut seen = maps(found, "kvs");
         // A response may hold the key and its value side by side, or the value and its revision in one.
         for pair in seen.drain(..) {
@@ -206,7 +207,7 @@ impl<'e> Etcd<'e> {
                 Function::Read,
                 &name(pair, "key"),
                 Value::Nil,
-                (value(pair), version),
+                (value_or_hash(pair), version),
                 operations,
             );
             if one {

@@ -24,7 +24,7 @@ pub(super) fn read(
     format: Option<FileFormat>,
 ) -> Result<(FileFormat, Raw), FormatError> {
     let head = head_of(&mut input)?;
-    let Some(encoding) = utf16(&head) else {
+    let Some(encoding) = detect_utf16(&head) else {
         return in_utf8(head, input, format);
     };
     let text = DecodeReaderBytesBuilder::new()
@@ -53,7 +53,7 @@ fn in_utf8(
     };
     let format = match format.or_else(|| FileFormat::detect(&shown)) {
         Some(format) if !binary => format,
-        _ => return Err(FormatError::undetected(&head[start..])),
+        _ => return Err(FormatError::undetected_format(&head[start..])),
     };
     let returns = !head.contains(&b'\n') && head.contains(&b'\r');
     let mut text = io::Cursor::new(head);
@@ -89,7 +89,7 @@ fn head_of(input: &mut impl BufRead) -> Result<Vec<u8>, FormatError> {
 }
 
 /// The encoding of a text in UTF-16, by its mark or, since all that a history begins with is ASCII, by its zeros.
-fn utf16(head: &[u8]) -> Option<&'static encoding_rs::Encoding> {
+fn detect_utf16(head: &[u8]) -> Option<&'static encoding_rs::Encoding> {
     match head {
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(encoding_rs::UTF_16LE),
         [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => Some(encoding_rs::UTF_16BE),

@@ -2,11 +2,11 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, Next, Notation, Reader};
+use super::edn::{Edn, NextItem, Notation, Reader};
 use super::lines::Lines;
-use super::maps::told;
+use super::maps::map_to_event;
 use super::order::{Entry, Sequence};
-use super::record::{Record, function};
+use super::record::{Record, parse_function};
 use super::{FormatError, Raw};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
@@ -38,7 +38,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
                     asked = true;
                     record.own |= is_of_run(&event, line);
                 }
-                sequence.push(plain(event, lines.number(), &mut record));
+                sequence.push(parse_own_event(event, lines.number(), &mut record));
                 continue;
             }
             Err(error) => error,
@@ -51,12 +51,12 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
                 line: number,
                 ..error
             })?;
-            if let Next::Datum(Edn::Map(pairs)) = next {
-                let entry = told(&mut record, &mut sequence, pairs, number)?;
+            if let NextItem::Datum(Edn::Map(pairs)) = next {
+                let entry = map_to_event(&mut record, &mut sequence, pairs, number)?;
                 sequence.push(entry);
                 continue;
             }
-        } else if (error.is_eof() || !lines.broken()) && lines.last()? {
+        } else if (error.is_eof() || !lines.has_line_break()) && lines.is_last()? {
             torn = Some(lines.number());
             break;
         }
@@ -83,12 +83,12 @@ fn is_of_run(event: &Event, line: &[u8]) -> bool {
 }
 
 /// An event that has everything, as Perjury writes it.
-fn plain(mut event: Event, line: u64, record: &mut Record) -> Entry {
+fn parse_own_event(mut event: Event, line: u64, record: &mut Record) -> Entry {
     for name in [&mut event.key, &mut event.node, &mut event.error] {
-        record.share(name);
+        record.intern_text(name);
     }
     if let (Function::Other(name), Process::Client(_)) = (&event.f, event.process) {
-        event.f = function(name);
+        event.f = parse_function(name);
     }
     Entry {
         event,
@@ -130,7 +130,7 @@ pub fn write_event(event: &Event, out: &mut Vec<u8>) {
         EventKind::Fail => b",\"type\":\"fail\",\"f\":",
         EventKind::Info => b",\"type\":\"info\",\"f\":",
     });
-    quoted(event.f.name(), out);
+    write_quoted(event.f.name(), out);
     optional_text(b",\"key\":", event.key.as_deref(), out);
     out.extend_from_slice(b",\"value\":");
     value(&event.value, out);
@@ -154,7 +154,7 @@ pub fn write_event(event: &Event, out: &mut Vec<u8>) {
 fn optional_text(name: &[u8], text: Option<&str>, out: &mut Vec<u8>) {
     if let Some(text) = text {
         out.extend_from_slice(name);
-        quoted(text, out);
+        write_quoted(text, out);
     }
 }
 
@@ -185,7 +185,7 @@ fn value(value_: &Value, out: &mut Vec<u8>) {
         Value::Bool(true) => out.extend_from_slice(b"true"),
         Value::Bool(false) => out.extend_from_slice(b"false"),
         Value::Int(number) => integer(i128::from(*number), out),
-        Value::Text(text) => quoted(text, out),
+        Value::Text(text) => write_quoted(text, out),
         Value::List(elements) => {
             out.push(b'[');
             for (position, element) in elements.iter().enumerate() {
@@ -199,7 +199,7 @@ fn value(value_: &Value, out: &mut Vec<u8>) {
     }
 }
 
-fn quoted(text: &str, out: &mut Vec<u8>) {
+fn write_quoted(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     let mut plain = 0;
     for (position, byte) in text.bytes().enumerate() {

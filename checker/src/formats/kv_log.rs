@@ -24,11 +24,11 @@ pub(super) fn detect(text: &str) -> bool {
 /// # Errors
 /// The first line that is not an event, that cannot follow those before it, or that Porcupine does not write.
 pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
-    maps::events(input, Notation::Edn, belongs)
+    maps::read_events(input, Notation::Edn, can_hold)
 }
 
 /// Whether the log can hold the event; otherwise what is odd about it.
-fn belongs(event: &Event) -> Result<(), Odd> {
+fn can_hold(event: &Event) -> Result<(), Odd> {
     let odd = |what: String| {
         let mend =
             "a key-value log holds get, put and append of texts; other histories are of the format edn";

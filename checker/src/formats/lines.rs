@@ -36,7 +36,7 @@ impl<R: BufRead> Lines<R> {
             self.buffer.extend_from_slice(&piece[..length]);
             self.input.consume(length);
             self.total += length as u64;
-            if length == 0 || self.broken() {
+            if length == 0 || self.has_line_break() {
                 return Ok(!self.buffer.is_empty());
             }
         }
@@ -63,12 +63,12 @@ impl<R: BufRead> Lines<R> {
     }
 
     /// Whether a line break ends the line.
-    pub(super) fn broken(&self) -> bool {
+    pub(super) fn has_line_break(&self) -> bool {
         self.buffer.ends_with(b"\n")
     }
 
     /// Whether nothing follows.
-    pub(super) fn last(&mut self) -> Result<bool, FormatError> {
+    pub(super) fn is_last(&mut self) -> Result<bool, FormatError> {
         match self.input.fill_buf() {
             Ok(rest) => Ok(rest.is_empty()),
             Err(error) => Err(FormatError::input(self.number, &error)),

@@ -11,10 +11,10 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, Next, Notation, Reader};
+use super::edn::{Edn, NextItem, Notation, Reader};
 use super::lines::Lines;
 use super::order::{Entry, Sequence};
-use super::record::{Record, function, text, value};
+use super::record::{Record, parse_function, to_text, to_value};
 use super::{FormatError, Raw};
 use crate::history::{Event, EventKind, Function, PRECONDITION_FAILED, Process, Value};
 
@@ -52,9 +52,9 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
     let mut skipped = None;
     let mut of_etcd = false;
     while lines.advance()? {
-        let (line, whole) = (lines.number(), lines.broken());
+        let (line, whole) = (lines.number(), lines.has_line_break());
         let in_blocks = lines.total().is_multiple_of(BLOCK);
-        let Some(parts) = parts(lines.text()?) else {
+        let Some(parts) = split_line(lines.text()?) else {
             if !lines.bytes().trim_ascii().is_empty() {
                 if !whole {
                     torn = Some(line);
@@ -65,7 +65,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
             continue;
         };
         of_etcd |= parts.of_etcd;
-        match event(&parts, &mut record) {
+        match parse_event(&parts, &mut record) {
             Ok((_, false)) if !whole => torn = Some(line),
             Ok(_) if !whole && in_blocks => torn = Some(line),
             Err(_) if !whole => torn = Some(line),
@@ -95,26 +95,26 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
 }
 
 /// The event, and whether a value or an error ended it.
-fn event(line: &Line<'_>, record: &mut Record) -> Result<(Event, bool), FormatError> {
+fn parse_event(line: &Line<'_>, record: &mut Record) -> Result<(Event, bool), FormatError> {
     let mut reader = Reader::new(line.rest.as_bytes(), Notation::Edn);
     let (mut carried, mut error, mut ended) = (Value::Nil, None, true);
     match reader.next()? {
-        Next::Datum(Edn::Keyword(reason)) if matches!(line.kind, EventKind::Fail | EventKind::Info) => {
+        NextItem::Datum(Edn::Keyword(reason)) if matches!(line.kind, EventKind::Fail | EventKind::Info) => {
             error = Some(reason);
         }
-        Next::Datum(datum) => carried = value(&datum),
-        Next::Close(_) | Next::End => ended = false,
+        NextItem::Datum(datum) => carried = to_value(&datum),
+        NextItem::Close(_) | NextItem::End => ended = false,
     }
     // Whatever stands behind the value says why.
-    if let (None, Ok(Next::Datum(reason))) = (&error, reader.next()) {
-        error = Some(record.name(&text(&reason)));
+    if let (None, Ok(NextItem::Datum(reason))) = (&error, reader.next()) {
+        error = Some(record.intern_name(&to_text(&reason)));
     }
     let f = match line.process {
-        Process::Nemesis => Function::from(record.name(line.f)),
-        Process::Client(_) => function(&record.name(line.f)),
+        Process::Nemesis => Function::from(record.intern_name(line.f)),
+        Process::Client(_) => parse_function(&record.intern_name(line.f)),
     };
     if line.of_etcd && line.kind == EventKind::Fail && f == Function::Cas && error.is_none() {
-        error = Some(record.name(PRECONDITION_FAILED));
+        error = Some(record.intern_name(PRECONDITION_FAILED));
     }
     let event = Event {
         index: 0,
@@ -134,7 +134,7 @@ fn event(line: &Line<'_>, record: &mut Record) -> Result<(Event, bool), FormatEr
 }
 
 /// The parts of a line, if it is an event.
-fn parts(line: &str) -> Option<Line<'_>> {
+fn split_line(line: &str) -> Option<Line<'_>> {
     let (at, word, kind) = TYPES
         .iter()
         .filter_map(|(word, kind)| Some((line.find(word)?, *word, *kind)))
@@ -166,5 +166,5 @@ fn parts(line: &str) -> Option<Line<'_>> {
 
 /// Whether the line is an event of such a log.
 pub(super) fn is_event(line: &str) -> bool {
-    parts(line).is_some()
+    split_line(line).is_some()
 }

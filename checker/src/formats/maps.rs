@@ -2,9 +2,9 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, Next, Notation, Reader};
+use super::edn::{Edn, NextItem, Notation, Reader};
 use super::order::Sequence;
-use super::record::{Record, value};
+use super::record::{Record, to_value};
 use super::{FormatError, Raw};
 use crate::history::Event;
 
@@ -18,15 +18,15 @@ pub(super) type Odd = (String, &'static str);
 ///
 /// # Errors
 /// The first datum that is not an event, that is at odds with others, or that `belongs` refuses.
-pub(super) fn events(
+pub(super) fn read_events(
     input: impl BufRead,
     notation: Notation,
     belongs: impl Fn(&Event) -> Result<(), Odd>,
 ) -> Result<Raw, FormatError> {
     let mut record = Record::default();
     let mut sequence = Sequence::default();
-    let torn = each(input, notation, |pairs, line| {
-        let entry = told(&mut record, &mut sequence, pairs, line)?;
+    let torn = for_each_map(input, notation, |pairs, line| {
+        let entry = map_to_event(&mut record, &mut sequence, pairs, line)?;
         belongs(&entry.event).map_err(|(problem, mend)| FormatError::new(line, problem, mend))?;
         sequence.push(entry);
         Ok(())
@@ -39,16 +39,16 @@ pub(super) fn events(
 }
 
 /// The event that a map tells, after a sequence of others.
-pub(super) fn told(
+pub(super) fn map_to_event(
     record: &mut Record,
     sequence: &mut Sequence,
     pairs: Pairs,
     line: u64,
 ) -> Result<super::order::Entry, FormatError> {
     let clock = record.clock;
-    let entry = record.event(pairs, line)?;
+    let entry = record.parse_event(pairs, line)?;
     if clock != record.clock {
-        sequence.rescale(record.clock);
+        sequence.rescale_times(record.clock);
     }
     Ok(entry)
 }
@@ -57,18 +57,18 @@ pub(super) fn told(
 ///
 /// # Errors
 /// The first datum that is no map, and whatever `take` refuses.
-pub(super) fn each(
+pub(super) fn for_each_map(
     input: impl BufRead,
     notation: Notation,
     mut take: impl FnMut(Pairs, u64) -> Result<(), FormatError>,
 ) -> Result<Option<u64>, FormatError> {
     let mut reader = Reader::new(input, notation);
-    let inside = reader.enter()?;
+    let inside = reader.enter_sequence()?;
     loop {
-        let line = reader.begin()?;
+        let line = reader.skip_to_datum()?;
         let next = match reader.next() {
             Ok(next) => next,
-            Err(error) if reader.ended() => {
+            Err(error) if reader.hit_end() => {
                 if line < reader.last_line() {
                     let mend = "add the missing bracket or quotation mark, or remove what was cut short";
                     let problem = format!("what begins here never ends: {}", error.problem);
@@ -79,17 +79,17 @@ pub(super) fn each(
             Err(error) => return Err(error),
         };
         match next {
-            Next::Datum(Edn::Map(pairs)) => take(pairs, line)?,
-            Next::Datum(other) => {
+            NextItem::Datum(Edn::Map(pairs)) => take(pairs, line)?,
+            NextItem::Datum(other) => {
                 return Err(FormatError::new(
                     line,
-                    format!("an event must be a map, not {}", value(&other)),
+                    format!("an event must be a map, not {}", to_value(&other)),
                     "write {:process 0, :type :invoke, …}",
                 ));
             }
-            Next::Close(_) if inside => {
-                let line = reader.begin()?;
-                if reader.next()? == Next::End {
+            NextItem::Close(_) if inside => {
+                let line = reader.skip_to_datum()?;
+                if reader.next()? == NextItem::End {
                     return Ok(None);
                 }
                 let problem = "something stands behind the vector";
@@ -99,14 +99,14 @@ pub(super) fn each(
                     "keep one vector, or one map a line",
                 ));
             }
-            Next::Close(close) => {
+            NextItem::Close(close) => {
                 return Err(FormatError::new(
                     line,
                     format!("{close:?} closes nothing"),
                     "remove it",
                 ));
             }
-            Next::End => return Ok(inside.then_some(reader.last_line())),
+            NextItem::End => return Ok(inside.then_some(reader.last_line())),
         }
     }
 }

@@ -9,8 +9,8 @@
 //! | `decrement 2` | an increment by -2 |
 //! | `drain` → `[1 2]` | a dequeue of each, at some time while it ran |
 
-use super::order::{Sequenced, renumber};
-use super::record::lower;
+use super::order::{OrderedHistory, renumber_events};
+use super::record::normalize_name;
 use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED, Value};
 
 /// Names of what a compare-and-set expects, each with that of what it sets.
@@ -36,14 +36,14 @@ const FENCES: [&str; 4] = ["fence", "token", "fencing-token", "fencing_token"];
 
 /// Gives every operation the shape that models know. How many operations with unknown outcomes may have written nobody
 /// knows what is in what comes back.
-pub(super) fn settle(sequenced: &mut Sequenced) -> usize {
+pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     let operations = &mut sequenced.history.operations;
     if operations.iter().all(is_versioned) && operations.iter().any(tells_version) {
         operations.iter_mut().for_each(take_version);
     }
     let mut drains = false;
     for operation in operations.iter_mut() {
-        records(operation);
+        interpret_records(operation);
         complete(operation);
         match &operation.f {
             Function::Other(name) if &**name == "decrement" => {
@@ -73,8 +73,8 @@ pub(super) fn settle(sequenced: &mut Sequenced) -> usize {
 fn lower_step_names(value: &mut Value) {
     let lowered = |step: &Value| match step {
         Value::List(parts) => match &**parts {
-            [Value::Text(name), rest @ ..] if lower(name) != *name => {
-                Some(Value::from([&[Value::Text(lower(name))], rest].concat()))
+            [Value::Text(name), rest @ ..] if normalize_name(name) != *name => {
+                Some(Value::from([&[Value::Text(normalize_name(name))], rest].concat()))
             }
             _ => None,
         },
@@ -92,7 +92,7 @@ fn lower_step_names(value: &mut Value) {
 
 /// Takes the word `precondition-failed` for what it is in files of others: a failure, and no evidence of a value, unless
 /// the value is there, too.
-pub(super) fn distrust_errors(sequenced: &mut Sequenced) {
+pub(super) fn distrust_errors(sequenced: &mut OrderedHistory) {
     for operation in &mut sequenced.history.operations {
         let completion = &mut operation.completion;
         if completion.error.as_deref() == Some(PRECONDITION_FAILED) && completion.observed.is_none() {
@@ -152,7 +152,7 @@ fn take_version(operation: &mut Operation) {
 }
 
 /// The field of a map, which is read as pairs in the order of their names.
-fn field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
+fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
     let Value::List(pairs) = map else { return None };
     pairs.iter().find_map(|pair| match pair {
         Value::List(pair) => match &**pair {
@@ -164,11 +164,11 @@ fn field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
 }
 
 fn one_of<'v>(map: &'v Value, names: &[&str]) -> Option<&'v Value> {
-    names.iter().find_map(|name| field(map, name))
+    names.iter().find_map(|name| find_field(map, name))
 }
 
 /// How many fields a value has, if it is a map.
-fn fields(value: &Value) -> Option<usize> {
+fn count_fields(value: &Value) -> Option<usize> {
     let named = |pair: &Value| matches!(pair, Value::List(pair) if matches!(&**pair, [Value::Text(_), _]));
     match value {
         Value::List(pairs) if !pairs.is_empty() && pairs.iter().all(named) => Some(pairs.len()),
@@ -177,12 +177,12 @@ fn fields(value: &Value) -> Option<usize> {
 }
 
 /// Reads what maps say whose fields have known names.
-fn records(operation: &mut Operation) {
+fn interpret_records(operation: &mut Operation) {
     let completion = &mut operation.completion;
     match operation.f.name() {
-        "read" | "write" | "cas" if fields(&completion.value).is_some() => {
+        "read" | "write" | "cas" if count_fields(&completion.value).is_some() => {
             if let (Some(value), Some(Value::Int(version))) = (
-                field(&completion.value, "value"),
+                find_field(&completion.value, "value"),
                 one_of(&completion.value, &VERSIONS),
             ) {
                 completion.version = u64::try_from(*version).ok();
@@ -191,7 +191,7 @@ fn records(operation: &mut Operation) {
         }
         "acquire" | "release" | "renew" => {
             for value in [&mut operation.argument, &mut completion.value] {
-                if fields(value).is_some() {
+                if count_fields(value).is_some() {
                     *value = one_of(value, &FENCES).cloned().unwrap_or_default();
                 }
             }
@@ -200,10 +200,13 @@ fn records(operation: &mut Operation) {
     }
     if operation.f == Function::Cas {
         for value in [&mut operation.argument, &mut operation.completion.value] {
-            let swap = SWAPS
-                .iter()
-                .find_map(|(old, new)| Some(vec![field(value, old)?.clone(), field(value, new)?.clone()]));
-            if let Some(swap) = swap.filter(|_| fields(value) == Some(2)) {
+            let swap = SWAPS.iter().find_map(|(old, new)| {
+                Some(vec![
+                    find_field(value, old)?.clone(),
+                    find_field(value, new)?.clone(),
+                ])
+            });
+            if let Some(swap) = swap.filter(|_| count_fields(value) == Some(2)) {
                 *value = Value::from(swap);
             }
         }
@@ -211,7 +214,7 @@ fn records(operation: &mut Operation) {
 }
 
 /// Whether what it is invoked with changes something.
-fn puts(operation: &Operation) -> bool {
+fn changes_state(operation: &Operation) -> bool {
     match &operation.f {
         Function::Write | Function::Cas | Function::Append | Function::Add => true,
         Function::Other(name) => matches!(&**name, "enqueue" | "push"),
@@ -225,7 +228,7 @@ fn complete(operation: &mut Operation) {
     if operation.argument == Value::Nil
         && completion.outcome == Outcome::Ok
         && !matches!(completion.value, Value::Nil | Value::Bool(_))
-        && puts(operation)
+        && changes_state(operation)
     {
         operation.argument = completion.value.clone();
     }
@@ -233,12 +236,14 @@ fn complete(operation: &mut Operation) {
 
 /// Whether it may have written what nobody knows.
 fn is_blind(operation: &Operation) -> bool {
-    operation.argument == Value::Nil && operation.completion.outcome == Outcome::Info && puts(operation)
+    operation.argument == Value::Nil
+        && operation.completion.outcome == Outcome::Info
+        && changes_state(operation)
 }
 
 /// Makes a dequeue of each value that a queue was drained of.
-fn drain(sequenced: &mut Sequenced) {
-    let Sequenced { history, lines, .. } = sequenced;
+fn drain(sequenced: &mut OrderedHistory) {
+    let OrderedHistory { history, lines, .. } = sequenced;
     let mut all = Vec::with_capacity(history.operations.len());
     let mut all_lines = Vec::with_capacity(lines.len());
     for (mut operation, line) in std::mem::take(&mut history.operations)
@@ -263,5 +268,5 @@ fn drain(sequenced: &mut Sequenced) {
     }
     history.operations = all;
     *lines = all_lines;
-    renumber(sequenced, |at, _| at.index);
+    renumber_events(sequenced, |at, _| at.index);
 }

@@ -48,8 +48,8 @@ use std::str::FromStr;
 use crate::history::{Event, History, Value};
 use crate::models::{ModelOptions, NilRead};
 
-use edn::{Edn, Next, Notation, Reader};
-use order::Sequenced;
+use edn::{Edn, NextItem, Notation, Reader};
+use order::OrderedHistory;
 
 pub use jsonl::{mark_as_own, write_event};
 pub use order::Order;
@@ -137,7 +137,7 @@ impl FileFormat {
             .is_some_and(|rest| rest.trim_start().starts_with('"'));
         if object {
             Some(Self::of_objects(text, line))
-        } else if line.starts_with('#') && table::separator(text).is_some() {
+        } else if line.starts_with('#') && table::detect_separator(text).is_some() {
             // A comment above a table.
             Some(FileFormat::Csv)
         } else if line.starts_with("# ") && text.lines().any(log::is_event) {
@@ -152,17 +152,19 @@ impl FileFormat {
         } else if text.lines().any(log::is_event) {
             Some(FileFormat::EtcdLog)
         } else {
-            table::separator(text).map(|_| FileFormat::Csv)
+            table::detect_separator(text).map(|_| FileFormat::Csv)
         }
     }
 
     /// Tells formats of JSON apart by their first object.
     fn of_objects(text: &str, line: &str) -> FileFormat {
         let mut reader = Reader::new(text.as_bytes(), Notation::Json);
-        let first = reader.enter().and_then(|_| reader.next());
+        let first = reader.enter_sequence().and_then(|_| reader.next());
         match first {
-            Ok(Next::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => FileFormat::EtcdOperations,
-            Ok(Next::Datum(Edn::Map(pairs))) if operations::is_operation(&pairs) => FileFormat::Operations,
+            Ok(NextItem::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => FileFormat::EtcdOperations,
+            Ok(NextItem::Datum(Edn::Map(pairs))) if operations::is_operation(&pairs) => {
+                FileFormat::Operations
+            }
             _ if serde_json::from_str::<Event>(line).is_ok() => FileFormat::Jsonl,
             _ => FileFormat::Json,
         }
@@ -173,14 +175,14 @@ impl FileFormat {
     /// # Errors
     /// The first line that is malformed, or the one at which the input failed.
     pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
-        reading::parsed(self, self.raw(input)?)
+        reading::parse_events(self, self.raw(input)?)
     }
 
     fn raw(self, input: impl BufRead) -> Result<Raw, FormatError> {
         match self {
             FileFormat::Jsonl => jsonl::read(input),
-            FileFormat::Edn => maps::events(input, Notation::Edn, |_| Ok(())),
-            FileFormat::Json => maps::events(input, Notation::Json, |_| Ok(())),
+            FileFormat::Edn => maps::read_events(input, Notation::Edn, |_| Ok(())),
+            FileFormat::Json => maps::read_events(input, Notation::Json, |_| Ok(())),
             FileFormat::EtcdLog => log::read(input),
             FileFormat::KvLog => kv_log::read(input),
             FileFormat::Operations => operations::read(input),
@@ -206,7 +208,7 @@ impl FileFormat {
 /// A history as a reader found it, before it is settled what its recorder meant.
 #[derive(Debug, Default)]
 struct Raw {
-    sequenced: Sequenced,
+    sequenced: OrderedHistory,
     /// The number of the last line if it was cut short and left out.
     torn: Option<u64>,
     /// Whether the file says that it is Perjury's own.
@@ -216,7 +218,7 @@ struct Raw {
 }
 
 impl Raw {
-    fn of(sequenced: Sequenced) -> Self {
+    fn of(sequenced: OrderedHistory) -> Self {
         Raw {
             sequenced,
             ..Raw::default()
@@ -230,7 +232,7 @@ impl Raw {
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
 pub fn read_as(input: impl BufRead, format: Option<FileFormat>) -> Result<Parsed, FormatError> {
     let (format, raw) = input::read(input, format)?;
-    reading::parsed(format, raw)
+    reading::parse_events(format, raw)
 }
 
 impl FromStr for FileFormat {
@@ -308,7 +310,7 @@ impl FormatError {
         FormatError::new(line, "this is not UTF-8", mend)
     }
 
-    fn undetected(head: &[u8]) -> Self {
+    fn undetected_format(head: &[u8]) -> Self {
         let names = FileFormat::ALL.map(FileFormat::name).join(", ");
         if head.trim_ascii().is_empty() {
             FormatError::new(

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use super::clock::Clock;
 use super::edn::{Edn, Notation};
-use super::maps::{Pairs, each};
+use super::maps::{Pairs, for_each_map};
 use super::order::by_time;
-use super::record::{Record, function, text, value, whole};
+use super::record::{Record, parse_function, to_text, to_value, whole_number};
 use super::{FormatError, Raw};
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 
@@ -36,7 +36,7 @@ enum Field {
 }
 
 /// The field that a name stands for.
-fn field(name: &str) -> Option<Field> {
+fn field_named(name: &str) -> Option<Field> {
     let mut plain: String = name
         .chars()
         .filter(|c| !matches!(c, '_' | '-' | ' ' | '.'))
@@ -69,7 +69,7 @@ fn field(name: &str) -> Option<Field> {
 
 /// Whether these are the names of such a record: it says what was done, and from when to when.
 pub(super) fn are_fields<'n>(names: impl Iterator<Item = &'n str>) -> bool {
-    let fields: Vec<Field> = names.filter_map(field).collect();
+    let fields: Vec<Field> = names.filter_map(field_named).collect();
     [Field::Function, Field::Begin, Field::End]
         .iter()
         .all(|needed| fields.contains(needed))
@@ -89,7 +89,9 @@ pub(super) fn is_operation(pairs: &Pairs) -> bool {
 /// The first that is none.
 pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
     let mut operations = Operations::default();
-    let torn = each(input, Notation::Json, |pairs, line| operations.take(pairs, line))?;
+    let torn = for_each_map(input, Notation::Json, |pairs, line| {
+        operations.add_record(pairs, line)
+    })?;
     Ok(Raw {
         torn,
         ..operations.finish()
@@ -108,7 +110,7 @@ pub(super) struct Operations {
 
 impl Operations {
     /// Takes the next record.
-    pub(super) fn take(&mut self, pairs: Pairs, line: u64) -> Result<(), FormatError> {
+    pub(super) fn add_record(&mut self, pairs: Pairs, line: u64) -> Result<(), FormatError> {
         let mend = "an operation needs its client, what it does, and when it began and ended";
         let wrong = |problem: String| FormatError::new(line, problem, mend);
         let mut told: BTreeMap<Field, Edn> = BTreeMap::new();
@@ -117,20 +119,20 @@ impl Operations {
                 continue;
             };
             // Of several words for the same, the first counts.
-            if let Some(field) = field(&name) {
+            if let Some(field) = field_named(&name) {
                 told.entry(field).or_insert(datum);
             }
         }
         let Some(Edn::Text(name) | Edn::Keyword(name)) = told.get(&Field::Function) else {
             return Err(wrong("this operation does not say what it does".to_owned()));
         };
-        let f = function(name);
+        let f = parse_function(name);
         let before = self.clock;
         let time = |clock: &mut Clock, field| clock.read(told.get(&field).unwrap_or(&Edn::Nil), line);
         let mut begin = time(&mut self.clock, Field::Begin)?;
         let end = time(&mut self.clock, Field::End)?;
         if before != self.clock {
-            self.rescale();
+            self.rescale_times();
             // The end may have been the first time with a fraction.
             begin = time(&mut self.clock, Field::Begin)?;
         }
@@ -142,13 +144,13 @@ impl Operations {
         }
         let client = match told.get(&Field::Client) {
             None | Some(Edn::Nil) => ANONYMOUS,
-            Some(datum) => self.client(datum),
+            Some(datum) => self.client_number(datum),
         };
-        let carried = |field: Field| told.get(&field).map(value);
+        let carried = |field: Field| told.get(&field).map(to_value);
         let input = carried(Field::Input);
         let output = carried(Field::Output);
-        let ended = outcome(told.get(&Field::Status), told.get(&Field::Error)).ok_or_else(|| {
-            let status = told.get(&Field::Status).map(text).unwrap_or_default();
+        let ended = outcome_of(told.get(&Field::Status), told.get(&Field::Error)).ok_or_else(|| {
+            let status = told.get(&Field::Status).map(to_text).unwrap_or_default();
             let mend = "write ok, fail if it surely did not happen, or info if nobody knows";
             FormatError::new(
                 line,
@@ -180,11 +182,11 @@ impl Operations {
         };
         let moment = |time| Moment { index: 0, time };
         let error = told.get(&Field::Error).filter(|error| **error != Edn::Nil);
-        let error = error.map(|error| self.record.name(&text(error)));
+        let error = error.map(|error| self.record.intern_name(&to_text(error)));
         let node = told.get(&Field::Node).filter(|node| **node != Edn::Nil);
-        let node = node.map(|node| self.record.name(&text(node)));
+        let node = node.map(|node| self.record.intern_name(&to_text(node)));
         let key = told.get(&Field::Key).filter(|key| **key != Edn::Nil);
-        let key = key.map(|key| self.record.name(&text(key)));
+        let key = key.map(|key| self.record.intern_name(&to_text(key)));
         self.push(
             Operation {
                 id: 0,
@@ -214,22 +216,25 @@ impl Operations {
     }
 
     /// Converts all times so far, which turned out not to be nanoseconds.
-    fn rescale(&mut self) {
+    fn rescale_times(&mut self) {
         for operation in &mut self.operations {
             let moments = [Some(&mut operation.invoked), operation.completion.at.as_mut()];
             for moment in moments.into_iter().flatten() {
-                moment.time = self.clock.scale(moment.time).unwrap_or(u64::MAX);
+                moment.time = self.clock.to_nanoseconds(moment.time).unwrap_or(u64::MAX);
             }
         }
     }
 
     /// The client's number, which is its own if it is one.
-    fn client(&mut self, datum: &Edn) -> u64 {
-        if let Some(number) = whole(datum).and_then(|number| u64::try_from(number).ok()) {
+    fn client_number(&mut self, datum: &Edn) -> u64 {
+        if let Some(number) = whole_number(datum).and_then(|number| u64::try_from(number).ok()) {
             return number;
         }
         let next = self.clients.len() as u64;
-        *self.clients.entry(self.record.name(&text(datum))).or_insert(next)
+        *self
+            .clients
+            .entry(self.record.intern_name(&to_text(datum)))
+            .or_insert(next)
     }
 
     pub(super) fn finish(mut self) -> Raw {
@@ -245,8 +250,8 @@ impl Operations {
 }
 
 /// How an operation ended that ended at some time; none if the status says nothing that is known.
-fn outcome(status: Option<&Edn>, error: Option<&Edn>) -> Option<Outcome> {
-    let empty = |datum: &Edn| matches!(datum, Edn::Nil | Edn::Bool(false)) || text(datum).is_empty();
+fn outcome_of(status: Option<&Edn>, error: Option<&Edn>) -> Option<Outcome> {
+    let empty = |datum: &Edn| matches!(datum, Edn::Nil | Edn::Bool(false)) || to_text(datum).is_empty();
     let troubled = error.is_some_and(|error| !empty(error));
     Some(match status {
         Some(Edn::Text(word) | Edn::Keyword(word)) => match &*word.trim().to_ascii_lowercase() {

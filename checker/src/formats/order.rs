@@ -51,7 +51,7 @@ pub(super) struct Entry {
 
 /// A history with what was found out about its order.
 #[derive(Debug, Default)]
-pub(super) struct Sequenced {
+pub(super) struct OrderedHistory {
     pub history: History,
     /// The line of each operation's invocation.
     pub lines: Vec<u32>,
@@ -63,18 +63,18 @@ pub(super) struct Sequenced {
     pub ties: bool,
 }
 
-impl Sequenced {
+impl OrderedHistory {
     /// The line of an operation's invocation.
-    pub(super) fn line(&self, id: usize) -> u64 {
+    pub(super) fn invocation_line(&self, id: usize) -> u64 {
         self.lines.get(id).copied().unwrap_or(1).into()
     }
 
     /// The same with everything overlapping that may have overlapped; none if the order of all events is told.
-    pub(super) fn loosened(&self) -> Option<Sequenced> {
+    pub(super) fn with_widened_windows(&self) -> Option<OrderedHistory> {
         if !self.instants && !self.ties {
             return None;
         }
-        let mut loose = Sequenced {
+        let mut loose = OrderedHistory {
             history: self.history.clone(),
             lines: self.lines.clone(),
             ..*self
@@ -119,12 +119,12 @@ impl Sequence {
     }
 
     /// Converts all times so far, which turned out not to be nanoseconds.
-    pub(super) fn rescale(&mut self, clock: Clock) {
+    pub(super) fn rescale_times(&mut self, clock: Clock) {
         if let (None, Some(had)) = (&self.kept, self.had) {
             self.unpair(had);
         }
         for entry in self.kept.iter_mut().flatten() {
-            entry.event.time = clock.scale(entry.event.time).unwrap_or(u64::MAX);
+            entry.event.time = clock.to_nanoseconds(entry.event.time).unwrap_or(u64::MAX);
         }
     }
 
@@ -139,11 +139,11 @@ impl Sequence {
             if !entry.indexed {
                 entry.event.index = self.next_index;
             }
-            name(&mut entry, &self.builder);
+            name_completion(&mut entry, &self.builder);
             let fits = had == (entry.indexed, entry.timed)
                 && entry.owned
                 && in_time
-                && self.builder.problem(&entry.event).is_none();
+                && self.builder.find_problem(&entry.event).is_none();
             if fits {
                 self.next_index = entry.event.index.saturating_add(1);
                 self.last_time = entry.event.time;
@@ -197,14 +197,14 @@ impl Sequence {
     ///
     /// # Errors
     /// The first event that cannot follow those before it, with the line of the one that it is at odds with.
-    pub(super) fn finish(mut self) -> Result<Sequenced, FormatError> {
+    pub(super) fn finish(mut self) -> Result<OrderedHistory, FormatError> {
         let Some(mut entries) = self.kept.take() else {
             let by_time = self.had == Some((false, true)) && self.first_time != self.last_time;
-            return Ok(Sequenced {
+            return Ok(OrderedHistory {
                 ties: self.ties && by_time,
                 history: self.builder.finish(),
                 lines: self.lines.into_iter().map(|(invoked, _)| invoked).collect(),
-                ..Sequenced::default()
+                ..OrderedHistory::default()
             });
         };
         let order = order_of(&entries);
@@ -220,7 +220,7 @@ impl Sequence {
         let invokes =
             |entry: &Entry| entry.event.kind == EventKind::Invoke && entry.event.process != Process::Nemesis;
         if !entries.iter().any(invokes) {
-            return Ok(instants(entries, sorted_by));
+            return Ok(add_invocations(entries, sorted_by));
         }
         (self.ties, self.last_end) = (false, None);
         for position in 0..entries.len() {
@@ -228,18 +228,18 @@ impl Sequence {
             if order != Order::Index {
                 entry.event.index = position as u64;
             }
-            name(entry, &self.builder);
-            if let Some(problem) = self.builder.problem(&entry.event) {
+            name_completion(entry, &self.builder);
+            if let Some(problem) = self.builder.find_problem(&entry.event) {
                 return Err(at_odds(&entries, position, problem, order));
             }
             // What is left behind only tells the next ones' lines and processes.
             let rest = Entry {
-                event: marker(&entry.event),
+                event: without_payload(&entry.event),
                 ..*entry
             };
             self.accept(std::mem::replace(entry, rest));
         }
-        let mut sequenced = Sequenced {
+        let mut sequenced = OrderedHistory {
             history: self.builder.finish(),
             lines: self.lines.into_iter().map(|(invoked, _)| invoked).collect(),
             sorted_by,
@@ -254,7 +254,7 @@ impl Sequence {
 }
 
 /// Names a completion that does not say what it completes.
-fn name(entry: &mut Entry, builder: &HistoryBuilder) {
+fn name_completion(entry: &mut Entry, builder: &HistoryBuilder) {
     if let (false, Process::Client(process)) = (entry.named, entry.event.process)
         && let Some(open) = builder.open(process)
     {
@@ -263,7 +263,7 @@ fn name(entry: &mut Entry, builder: &HistoryBuilder) {
 }
 
 /// An event without what it carries.
-fn marker(event: &Event) -> Event {
+fn without_payload(event: &Event) -> Event {
     Event {
         node: None,
         key: None,
@@ -285,7 +285,7 @@ fn order_of(entries: &[Entry]) -> Order {
     };
     if all(|entry| entry.indexed) {
         Order::Index
-    } else if all(|entry| entry.timed) && differ(entries) {
+    } else if all(|entry| entry.timed) && times_differ(entries) {
         Order::Time
     } else {
         Order::Lines
@@ -314,7 +314,7 @@ fn refuse_gaps(
 }
 
 /// Whether times tell anything.
-fn differ(entries: &[Entry]) -> bool {
+fn times_differ(entries: &[Entry]) -> bool {
     let mut times = entries.iter().map(|entry| entry.event.time);
     times.next().is_some_and(|first| times.any(|time| time != first))
 }
@@ -361,11 +361,11 @@ fn sort(entries: &mut [Entry], order: Order) -> Result<Option<Order>, FormatErro
 }
 
 /// Operations that were only told when they were over: each is taken for an instant of its own.
-fn instants(entries: Vec<Entry>, sorted_by: Option<Order>) -> Sequenced {
-    let mut sequenced = Sequenced {
+fn add_invocations(entries: Vec<Entry>, sorted_by: Option<Order>) -> OrderedHistory {
+    let mut sequenced = OrderedHistory {
         sorted_by,
         instants: true,
-        ..Sequenced::default()
+        ..OrderedHistory::default()
     };
     let mut builder = HistoryBuilder::default();
     for (entry, position) in entries.into_iter().zip(0u64..) {
@@ -389,7 +389,7 @@ fn instants(entries: Vec<Entry>, sorted_by: Option<Order>) -> Sequenced {
 }
 
 /// Lets each operation begin as soon as its process was free.
-fn begin_early(sequenced: &mut Sequenced) {
+fn begin_early(sequenced: &mut OrderedHistory) {
     let mut free: BTreeMap<u64, u64> = BTreeMap::new();
     for operation in &mut sequenced.history.operations {
         operation.invoked.index = free.get(&operation.process).copied().unwrap_or(0);
@@ -397,18 +397,18 @@ fn begin_early(sequenced: &mut Sequenced) {
             free.insert(operation.process, end.index + 1);
         }
     }
-    renumber(sequenced, |at, _| at.index);
+    renumber_events(sequenced, |at, _| at.index);
 }
 
 /// Operations that tell when they began and ended, in order.
-pub(super) fn by_time(operations: Vec<Operation>, lines: Vec<u32>) -> Sequenced {
-    let mut sequenced = Sequenced {
+pub(super) fn by_time(operations: Vec<Operation>, lines: Vec<u32>) -> OrderedHistory {
+    let mut sequenced = OrderedHistory {
         history: History {
             operations,
             ..History::default()
         },
         lines,
-        ..Sequenced::default()
+        ..OrderedHistory::default()
     };
     overlap_at_ties(&mut sequenced);
     sequenced
@@ -416,14 +416,14 @@ pub(super) fn by_time(operations: Vec<Operation>, lines: Vec<u32>) -> Sequenced 
 
 /// Where events of several clients have the same time, nothing says which came first: all invocations do, so that what
 /// may have overlapped does overlap.
-fn overlap_at_ties(sequenced: &mut Sequenced) {
-    renumber(sequenced, |at, completes| (at.time, completes));
+fn overlap_at_ties(sequenced: &mut OrderedHistory) {
+    renumber_events(sequenced, |at, completes| (at.time, completes));
 }
 
 /// Counts all events anew, in the order of a rank that is given for their moments and whether they complete something.
 /// What has the same rank stays in order, invocations first.
-pub(super) fn renumber<R: Ord>(sequenced: &mut Sequenced, rank: impl Fn(Moment, bool) -> R) {
-    let Sequenced { history, lines, .. } = sequenced;
+pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl Fn(Moment, bool) -> R) {
+    let OrderedHistory { history, lines, .. } = sequenced;
     let mut ranked: Vec<(R, bool, usize)> = Vec::with_capacity(2 * history.operations.len());
     for (place, operation) in history.operations.iter().enumerate() {
         ranked.push((rank(operation.invoked, false), false, place));
@@ -482,7 +482,7 @@ fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -
                 Some(later) => (
                     format!(
                         "{who} completes {} here, but invokes it only at line {}, which is later by {order}",
-                        quoted(f, entry),
+                        quote_entry(f, entry),
                         later.line
                     ),
                     "give events in the order in which they happened, or each its index or its time",
@@ -490,7 +490,7 @@ fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -
                 None => (
                     format!(
                         "{who} completes {} here, which it never invoked",
-                        quoted(f, entry)
+                        quote_entry(f, entry)
                     ),
                     "add the line that invokes it (type invoke), before this one",
                 ),
@@ -525,7 +525,7 @@ fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -
     FormatError::new(entry.line, problem, mend)
 }
 
-fn quoted(f: &Function, entry: &Entry) -> String {
+fn quote_entry(f: &Function, entry: &Entry) -> String {
     match entry.named {
         true => format!("`{f}`"),
         false => "an operation".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use super::order::{Order, Sequenced};
+use super::order::{Order, OrderedHistory};
 use super::{FileFormat, FormatError, Parsed, Raw, clock, input, meaning, tuples};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
@@ -75,8 +75,8 @@ impl Reading {
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
 pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, FormatError> {
     let (format, mut raw) = input::read(input, format)?;
-    let Some(loose) = raw.sequenced.loosened() else {
-        return interpreted(format, raw);
+    let Some(loose) = raw.sequenced.with_widened_windows() else {
+        return interpret_events(format, raw);
     };
     let in_order = std::mem::replace(&mut raw.sequenced, loose);
     let in_order = Raw {
@@ -84,13 +84,13 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
         ..raw
     };
     Ok(Reading {
-        in_order: Some(Box::new(interpreted(format, in_order)?)),
-        ..interpreted(format, raw)?
+        in_order: Some(Box::new(interpret_events(format, in_order)?)),
+        ..interpret_events(format, raw)?
     })
 }
 
 /// What events mean that stand in order.
-fn interpreted(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
+fn interpret_events(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
     let options = format.options();
     let (own, certain) = (raw.own || format == FileFormat::KvLog, raw.certain);
     let said = own || certain || format == FileFormat::EtcdOperations;
@@ -109,45 +109,45 @@ fn interpreted(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
         if !certain {
             meaning::distrust_errors(&mut sequenced);
         }
-        match tuples::look(&sequenced)? {
-            tuples::Found::Elsewhere => {}
-            tuples::Found::Inside => {
+        match tuples::detect_keys(&sequenced)? {
+            tuples::KeyLocation::Elsewhere => {}
+            tuples::KeyLocation::Inside => {
                 tuples::take_apart(&mut sequenced.history);
                 reading.keys = Keys::Values;
             }
-            tuples::Found::Perhaps => {
-                let mut apart = Sequenced {
+            tuples::KeyLocation::Perhaps => {
+                let mut apart = OrderedHistory {
                     history: sequenced.history.clone(),
                     lines: sequenced.lines.clone(),
-                    ..Sequenced::default()
+                    ..OrderedHistory::default()
                 };
                 tuples::take_apart(&mut apart.history);
-                meaning::settle(&mut apart);
+                meaning::normalize_operations(&mut apart);
                 reading.apart = Some(apart.history);
             }
         }
-        reading.blind = meaning::settle(&mut sequenced);
+        reading.blind = meaning::normalize_operations(&mut sequenced);
     }
     reading.history = sequenced.history;
     Ok(reading)
 }
 
 /// The same without what [`open`] tells besides. Perjury's own format is taken as it stands.
-pub(super) fn parsed(format: FileFormat, raw: Raw) -> Result<Parsed, FormatError> {
+pub(super) fn parse_events(format: FileFormat, raw: Raw) -> Result<Parsed, FormatError> {
     let mut sequenced = raw.sequenced;
-    if let Some(loose) = sequenced.loosened().filter(|_| sequenced.instants) {
+    if let Some(loose) = sequenced.with_widened_windows().filter(|_| sequenced.instants) {
         sequenced = loose;
     }
     if !raw.own && !matches!(format, FileFormat::Jsonl | FileFormat::KvLog) {
         if !raw.certain {
             meaning::distrust_errors(&mut sequenced);
         }
-        match tuples::look(&sequenced)? {
-            tuples::Found::Elsewhere => {}
-            tuples::Found::Inside => tuples::take_apart(&mut sequenced.history),
-            tuples::Found::Perhaps => ambiguous(&sequenced)?,
+        match tuples::detect_keys(&sequenced)? {
+            tuples::KeyLocation::Elsewhere => {}
+            tuples::KeyLocation::Inside => tuples::take_apart(&mut sequenced.history),
+            tuples::KeyLocation::Perhaps => refuse_ambiguous_cas(&sequenced)?,
         }
-        meaning::settle(&mut sequenced);
+        meaning::normalize_operations(&mut sequenced);
     }
     let options = format.options();
     Ok(Parsed {
@@ -164,12 +164,12 @@ pub(super) fn parsed(format: FileFormat, raw: Raw) -> Result<Parsed, FormatError
 }
 
 /// Refuses a compare-and-set that may begin with a key, or not.
-fn ambiguous(sequenced: &Sequenced) -> Result<(), FormatError> {
+fn refuse_ambiguous_cas(sequenced: &OrderedHistory) -> Result<(), FormatError> {
     let swaps = |operation: &&Operation| operation.f == Function::Cas;
     match sequenced.history.operations.iter().find(swaps) {
         None => Ok(()),
         Some(cas) => Err(FormatError::new(
-            sequenced.line(cas.id),
+            sequenced.invocation_line(cas.id),
             format!(
                 "{} may be a key with a compare-and-set, or the compare-and-set itself",
                 cas.argument

@@ -23,7 +23,7 @@ impl Record {
     ///
     /// # Errors
     /// If there is no type or, for an invocation, no function, or if one of them is not what it should be.
-    pub(super) fn event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<Entry, FormatError> {
+    pub(super) fn parse_event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<Entry, FormatError> {
         let wrong = |problem: String| FormatError::new(line, problem, "an event needs process, type and f");
         let (mut process, mut kind, mut f, mut key) = (None, None, None, None);
         let (mut index, mut time) = (None, Ok(None));
@@ -33,12 +33,12 @@ impl Record {
             let (Edn::Keyword(name) | Edn::Text(name)) = name else {
                 continue;
             };
-            let name = lower(&name);
+            let name = normalize_name(&name);
             match (&*name, &datum) {
                 ("process", Edn::Nil) => {}
                 ("process", datum) => process = Some(who(datum, line)?),
                 ("type", Edn::Keyword(name) | Edn::Text(name)) => {
-                    kind = Some(match &*lower(name) {
+                    kind = Some(match &*normalize_name(name) {
                         "invoke" => EventKind::Invoke,
                         "ok" => EventKind::Ok,
                         "fail" => EventKind::Fail,
@@ -50,22 +50,22 @@ impl Record {
                         }
                     });
                 }
-                ("f", Edn::Keyword(name) | Edn::Text(name)) => f = Some(self.name(name)),
-                ("value", datum) => carried = value(datum),
+                ("f", Edn::Keyword(name) | Edn::Text(name)) => f = Some(self.intern_name(name)),
+                ("value", datum) => carried = to_value(datum),
                 ("key", Edn::Nil) => {}
-                ("key", datum) => key = Some(self.name(&text(datum))),
+                ("key", datum) => key = Some(self.intern_name(&to_text(datum))),
                 ("error", Edn::Nil) => {}
-                ("error", datum) => error = Some(self.name(&text(datum))),
+                ("error", datum) => error = Some(self.intern_name(&to_text(datum))),
                 ("node", Edn::Nil) => {}
-                ("node", datum) => node = Some(self.name(&text(datum))),
-                ("observed", datum) => observed = Some(value(datum)),
+                ("node", datum) => node = Some(self.intern_name(&to_text(datum))),
+                ("observed", datum) => observed = Some(to_value(datum)),
                 ("version", datum) => {
                     version = whole_in_words(datum).and_then(|number| u64::try_from(number).ok())
                 }
                 ("index", Edn::Nil) => {}
                 ("index", datum) => {
                     let number = whole_in_words(datum).ok_or_else(|| {
-                        let problem = format!("the index {} is no whole number", value(datum));
+                        let problem = format!("the index {} is no whole number", to_value(datum));
                         FormatError::new(line, problem, "count events from 0, without separators")
                     })?;
                     index = u64::try_from(number).ok();
@@ -84,7 +84,7 @@ impl Record {
         let f = f
             .map(|name| match process {
                 Some(Process::Nemesis) => Function::from(name),
-                _ => function(&name),
+                _ => parse_function(&name),
             })
             .or_else(|| is_transaction(&carried).then_some(Function::Txn));
         let Some(kind) = kind else {
@@ -117,7 +117,7 @@ impl Record {
     }
 
     /// Replaces a text by the first copy of it, so that a long history holds each only once.
-    pub(super) fn share(&mut self, name: &mut Option<Arc<str>>) {
+    pub(super) fn intern_text(&mut self, name: &mut Option<Arc<str>>) {
         if let Some(text) = name {
             match self.names.get(text) {
                 Some(known) => *text = Arc::clone(known),
@@ -127,7 +127,7 @@ impl Record {
     }
 
     /// The one copy of a name.
-    pub(super) fn name(&mut self, name: &str) -> Arc<str> {
+    pub(super) fn intern_name(&mut self, name: &str) -> Arc<str> {
         match self.names.get(name) {
             Some(known) => Arc::clone(known),
             None => {
@@ -140,7 +140,7 @@ impl Record {
 }
 
 /// A name in lower case, without space around it.
-pub(super) fn lower(name: &Arc<str>) -> Arc<str> {
+pub(super) fn normalize_name(name: &Arc<str>) -> Arc<str> {
     if name
         .bytes()
         .any(|byte| byte.is_ascii_uppercase() || byte.is_ascii_whitespace())
@@ -152,8 +152,8 @@ pub(super) fn lower(name: &Arc<str>) -> Arc<str> {
 }
 
 /// What a name means that a recorder gave to an operation: in whatever case, and by whichever usual name.
-pub(super) fn function(name: &Arc<str>) -> Function {
-    let name = lower(name);
+pub(super) fn parse_function(name: &Arc<str>) -> Function {
+    let name = normalize_name(name);
     match &*name {
         "set" => Function::Write,
         "del" => Function::Delete,
@@ -179,16 +179,16 @@ fn who(datum: &Edn, line: u64) -> Result<Process, FormatError> {
         };
     }
     match datum {
-        Edn::Keyword(name) | Edn::Text(name) if &*lower(name) == "nemesis" => Ok(Process::Nemesis),
+        Edn::Keyword(name) | Edn::Text(name) if &*normalize_name(name) == "nemesis" => Ok(Process::Nemesis),
         other => wrong(
-            format!("process {} is no number", value(other)),
+            format!("process {} is no number", to_value(other)),
             "number the clients' processes; the only one that has a name is the nemesis",
         ),
     }
 }
 
 /// A whole number, also where it was written with a point.
-pub(super) fn whole(datum: &Edn) -> Option<i128> {
+pub(super) fn whole_number(datum: &Edn) -> Option<i128> {
     match datum {
         Edn::Int(number) => Some((*number).into()),
         Edn::Number(digits) => digits
@@ -206,7 +206,7 @@ const EXACT: f64 = 9_007_199_254_740_992.0;
 fn whole_in_words(datum: &Edn) -> Option<i128> {
     match datum {
         Edn::Text(text) => text.trim().parse().ok(),
-        datum => whole(datum),
+        datum => whole_number(datum),
     }
 }
 
@@ -216,7 +216,7 @@ pub(super) fn whole_float(digits: &str) -> Option<i64> {
 }
 
 /// A datum as a value. A number that is whole is the same with and without a point.
-pub(super) fn value(datum: &Edn) -> Value {
+pub(super) fn to_value(datum: &Edn) -> Value {
     match datum {
         Edn::Nil => Value::Nil,
         Edn::Bool(truth) => Value::Bool(*truth),
@@ -226,15 +226,15 @@ pub(super) fn value(datum: &Edn) -> Value {
             _ => Value::Text(Arc::clone(text)),
         },
         Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) => Value::Text(Arc::clone(text)),
-        Edn::Items(items) => Value::List(items.iter().map(value).collect()),
+        Edn::Items(items) => Value::List(items.iter().map(to_value).collect()),
         // Sets and maps are the same in whatever order they are written.
         Edn::Set(items) => {
-            let mut items: Vec<Value> = items.iter().map(value).collect();
+            let mut items: Vec<Value> = items.iter().map(to_value).collect();
             items.sort_unstable();
             Value::from(items)
         }
         Edn::Map(pairs) => {
-            let pair = |(key, datum): &(Edn, Edn)| Value::from(vec![value(key), value(datum)]);
+            let pair = |(key, datum): &(Edn, Edn)| Value::from(vec![to_value(key), to_value(datum)]);
             let mut pairs: Vec<Value> = pairs.iter().map(pair).collect();
             pairs.sort_unstable();
             Value::from(pairs)
@@ -252,8 +252,8 @@ fn is_transaction(value: &Value) -> bool {
 }
 
 /// A key or an error as text: texts and keywords without quotes and colons.
-pub(super) fn text(datum: &Edn) -> String {
-    match value(datum) {
+pub(super) fn to_text(datum: &Edn) -> String {
+    match to_value(datum) {
         Value::Text(text) => text.to_string(),
         other => other.to_string(),
     }

@@ -57,7 +57,7 @@ pub(super) struct Scanner<'a> {
 }
 
 /// Bytes that end a name or a number.
-const fn ends(byte: u8) -> bool {
+const fn is_delimiter(byte: u8) -> bool {
     matches!(
         byte,
         b' ' | b'\t' | b'\r' | b'\n' | b',' | b':' | b'[' | b']' | b'{' | b'}' | b'(' | b')' | b'"' | b';'
@@ -121,7 +121,7 @@ impl<'a> Scanner<'a> {
                 b'#' if self.text.get(self.at + 1).is_some_and(u8::is_ascii_alphabetic) => {
                     self.at += self.text[self.at..]
                         .iter()
-                        .take_while(|byte| !ends(**byte))
+                        .take_while(|byte| !is_delimiter(**byte))
                         .count();
                 }
                 other => return Some(other),
@@ -146,7 +146,7 @@ impl<'a> Scanner<'a> {
 
     /// The next name in a map; none at its end. What follows is its datum.
     #[inline(always)]
-    pub(super) fn name(&mut self) -> Result<Option<&'a [u8]>, Trouble> {
+    pub(super) fn next_name(&mut self) -> Result<Option<&'a [u8]>, Trouble> {
         if self.peek().ok_or(Trouble::Short)? == b'}' {
             self.at += 1;
             return Ok(None);
@@ -162,7 +162,7 @@ impl<'a> Scanner<'a> {
         }
         take_usual!("index", "type", "f", "process", "time", "value");
         let quoted = self.text[self.at] == b'"';
-        let Scalar::Text(name) = self.scalar()? else {
+        let Scalar::Text(name) = self.read_scalar()? else {
             return Err(Trouble::Odd(
                 "an event must be a map of names and values".to_owned(),
             ));
@@ -196,11 +196,11 @@ impl<'a> Scanner<'a> {
 
     /// The next datum, which must be no collection.
     #[inline(always)]
-    pub(super) fn scalar(&mut self) -> Result<Scalar<'a>, Trouble> {
+    pub(super) fn read_scalar(&mut self) -> Result<Scalar<'a>, Trouble> {
         match self.peek() {
             None => Err(Trouble::Short),
-            Some(b'"') => self.quoted(),
-            Some(first) => match self.natural() {
+            Some(b'"') => self.read_quoted(),
+            Some(first) => match self.read_natural() {
                 Some(number) => Ok(Scalar::Int(number)),
                 None => self.word(first),
             },
@@ -209,12 +209,12 @@ impl<'a> Scanner<'a> {
 
     /// Takes a number of up to 18 digits that stands right here, with the comma or space behind it.
     #[inline(always)]
-    fn natural(&mut self) -> Option<i64> {
+    fn read_natural(&mut self) -> Option<i64> {
         let mut number = 0i64;
         for (length, &byte) in self.text[self.at..].iter().enumerate() {
             if !byte.is_ascii_digit() {
                 let separated = matches!(byte, b',' | b' ');
-                if !(1..19).contains(&length) || !(separated || ends(byte)) {
+                if !(1..19).contains(&length) || !(separated || is_delimiter(byte)) {
                     return None;
                 }
                 self.at += length + usize::from(separated);
@@ -226,7 +226,7 @@ impl<'a> Scanner<'a> {
     }
 
     #[inline(always)]
-    fn quoted(&mut self) -> Result<Scalar<'a>, Trouble> {
+    fn read_quoted(&mut self) -> Result<Scalar<'a>, Trouble> {
         let rest = &self.text[self.at..];
         let mut end = 1;
         loop {
@@ -244,7 +244,10 @@ impl<'a> Scanner<'a> {
     fn word(&mut self, first: u8) -> Result<Scalar<'a>, Trouble> {
         let rest = &self.text[self.at..];
         let keyword = usize::from(first == b':');
-        let length = rest[keyword..].iter().take_while(|byte| !ends(**byte)).count();
+        let length = rest[keyword..]
+            .iter()
+            .take_while(|byte| !is_delimiter(**byte))
+            .count();
         if length == 0 {
             return Err(Trouble::Odd(format!(
                 "{:?} where a value was due",
@@ -293,11 +296,11 @@ impl<'a> Scanner<'a> {
     }
 
     /// The text of the next datum, whatever it is.
-    pub(super) fn datum(&mut self) -> Result<&'a [u8], Trouble> {
+    pub(super) fn read_datum(&mut self) -> Result<&'a [u8], Trouble> {
         let first = self.peek().ok_or(Trouble::Short)?;
         let from = self.at;
         if !matches!(first, b'[' | b'(' | b'{') {
-            self.scalar()?;
+            self.read_scalar()?;
             return Ok(&self.text[from..self.at]);
         }
         if let Some(list) = self.last_list() {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use csv::{ReaderBuilder, StringRecord, Trim};
 
-use super::edn::{Edn, Next, Notation, Reader};
-use super::maps::{Pairs, told};
+use super::edn::{Edn, NextItem, Notation, Reader};
+use super::maps::{Pairs, map_to_event};
 use super::operations::{self, Operations};
 use super::order::Sequence;
 use super::record::Record;
@@ -22,23 +22,23 @@ const ABOVE: usize = 20;
 
 /// What a row is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Row {
+enum RowKind {
     Event,
     Operation,
 }
 
 /// What rows are if these are the columns; none if they are none that we know.
-fn row_of<'n>(names: impl Iterator<Item = &'n str> + Clone) -> Option<Row> {
+fn row_of<'n>(names: impl Iterator<Item = &'n str> + Clone) -> Option<RowKind> {
     let has = |wanted: &str| names.clone().any(|name| name.trim().eq_ignore_ascii_case(wanted));
     if has("type") && has("f") {
-        Some(Row::Event)
+        Some(RowKind::Event)
     } else {
-        operations::are_fields(names).then_some(Row::Operation)
+        operations::are_fields(names).then_some(RowKind::Operation)
     }
 }
 
 /// The separator of a table; none if the text is no table that we know.
-pub(super) fn separator(text: &str) -> Option<char> {
+pub(super) fn detect_separator(text: &str) -> Option<char> {
     text.lines().take(ABOVE).find_map(|line| {
         let names = |separator: &char| {
             let names = line.split(*separator).map(|name| name.trim().trim_matches('"'));
@@ -59,14 +59,14 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
         let mend = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time";
         FormatError::new(1, problem, mend)
     };
-    let separator = separator(&String::from_utf8_lossy(head)).ok_or_else(nameless)?;
+    let separator = detect_separator(&String::from_utf8_lossy(head)).ok_or_else(nameless)?;
     let mut reader = ReaderBuilder::new()
         .delimiter(separator as u8)
         .has_headers(false)
         .flexible(true)
         .trim(Trim::All)
         .from_reader(input);
-    let mut columns: Option<(Row, Vec<Arc<str>>)> = None;
+    let mut columns: Option<(RowKind, Vec<Arc<str>>)> = None;
     let (mut record, mut sequence) = (Record::default(), Sequence::default());
     let mut operations = Operations::default();
     let mut row = StringRecord::new();
@@ -88,20 +88,20 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
         let pairs: Pairs = names
             .iter()
             .zip(row.iter())
-            .map(|(name, text)| (Edn::Text(Arc::clone(name)), cell(text, separator)))
+            .map(|(name, text)| (Edn::Text(Arc::clone(name)), parse_cell(text, separator)))
             .collect();
         match kind {
-            Row::Operation => operations.take(pairs, line)?,
-            Row::Event => {
-                let entry = told(&mut record, &mut sequence, pairs, line)?;
+            RowKind::Operation => operations.add_record(pairs, line)?,
+            RowKind::Event => {
+                let entry = map_to_event(&mut record, &mut sequence, pairs, line)?;
                 sequence.push(entry);
             }
         }
     }
     match columns {
         None => Err(nameless()),
-        Some((Row::Operation, _)) => Ok(operations.finish()),
-        Some((Row::Event, _)) => Ok(Raw::of(sequence.finish()?)),
+        Some((RowKind::Operation, _)) => Ok(operations.finish()),
+        Some((RowKind::Event, _)) => Ok(Raw::of(sequence.finish()?)),
     }
 }
 
@@ -115,7 +115,7 @@ fn unreadable(error: &csv::Error) -> FormatError {
 }
 
 /// What a cell holds.
-fn cell(text: &str, separator: char) -> Edn {
+fn parse_cell(text: &str, separator: char) -> Edn {
     match text {
         "" | "NaN" | "nan" | "None" | "null" | "NULL" | "nil" | "NA" | "<NA>" => return Edn::Nil,
         "true" | "True" | "TRUE" => return Edn::Bool(true),
@@ -139,7 +139,7 @@ fn cell(text: &str, separator: char) -> Edn {
     }
     if text.starts_with(['[', '{', '(', '"']) {
         let mut reader = Reader::new(text.as_bytes(), Notation::Json);
-        if let (Ok(Next::Datum(datum)), Ok(Next::End)) = (reader.next(), reader.next()) {
+        if let (Ok(NextItem::Datum(datum)), Ok(NextItem::End)) = (reader.next(), reader.next()) {
             return datum;
         }
     }

@@ -48,7 +48,7 @@ pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
         let mut scanner = Scanner::new(text);
         let rest = loop {
             let at = scanner.at();
-            match recorder.event(&mut scanner) {
+            match recorder.add_event(&mut scanner) {
                 Ok(true) => {}
                 Ok(false) => break text.len(),
                 Err(Trouble::Short) => break at,
@@ -94,7 +94,7 @@ pub fn recognise(head: &[u8]) -> Option<Recognised> {
         if value.open().is_none() {
             continue;
         }
-        match value.scalar() {
+        match value.read_scalar() {
             Ok(Scalar::Text(b"append" | b"r" | b"w")) if matches!(event.f, b"read" | b"write") => {
                 return Some(Recognised::LongFork);
             }
@@ -128,22 +128,22 @@ impl<'a> Event<'a> {
             return Ok(None);
         }
         let mut event = Event::default();
-        while let Some(name) = scanner.name()? {
+        while let Some(name) = scanner.next_name()? {
             match name {
-                b"value" => event.value = Some(scanner.datum()?),
-                b"process" => match scanner.scalar()? {
+                b"value" => event.value = Some(scanner.read_datum()?),
+                b"process" => match scanner.read_scalar()? {
                     Scalar::Text(b"nemesis") => event.nemesis = true,
-                    other => event.process = event.number(other),
+                    other => event.process = event.parse_number(other),
                 },
-                b"index" => event.index = event.number(scanner.scalar()?),
-                b"time" => event.time = event.number(scanner.scalar()?),
-                b"version" => event.version = event.number(scanner.scalar()?),
-                b"type" => event.kind = scanner.scalar()?.text().unwrap_or_default(),
-                b"f" => event.f = scanner.scalar()?.text().unwrap_or_default(),
-                b"node" => event.node = scanner.scalar()?.text(),
+                b"index" => event.index = event.parse_number(scanner.read_scalar()?),
+                b"time" => event.time = event.parse_number(scanner.read_scalar()?),
+                b"version" => event.version = event.parse_number(scanner.read_scalar()?),
+                b"type" => event.kind = scanner.read_scalar()?.text().unwrap_or_default(),
+                b"f" => event.f = scanner.read_scalar()?.text().unwrap_or_default(),
+                b"node" => event.node = scanner.read_scalar()?.text(),
                 other => {
                     event.unusual |= other.first().is_some_and(u8::is_ascii_uppercase);
-                    scanner.datum()?;
+                    scanner.read_datum()?;
                 }
             }
         }
@@ -152,7 +152,7 @@ impl<'a> Event<'a> {
 
     /// A field that counts something; none for null and for Jepsen's -1.
     #[inline(always)]
-    fn number(&mut self, scalar: Scalar) -> Option<u64> {
+    fn parse_number(&mut self, scalar: Scalar) -> Option<u64> {
         match scalar {
             Scalar::Int(number @ -1..) => return u64::try_from(number).ok(),
             other => self.unusual |= other != Scalar::Nil,
@@ -162,7 +162,7 @@ impl<'a> Event<'a> {
 }
 
 /// An invocation that has not ended.
-struct Pending {
+struct OpenInvocation {
     operation: usize,
     at: Moment,
     node: Option<Vec<u8>>,
@@ -173,7 +173,7 @@ struct Pending {
 struct Recorder {
     transactions: Transactions,
     lists: RecentLists,
-    pending: FxHashMap<u64, Pending>,
+    pending: FxHashMap<u64, OpenInvocation>,
     /// Buffers of those that ended.
     spare: Vec<Vec<u8>>,
     operations: usize,
@@ -194,7 +194,7 @@ const NAMELESS: u64 = u64::MAX;
 
 impl Recorder {
     /// Takes the next event. False if there is none.
-    fn event(&mut self, scanner: &mut Scanner) -> Result<bool, Trouble> {
+    fn add_event(&mut self, scanner: &mut Scanner) -> Result<bool, Trouble> {
         let Some(event) = Event::read(scanner)? else {
             return Ok(false);
         };
@@ -227,7 +227,7 @@ impl Recorder {
                     .pending
                     .insert(
                         process,
-                        Pending {
+                        OpenInvocation {
                             operation,
                             at,
                             node,
@@ -274,7 +274,7 @@ impl Recorder {
             .map_or(self.operations, |pending| pending.operation);
         self.operations += usize::from(pending.is_none());
         self.transactions
-            .begin(operation, process, node.as_deref(), invoked, Some(at), outcome);
+            .begin_transaction(operation, process, node.as_deref(), invoked, Some(at), outcome);
         self.transactions.stands_at(event.version);
         steps_of(
             &mut self.transactions,
@@ -295,7 +295,7 @@ impl Recorder {
         pending.sort_by_key(|(_, pending)| pending.at);
         for (process, pending) in pending {
             let node = pending.node.as_deref().map(String::from_utf8_lossy);
-            self.transactions.begin(
+            self.transactions.begin_transaction(
                 pending.operation,
                 process,
                 node.as_deref(),
@@ -339,7 +339,7 @@ impl RecentLists {
         let (from, mut to) = (scanner.at(), scanner.at());
         while !scanner.close() {
             list.elements
-                .push(transactions.element(key, &scanner.scalar()?.value()));
+                .push(transactions.intern_element(key, &scanner.read_scalar()?.value()));
             to = scanner.at();
         }
         list.text.extend_from_slice(scanner.slice(from..to));
@@ -372,27 +372,27 @@ fn steps_of(
         } else if scanner.skip_data(b"\"append\"") {
             Some(Object::Lists)
         } else {
-            match scanner.scalar()? {
+            match scanner.read_scalar()? {
                 Scalar::Text(b"append") => Some(Object::Lists),
                 Scalar::Text(b"w" | b"write") => Some(Object::Registers),
                 Scalar::Text(b"r" | b"read") => None,
                 _ => return Err(odd()),
             }
         };
-        let key = scanner.scalar()?.value();
+        let key = scanner.read_scalar()?.value();
         match object {
             Some(object) => {
-                let key = transactions.key(&key);
-                transactions.write(object, key, &scanner.scalar()?.value());
+                let key = transactions.intern_key(&key);
+                transactions.write(object, key, &scanner.read_scalar()?.value());
             }
             None if !ended_well => {
                 while !scanner.close() {
-                    scanner.datum()?;
+                    scanner.read_datum()?;
                 }
                 continue;
             }
             None => {
-                let key = transactions.key(&key);
+                let key = transactions.intern_key(&key);
                 if scanner.close() {
                     transactions.read_value(key, &Value::Nil);
                     continue;
@@ -400,7 +400,7 @@ fn steps_of(
                 if scanner.open().is_some() {
                     lists.read(scanner, key, transactions)?;
                 } else {
-                    transactions.read_value(key, &scanner.scalar()?.value());
+                    transactions.read_value(key, &scanner.read_scalar()?.value());
                 }
             }
         }
@@ -422,7 +422,7 @@ mod tests {
         ];
         let elements_of_last = |texts: &[&str]| {
             let (mut recent, mut transactions) = (RecentLists::default(), Transactions::default());
-            let key = transactions.key(&Value::Nil);
+            let key = transactions.intern_key(&Value::Nil);
             // All are read first, so that elements have the same numbers every time.
             for (place, text) in lists.iter().chain(texts).enumerate() {
                 if place <= lists.len() {

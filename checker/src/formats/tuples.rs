@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::FormatError;
-use super::order::Sequenced;
+use super::order::OrderedHistory;
 use crate::history::{Function, History, Operation, Outcome, Value};
 
 /// Where the keys of a history stand.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum KeyLocation {
     /// In the events' own field, or nowhere.
     Elsewhere,
     /// In the values, for certain.
@@ -27,19 +27,23 @@ pub(super) enum Found {
 ///
 /// # Errors
 /// The first operation that does not tell its key, where others do.
-pub(super) fn look(sequenced: &Sequenced) -> Result<Found, FormatError> {
+pub(super) fn detect_keys(sequenced: &OrderedHistory) -> Result<KeyLocation, FormatError> {
     let operations = &sequenced.history.operations;
     if operations.iter().any(|operation| operation.key.is_some()) {
-        return Ok(Found::Elsewhere);
+        return Ok(KeyLocation::Elsewhere);
     }
-    if !operations.iter().any(asks) {
+    if !operations.iter().any(has_only_key) {
         let all = !operations.is_empty() && operations.iter().all(may_be_tuple);
-        return Ok(if all { Found::Perhaps } else { Found::Elsewhere });
+        return Ok(if all {
+            KeyLocation::Perhaps
+        } else {
+            KeyLocation::Elsewhere
+        });
     }
     match operations.iter().find(|one| !is_tuple(one) && !says_nothing(one)) {
-        None => Ok(Found::Inside),
+        None => Ok(KeyLocation::Inside),
         Some(strange) => Err(FormatError::new(
-            sequenced.line(strange.id),
+            sequenced.invocation_line(strange.id),
             "this operation does not tell its key as [key value], as others do",
             "write each invocation's value and its result as [key value], or give each event its :key",
         )),
@@ -50,14 +54,14 @@ pub(super) fn look(sequenced: &Sequenced) -> Result<Found, FormatError> {
 pub(super) fn take_apart(history: &mut History) {
     let mut names: BTreeMap<String, Arc<str>> = BTreeMap::new();
     for operation in &mut history.operations {
-        let Some((key, argument)) = told(operation) else {
+        let Some((key, argument)) = key_and_argument(operation) else {
             continue;
         };
         let name = match &key {
             Value::Text(text) => text.to_string(),
             other => other.to_string(),
         };
-        let result = halves(&operation.completion.value).filter(|(other, _)| **other == key);
+        let result = split_pair(&operation.completion.value).filter(|(other, _)| **other == key);
         if let Some(value) = result.map(|(_, value)| value.clone()) {
             operation.completion.value = value;
         }
@@ -68,16 +72,16 @@ pub(super) fn take_apart(history: &mut History) {
 }
 
 /// The key and the argument that an operation tells, when it was invoked or when it was over.
-fn told(operation: &Operation) -> Option<(Value, Value)> {
+fn key_and_argument(operation: &Operation) -> Option<(Value, Value)> {
     let owned = |(key, value): (&Value, &Value)| (key.clone(), value.clone());
     match &operation.argument {
-        Value::Nil => halves(&operation.completion.value).map(|(key, _)| (key.clone(), Value::Nil)),
-        argument => halves(argument).map(owned),
+        Value::Nil => split_pair(&operation.completion.value).map(|(key, _)| (key.clone(), Value::Nil)),
+        argument => split_pair(argument).map(owned),
     }
 }
 
 /// The key and the value of a pair that may be a tuple.
-fn halves(value: &Value) -> Option<(&Value, &Value)> {
+fn split_pair(value: &Value) -> Option<(&Value, &Value)> {
     let Value::List(pair) = value else { return None };
     match &**pair {
         [Value::Nil, _] => None,
@@ -87,7 +91,7 @@ fn halves(value: &Value) -> Option<(&Value, &Value)> {
 }
 
 /// Whether it takes no argument and was invoked with a key and none.
-fn asks(operation: &Operation) -> bool {
+fn has_only_key(operation: &Operation) -> bool {
     let alone = match &operation.f {
         Function::Read | Function::Delete | Function::Increment => true,
         Function::Other(name) => matches!(
@@ -102,12 +106,12 @@ fn asks(operation: &Operation) -> bool {
         Value::List(parts) => parts.len() == 2 && parts.iter().all(|part| *part == Value::Nil),
         _ => false,
     };
-    alone && halves(&operation.argument).is_some_and(|(_, value)| nothing(value))
+    alone && split_pair(&operation.argument).is_some_and(|(_, value)| nothing(value))
 }
 
 /// Whether it tells its key, and the same at its completion.
 fn is_tuple(operation: &Operation) -> bool {
-    let Some((key, _)) = halves(&operation.argument) else {
+    let Some((key, _)) = split_pair(&operation.argument) else {
         return false;
     };
     let completed = match &operation.completion.value {
@@ -115,7 +119,7 @@ fn is_tuple(operation: &Operation) -> bool {
         // Why it did not succeed may stand there instead.
         value => {
             operation.completion.outcome != Outcome::Ok
-                || halves(value).is_some_and(|(other, _)| other == key)
+                || split_pair(value).is_some_and(|(other, _)| other == key)
         }
     };
     operation.completion.observed.is_none() && completed
@@ -136,9 +140,9 @@ fn may_be_tuple(operation: &Operation) -> bool {
     let pair = |value: &Value| matches!(value, Value::List(pair) if pair.len() == 2);
     let completion = &operation.completion;
     if operation.f == Function::Read && operation.argument == Value::Nil {
-        return says_nothing(operation) || halves(&completion.value).is_some();
+        return says_nothing(operation) || split_pair(&completion.value).is_some();
     }
-    let inside = halves(&operation.argument).map(|(_, value)| value);
+    let inside = split_pair(&operation.argument).map(|(_, value)| value);
     is_tuple(operation) && (operation.f != Function::Cas || inside.is_some_and(pair))
 }
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl FileFormat {
                 Ok(())
             }
             FileFormat::Edn => {
-                map(event, event.f.name(), &event.value, true, out);
+                write_map(event, event.f.name(), &event.value, true, out);
                 Ok(())
             }
             FileFormat::EtcdLog => etcd_line(event, out),
@@ -74,12 +74,12 @@ fn kind(kind: EventKind) -> &'static str {
 }
 
 /// An EDN map; with everything that is known, or only with what Porcupine's logs hold.
-fn map(event: &Event, f: &str, value: &Value, all: bool, out: &mut Vec<u8>) {
+fn write_map(event: &Event, f: &str, value: &Value, all: bool, out: &mut Vec<u8>) {
     let mut text = match event.process {
         Process::Client(number) => format!("{{:process {number}"),
         Process::Nemesis => "{:process :nemesis".to_owned(),
     };
-    text += &format!(", :type {}, :f {}", kind(event.kind), name(f));
+    text += &format!(", :type {}, :f {}", kind(event.kind), write_name(f));
     if let Some(key) = &event.key {
         text += &format!(", :key {}", Quoted(key));
     }
@@ -103,7 +103,7 @@ fn map(event: &Event, f: &str, value: &Value, all: bool, out: &mut Vec<u8>) {
 }
 
 /// A function as a keyword if it can be one, and as a text otherwise.
-fn name(name: &str) -> String {
+fn write_name(name: &str) -> String {
     if is_word(name) {
         format!(":{name}")
     } else {
@@ -161,7 +161,7 @@ fn kv_line(event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
         Value::Nil | Value::Text(_) => event.value.clone(),
         other => return Err(format!("a key-value log has no value like {other}")),
     };
-    map(event, f, &text, false, out);
+    write_map(event, f, &text, false, out);
     Ok(())
 }
 

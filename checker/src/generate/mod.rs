@@ -13,8 +13,10 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::history::{Event, EventKind, Function, Key, Process, Value};
 use crate::models::ModelName;
-use object::{ACQUIRE, Asked, Done, GENERATE, LEASE, Object, RELEASE, RENEW, access, change_and_ask};
-use plant::Step;
+use object::{
+    ACQUIRE, ClientRequest, GENERATE, LEASE, Object, RELEASE, RENEW, Response, apply_micro_op, change_and_ask,
+};
+use plant::SceneStep;
 
 pub use plant::Plant;
 
@@ -193,14 +195,14 @@ pub fn make_stale(events: &mut [Event], permille: u64, back: usize) -> Option<u6
     changes.then_some(event.index)
 }
 
-struct Open {
+struct OpenOperation {
     process: u64,
     f: Function,
     key: usize,
     argument: Value,
-    done: Option<Done>,
+    done: Option<Response>,
     /// What it has to do in a planted violation.
-    step: Option<Step>,
+    step: Option<SceneStep>,
 }
 
 /// Makes events one by one, so that a history may be longer than memory.
@@ -209,7 +211,7 @@ pub struct Generator {
     rng: ChaCha8Rng,
     keys: Vec<Key>,
     objects: Vec<Object>,
-    open: Vec<Open>,
+    open: Vec<OpenOperation>,
     started: u64,
     unique: i64,
     next_process: u64,
@@ -217,7 +219,7 @@ pub struct Generator {
     events: VecDeque<Event>,
     recorded: u64,
     /// What is left of the planted violation.
-    scene: VecDeque<Step>,
+    scene: VecDeque<SceneStep>,
     /// Whether it has begun.
     on_stage: bool,
     /// The states or values that later steps of the scene refer to.
@@ -263,7 +265,9 @@ impl Generator {
             time: 0,
             events: VecDeque::new(),
             recorded: 0,
-            scene: plant.map(|plant| plant.scene(recipe.load)).unwrap_or_default(),
+            scene: plant
+                .map(|plant| plant.build_scene(recipe.load))
+                .unwrap_or_default(),
             on_stage: false,
             remembered: Value::Nil,
             second: Value::Nil,
@@ -327,8 +331,8 @@ impl Generator {
         true
     }
 
-    fn begin(&mut self, process: u64, f: Function, key: usize, argument: Value, step: Option<Step>) {
-        let open = Open {
+    fn begin(&mut self, process: u64, f: Function, key: usize, argument: Value, step: Option<SceneStep>) {
+        let open = OpenOperation {
             process,
             f,
             key,
@@ -336,16 +340,16 @@ impl Generator {
             done: None,
             step,
         };
-        let asked = Done {
+        let asked = Response {
             kind: EventKind::Invoke,
-            ..Done::ok(open.argument.clone())
+            ..Response::ok(open.argument.clone())
         };
         self.record(&open, asked);
         self.open.push(open);
     }
 
-    fn record(&mut self, open: &Open, done: Done) {
-        let Done {
+    fn record(&mut self, open: &OpenOperation, done: Response) {
+        let Response {
             kind,
             value,
             error,
@@ -374,12 +378,12 @@ impl Generator {
     fn fresh(&mut self) -> Value {
         match self.recipe.values.filter(|_| self.recipe.load.draws_values()) {
             Some(values) => Value::Int(self.rng.random_range(0..values.max(1)) as i64),
-            None => self.unique(),
+            None => self.unique_value(),
         }
     }
 
     /// A value that nobody else writes.
-    fn unique(&mut self) -> Value {
+    fn unique_value(&mut self) -> Value {
         self.unique += 1;
         let above = self.recipe.values.map_or(0, |values| values as i64);
         Value::Int(self.unique + above)
@@ -392,20 +396,20 @@ impl Generator {
         }
         self.started += 1;
         let key = self.rng.random_range(0..self.objects.len());
-        let (f, argument) = self.invent(process, key);
+        let (f, argument) = self.next_request(process, key);
         self.begin(process, f, key, argument, None);
     }
 
     /// What a client asks for next.
-    fn invent(&mut self, process: u64, key: usize) -> (Function, Value) {
+    fn next_request(&mut self, process: u64, key: usize) -> (Function, Value) {
         let choice = self.rng.random_range(0..100);
         let load = self.recipe.load;
         let (change, ask) = change_and_ask(load);
         match load {
             Load::Mutex | Load::FencedLock | Load::Lease => self.lock_or_unlock(process, key, choice),
-            Load::MultiRegister => (Function::Txn, self.transaction()),
+            Load::MultiRegister => (Function::Txn, self.draw_transaction()),
             Load::UniqueIds => (GENERATE.into(), Value::Nil),
-            Load::Set if choice < 95 => (Function::Add, self.unique()),
+            Load::Set if choice < 95 => (Function::Add, self.unique_value()),
             Load::LinearizableSet if choice < 70 => {
                 // Below all that are unique.
                 let element = Value::Int(-self.rng.random_range(1..=ELEMENTS));
@@ -443,7 +447,7 @@ impl Generator {
     }
 
     /// A read or a write of one register, or of two.
-    fn transaction(&mut self) -> Value {
+    fn draw_transaction(&mut self) -> Value {
         let registers = self.keys.len();
         let first = self.rng.random_range(0..registers);
         let second = (first + 1 + self.rng.random_range(0..registers)) % registers;
@@ -453,9 +457,9 @@ impl Generator {
                 continue;
             }
             steps.push(if self.rng.random_bool(0.5) {
-                access("read", register, Value::Nil)
+                apply_micro_op("read", register, Value::Nil)
             } else {
-                access("write", register, self.fresh())
+                apply_micro_op("write", register, self.fresh())
             });
         }
         steps.into()
@@ -475,7 +479,7 @@ impl Generator {
 
     fn take_effect(&mut self, chosen: usize) {
         if let Some(step) = self.open[chosen].step {
-            self.open[chosen].done = Some(self.perform(chosen, step));
+            self.open[chosen].done = Some(self.perform_step(chosen, step));
             return;
         }
         let load = self.recipe.load;
@@ -489,19 +493,19 @@ impl Generator {
         let done = happens.then(|| self.apply(chosen));
         self.open[chosen].done = done
             .filter(|_| !unknown)
-            .or_else(|| Some(Done::unknown(self.open[chosen].argument.clone())));
+            .or_else(|| Some(Response::unknown(self.open[chosen].argument.clone())));
     }
 
     /// Lets an operation take effect; how it completes.
-    fn apply(&mut self, chosen: usize) -> Done {
-        let Open {
+    fn apply(&mut self, chosen: usize) -> Response {
+        let OpenOperation {
             process,
             f,
             key,
             argument,
             ..
         } = &self.open[chosen];
-        self.objects[*key].apply(&Asked {
+        self.objects[*key].apply(&ClientRequest {
             load: self.recipe.load,
             process: *process,
             f,

@@ -26,7 +26,7 @@ pub(super) struct Object {
 
 /// How an operation completes.
 #[derive(Clone, Debug)]
-pub(super) struct Done {
+pub(super) struct Response {
     pub kind: EventKind,
     pub value: Value,
     pub error: Option<&'static str>,
@@ -34,9 +34,9 @@ pub(super) struct Done {
     pub version: Option<u64>,
 }
 
-impl Done {
+impl Response {
     pub(super) fn ok(value: Value) -> Self {
-        Done {
+        Response {
             kind: EventKind::Ok,
             value,
             error: None,
@@ -46,24 +46,24 @@ impl Done {
     }
 
     pub(super) fn fail(value: Value, error: &'static str) -> Self {
-        Done {
+        Response {
             kind: EventKind::Fail,
             error: Some(error),
-            ..Done::ok(value)
+            ..Response::ok(value)
         }
     }
 
     pub(super) fn unknown(value: Value) -> Self {
-        Done {
+        Response {
             kind: EventKind::Info,
             error: Some("timeout"),
-            ..Done::ok(value)
+            ..Response::ok(value)
         }
     }
 }
 
 /// What a client asked for, and who that is.
-pub(super) struct Asked<'a> {
+pub(super) struct ClientRequest<'a> {
     pub load: Load,
     pub process: u64,
     pub f: &'a Function,
@@ -92,7 +92,7 @@ impl Object {
     }
 
     /// Lets an operation take effect; how it completes.
-    pub(super) fn apply(&mut self, asked: &Asked) -> Done {
+    pub(super) fn apply(&mut self, asked: &ClientRequest) -> Response {
         let mut done = self.act(asked);
         if asked.load == Load::VersionedRegister {
             let changes = asked.f != &Function::Read && done.kind == EventKind::Ok;
@@ -102,26 +102,26 @@ impl Object {
         done
     }
 
-    fn act(&mut self, asked: &Asked) -> Done {
+    fn act(&mut self, asked: &ClientRequest) -> Response {
         let argument = asked.argument;
         let state = &mut self.state;
-        let mut done = Done::ok(argument.clone());
+        let mut done = Response::ok(argument.clone());
         match (asked.f.name(), argument) {
             ("write", value) => *state = value.clone(),
             ("delete", _) => *state = Value::Nil,
             ("add", element) if asked.load == Load::LinearizableSet && has(state, element) => {}
-            ("append" | "add" | "enqueue" | "push", value) => *state = with(state, value),
+            ("append" | "add" | "enqueue" | "push", value) => *state = with_element(state, value),
             ("increment", Value::Int(more)) => *state = plus(state, *more),
             ("cas", Value::List(pair)) if pair[0] == *state => *state = pair[1].clone(),
             ("cas", _) => {
-                done = Done::fail(argument.clone(), PRECONDITION_FAILED);
+                done = Response::fail(argument.clone(), PRECONDITION_FAILED);
                 done.observed = (asked.load != Load::VersionedRegister).then(|| state.clone());
             }
             ("read", _) => done.value = state.clone(),
-            ("remove", element) => *state = without(state, |other| other == element),
+            ("remove", element) => *state = without_elements(state, |other| other == element),
             ("contains", element) => done.value = Value::Bool(has(state, element)),
-            ("txn", Value::List(steps)) => done.value = transact(state, steps),
-            ("dequeue" | "pop", _) => done = self.take(asked.load),
+            ("txn", Value::List(steps)) => done.value = apply_transaction(state, steps),
+            ("dequeue" | "pop", _) => done = self.take_next(asked.load),
             (GENERATE, _) => {
                 self.number += 1;
                 done.value = Value::Int(self.number);
@@ -132,7 +132,7 @@ impl Object {
     }
 
     /// What a queue or a stack hands out next.
-    fn take(&mut self, load: Load) -> Done {
+    fn take_next(&mut self, load: Load) -> Response {
         let held = elements(&self.state);
         let place = match load {
             Load::FifoQueue => 0,
@@ -147,21 +147,21 @@ impl Object {
                     .cloned()
                     .collect::<Vec<_>>()
                     .into();
-                Done::ok(taken)
+                Response::ok(taken)
             }
-            None => Done::fail(Value::Nil, PRECONDITION_FAILED),
+            None => Response::fail(Value::Nil, PRECONDITION_FAILED),
         }
     }
 
     /// Removes a value from a queue or a stack, wherever it is. False if it is not there.
-    pub(super) fn withdraw(&mut self, value: &Value) -> bool {
+    pub(super) fn remove_value(&mut self, value: &Value) -> bool {
         let there = has(&self.state, value);
-        self.state = without(&self.state, |other| other == value);
+        self.state = without_elements(&self.state, |other| other == value);
         there
     }
 
-    fn lock(&mut self, asked: &Asked) -> Done {
-        let Asked {
+    fn lock(&mut self, asked: &ClientRequest) -> Response {
+        let ClientRequest {
             load,
             process,
             argument,
@@ -177,11 +177,11 @@ impl Object {
             _ => mine,
         };
         if !granted {
-            return Done::fail(Value::Nil, REFUSED);
+            return Response::fail(Value::Nil, REFUSED);
         }
         let holds = asked.f.name() != RELEASE;
         self.holder = holds.then_some(process);
-        let mut done = Done::ok(argument.clone());
+        let mut done = Response::ok(argument.clone());
         match (load, argument) {
             (Load::Mutex, _) => self.state = Value::Bool(holds),
             (Load::Lease, Value::Int(length)) if holds => self.until = now + length.unsigned_abs(),
@@ -217,13 +217,13 @@ pub(super) fn change_and_ask(load: Load) -> (Function, Function) {
 }
 
 /// A step of a transaction: `[read k0 nil]`, `[write k0 7]`.
-pub(super) fn access(function: &str, register: usize, value: Value) -> Value {
+pub(super) fn apply_micro_op(function: &str, register: usize, value: Value) -> Value {
     let name = Value::from(&*format!("k{register}"));
     vec![Value::from(function), name, value].into()
 }
 
 /// Carries out a transaction; its steps with what was read.
-fn transact(state: &mut Value, steps: &[Value]) -> Value {
+fn apply_transaction(state: &mut Value, steps: &[Value]) -> Value {
     let mut registers = elements(state).to_vec();
     let mut done = Vec::with_capacity(steps.len());
     for step in steps {
@@ -232,7 +232,7 @@ fn transact(state: &mut Value, steps: &[Value]) -> Value {
         };
         let register = name[1..].parse().unwrap_or(0);
         if &**function == "read" {
-            done.push(access("read", register, registers[register].clone()));
+            done.push(apply_micro_op("read", register, registers[register].clone()));
         } else {
             registers[register] = value.clone();
             done.push(step.clone());
@@ -254,7 +254,7 @@ fn has(list: &Value, element: &Value) -> bool {
 }
 
 /// A list with one more element.
-pub(super) fn with(list: &Value, element: &Value) -> Value {
+pub(super) fn with_element(list: &Value, element: &Value) -> Value {
     elements(list)
         .iter()
         .chain([element])
@@ -264,7 +264,7 @@ pub(super) fn with(list: &Value, element: &Value) -> Value {
 }
 
 /// A list without some elements.
-fn without(list: &Value, out: impl Fn(&Value) -> bool) -> Value {
+fn without_elements(list: &Value, out: impl Fn(&Value) -> bool) -> Value {
     let kept = elements(list).iter().filter(|element| !out(element));
     kept.cloned().collect::<Vec<_>>().into()
 }

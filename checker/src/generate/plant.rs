@@ -7,7 +7,9 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::str::FromStr;
 
-use super::object::{ACQUIRE, Done, REFUSED, RELEASE, access, change_and_ask, plus, with};
+use super::object::{
+    ACQUIRE, REFUSED, RELEASE, Response, apply_micro_op, change_and_ask, plus, with_element,
+};
 use super::{Generator, Load};
 use crate::history::{EventKind, Function, Value};
 
@@ -78,25 +80,38 @@ impl Plant {
     }
 
     /// What happens, in order.
-    pub(super) fn scene(self, load: Load) -> VecDeque<Step> {
+    pub(super) fn build_scene(self, load: Load) -> VecDeque<SceneStep> {
         let grows = load.counts() || matches!(load, Load::AppendList | Load::Set | Load::LinearizableSet);
         match self {
-            Plant::StaleRead if grows => vec![Step::RememberAndChange, Step::ReadRemembered],
-            Plant::StaleRead => vec![Step::Remember, Step::Change, Step::ReadRemembered],
-            Plant::LostWrite if grows => vec![Step::ChangeInVain, Step::Read],
-            Plant::LostWrite if load.takes() => vec![Step::ChangeInVain],
-            Plant::LostWrite => vec![Step::Remember, Step::ChangeInVain, Step::ReadRemembered],
-            Plant::DirtyRead if grows => vec![Step::RememberButFail, Step::Read],
-            Plant::DirtyRead if load.takes() => vec![Step::RememberButFail, Step::TakeRemembered],
-            Plant::DirtyRead => vec![Step::RememberButFail, Step::ReadRemembered],
-            Plant::Phantom => vec![Step::ReadInvented],
-            Plant::LostUpdate => vec![Step::Remember, Step::Update, Step::Update],
-            Plant::DoubleGrant => vec![Step::Acquire, Step::AcquireHeld, Step::Release],
-            Plant::StaleToken => vec![Step::Acquire, Step::Release, Step::AcquireStale, Step::Release],
+            Plant::StaleRead if grows => vec![SceneStep::RememberAndChange, SceneStep::ReadRemembered],
+            Plant::StaleRead => vec![SceneStep::Remember, SceneStep::Change, SceneStep::ReadRemembered],
+            Plant::LostWrite if grows => vec![SceneStep::ChangeInVain, SceneStep::Read],
+            Plant::LostWrite if load.takes() => vec![SceneStep::ChangeInVain],
+            Plant::LostWrite => vec![
+                SceneStep::Remember,
+                SceneStep::ChangeInVain,
+                SceneStep::ReadRemembered,
+            ],
+            Plant::DirtyRead if grows => vec![SceneStep::RememberButFail, SceneStep::Read],
+            Plant::DirtyRead if load.takes() => vec![SceneStep::RememberButFail, SceneStep::TakeRemembered],
+            Plant::DirtyRead => vec![SceneStep::RememberButFail, SceneStep::ReadRemembered],
+            Plant::Phantom => vec![SceneStep::ReadInvented],
+            Plant::LostUpdate => vec![SceneStep::Remember, SceneStep::Update, SceneStep::Update],
+            Plant::DoubleGrant => vec![SceneStep::Acquire, SceneStep::AcquireHeld, SceneStep::Release],
+            Plant::StaleToken => vec![
+                SceneStep::Acquire,
+                SceneStep::Release,
+                SceneStep::AcquireStale,
+                SceneStep::Release,
+            ],
             Plant::Doubled if load.takes() => {
-                vec![Step::Remember, Step::TakeRemembered, Step::ReadRemembered]
+                vec![
+                    SceneStep::Remember,
+                    SceneStep::TakeRemembered,
+                    SceneStep::ReadRemembered,
+                ]
             }
-            Plant::Doubled => vec![Step::RememberAnswer, Step::ReadRemembered],
+            Plant::Doubled => vec![SceneStep::RememberAnswer, SceneStep::ReadRemembered],
             Plant::OutOfOrder => OUT_OF_ORDER.to_vec(),
         }
         .into()
@@ -104,17 +119,17 @@ impl Plant {
 }
 
 /// Two values are put in one after the other, and then taken out one after the other.
-const OUT_OF_ORDER: [Step; 4] = [
-    Step::Remember,
-    Step::RememberSecond,
-    Step::TakeWrong,
-    Step::ReadRemembered,
+const OUT_OF_ORDER: [SceneStep; 4] = [
+    SceneStep::Remember,
+    SceneStep::RememberSecond,
+    SceneStep::TakeWrong,
+    SceneStep::ReadRemembered,
 ];
 
 /// One operation of a scene. A *change* is a write, append, add, increment, enqueue or push, a *read* a read, dequeue
 /// or pop, whichever the load has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum SceneStep {
     /// A change.
     Change,
     /// A change to a value that is remembered.
@@ -154,7 +169,7 @@ pub(super) enum Step {
 
 impl Generator {
     /// Who does what in a step, and with which argument.
-    pub(super) fn invocation(&mut self, step: Step) -> (u64, Function, Value) {
+    pub(super) fn invocation(&mut self, step: SceneStep) -> (u64, Function, Value) {
         let process = self.new_process();
         let load = self.recipe.load;
         let (change, ask) = change_and_ask(load);
@@ -166,46 +181,46 @@ impl Generator {
         };
         let holder = self.objects[KEY].holder;
         match step {
-            Step::Read
-            | Step::RememberAnswer
-            | Step::ReadRemembered
-            | Step::ReadInvented
-            | Step::TakeRemembered
-            | Step::TakeWrong => {
+            SceneStep::Read
+            | SceneStep::RememberAnswer
+            | SceneStep::ReadRemembered
+            | SceneStep::ReadInvented
+            | SceneStep::TakeRemembered
+            | SceneStep::TakeWrong => {
                 let argument = match load {
-                    Load::MultiRegister => vec![access("read", KEY, Value::Nil)].into(),
+                    Load::MultiRegister => vec![apply_micro_op("read", KEY, Value::Nil)].into(),
                     _ => Value::Nil,
                 };
                 (process, ask, argument)
             }
-            Step::Update => {
-                let pair = vec![self.remembered.clone(), self.unique()];
+            SceneStep::Update => {
+                let pair = vec![self.remembered.clone(), self.unique_value()];
                 (process, Function::Cas, pair.into())
             }
-            Step::Acquire | Step::AcquireStale => match holder {
+            SceneStep::Acquire | SceneStep::AcquireStale => match holder {
                 // Who will do nothing any more gives it back first.
                 Some(holder) if self.open.is_empty() => (holder, RELEASE.into(), Value::Nil),
                 _ => (process, ACQUIRE.into(), length),
             },
-            Step::AcquireHeld => (process, ACQUIRE.into(), length),
-            Step::Release => (holder.unwrap_or(process), RELEASE.into(), Value::Nil),
-            Step::Change
-            | Step::Remember
-            | Step::RememberSecond
-            | Step::RememberAndChange
-            | Step::RememberButFail
-            | Step::ChangeInVain => {
+            SceneStep::AcquireHeld => (process, ACQUIRE.into(), length),
+            SceneStep::Release => (holder.unwrap_or(process), RELEASE.into(), Value::Nil),
+            SceneStep::Change
+            | SceneStep::Remember
+            | SceneStep::RememberSecond
+            | SceneStep::RememberAndChange
+            | SceneStep::RememberButFail
+            | SceneStep::ChangeInVain => {
                 let value = match load {
                     _ if load.counts() => Value::Int(MUCH),
-                    _ => self.unique(),
+                    _ => self.unique_value(),
                 };
                 match step {
-                    Step::Remember | Step::RememberButFail => self.remembered = value.clone(),
-                    Step::RememberSecond => self.second = value.clone(),
+                    SceneStep::Remember | SceneStep::RememberButFail => self.remembered = value.clone(),
+                    SceneStep::RememberSecond => self.second = value.clone(),
                     _ => {}
                 }
                 let argument = match load {
-                    Load::MultiRegister => vec![access("write", KEY, value)].into(),
+                    Load::MultiRegister => vec![apply_micro_op("write", KEY, value)].into(),
                     _ => value,
                 };
                 (process, change, argument)
@@ -214,52 +229,56 @@ impl Generator {
     }
 
     /// What a step does to the object, and how it completes.
-    pub(super) fn perform(&mut self, chosen: usize, step: Step) -> Done {
+    pub(super) fn perform_step(&mut self, chosen: usize, step: SceneStep) -> Response {
         let argument = self.open[chosen].argument.clone();
         let load = self.recipe.load;
         let answer = |value: Value| match load {
-            Load::MultiRegister => Done::ok(vec![access("read", KEY, value)].into()),
-            _ => Done::ok(value),
+            Load::MultiRegister => Response::ok(vec![apply_micro_op("read", KEY, value)].into()),
+            _ => Response::ok(value),
         };
         match step {
-            Step::Change | Step::Remember | Step::RememberSecond | Step::Read | Step::Release => {
-                self.apply(chosen)
-            }
-            Step::RememberAndChange => {
+            SceneStep::Change
+            | SceneStep::Remember
+            | SceneStep::RememberSecond
+            | SceneStep::Read
+            | SceneStep::Release => self.apply(chosen),
+            SceneStep::RememberAndChange => {
                 self.remembered = self.objects[KEY].state.clone();
                 self.apply(chosen)
             }
-            Step::RememberAnswer => {
+            SceneStep::RememberAnswer => {
                 let done = self.apply(chosen);
                 self.remembered = done.value.clone();
                 done
             }
-            Step::RememberButFail => {
+            SceneStep::RememberButFail => {
                 self.apply(chosen);
-                Done::fail(argument, REFUSED)
+                Response::fail(argument, REFUSED)
             }
-            Step::ChangeInVain => Done::ok(argument),
-            Step::AcquireHeld if load == Load::FencedLock => Done::ok(Value::Int(MUCH)),
-            Step::AcquireHeld => Done::ok(argument),
-            Step::ReadRemembered => answer(self.remembered.clone()),
-            Step::ReadInvented => {
+            SceneStep::ChangeInVain => Response::ok(argument),
+            SceneStep::AcquireHeld if load == Load::FencedLock => Response::ok(Value::Int(MUCH)),
+            SceneStep::AcquireHeld => Response::ok(argument),
+            SceneStep::ReadRemembered => answer(self.remembered.clone()),
+            SceneStep::ReadInvented => {
                 let state = self.objects[KEY].state.clone();
                 answer(match load {
-                    Load::AppendList | Load::Set | Load::LinearizableSet => with(&state, &self.unique()),
+                    Load::AppendList | Load::Set | Load::LinearizableSet => {
+                        with_element(&state, &self.unique_value())
+                    }
                     _ if load.counts() => plus(&state, MUCH),
-                    _ => self.unique(),
+                    _ => self.unique_value(),
                 })
             }
-            Step::TakeRemembered => {
-                if self.objects[KEY].withdraw(&self.remembered) {
-                    Done::ok(self.remembered.clone())
+            SceneStep::TakeRemembered => {
+                if self.objects[KEY].remove_value(&self.remembered) {
+                    Response::ok(self.remembered.clone())
                 } else {
                     self.apply(chosen)
                 }
             }
-            Step::TakeWrong => {
+            SceneStep::TakeWrong => {
                 let object = &mut self.objects[KEY];
-                let there = [&self.remembered, &self.second].map(|value| object.withdraw(value));
+                let there = [&self.remembered, &self.second].map(|value| object.remove_value(value));
                 if there != [true, true] {
                     self.scene = OUT_OF_ORDER.into();
                     return self.apply(chosen);
@@ -270,19 +289,19 @@ impl Generator {
                     _ => (second, first),
                 };
                 self.remembered = other;
-                Done::ok(wrong)
+                Response::ok(wrong)
             }
-            Step::Update => {
+            SceneStep::Update => {
                 if let Value::List(pair) = &argument {
                     self.objects[KEY].state = pair[1].clone();
                 }
-                Done::ok(argument)
+                Response::ok(argument)
             }
-            Step::Acquire | Step::AcquireStale => {
+            SceneStep::Acquire | SceneStep::AcquireStale => {
                 let mut done = self.apply(chosen);
                 if done.kind != EventKind::Ok || self.open[chosen].f.name() != ACQUIRE {
                     self.scene.push_front(step);
-                } else if let (Step::AcquireStale, Value::Int(token)) = (step, &mut done.value) {
+                } else if let (SceneStep::AcquireStale, Value::Int(token)) = (step, &mut done.value) {
                     *token -= 1;
                 }
                 done

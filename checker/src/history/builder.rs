@@ -20,7 +20,7 @@ impl HistoryBuilder {
     /// If indexes do not rise, a process invokes while its operation is open, completes what it did not
     /// invoke, completes another function or key than it invoked, or completes at the greatest index that there is.
     pub fn push(&mut self, event: Event) -> Result<(), HistoryError> {
-        if let Some(problem) = self.problem(&event) {
+        if let Some(problem) = self.find_problem(&event) {
             return Err(HistoryError {
                 index: event.index,
                 process: event.process,
@@ -32,7 +32,7 @@ impl HistoryBuilder {
     }
 
     /// What keeps an event from being the next, if anything does.
-    pub(crate) fn problem(&self, event: &Event) -> Option<Problem> {
+    pub(crate) fn find_problem(&self, event: &Event) -> Option<Problem> {
         if self.last_index.is_some_and(|last| event.index <= last) {
             return Some(Problem::IndexDoesNotRise);
         }

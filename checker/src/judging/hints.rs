@@ -37,7 +37,7 @@ pub(super) struct Hint {
 }
 
 /// Looks for a better explanation of a violation.
-pub(super) fn better(
+pub(super) fn find_better_explanation(
     history: &History,
     model: ModelName,
     meaning: &ModelOptions,
@@ -57,7 +57,7 @@ pub(super) fn better(
     if operations.len() > MOST {
         return None;
     }
-    let budget = options.budget.aside(STATES, BYTES, TIME);
+    let budget = options.budget.side_budget(STATES, BYTES, TIME);
     let valid = |operations: Vec<Operation>, meaning: &ModelOptions| {
         let history = History {
             operations,
@@ -93,13 +93,13 @@ pub(super) fn better(
                 sentence: format!(
                     "The recorder called a {what} a failure: {} was recorded as `fail` with {error:?}, although nobody \
                      knows whether it happened. Recorded as `info` it explains everything.",
-                    words::brief(given_up),
+                    words::name_operation(given_up),
                 ),
                 first: true,
             });
         }
     }
-    let saw = seen(culprit)?;
+    let saw = observed_value(culprit)?;
     let written = |value: &Value| {
         let wrote = |operation: &&Operation| match (&operation.f, &operation.argument) {
             (Function::Cas, Value::List(pair)) => pair.get(1) == Some(value),
@@ -116,8 +116,8 @@ pub(super) fn better(
         return Some(Hint {
             sentence: format!(
                 "{} was taken for one value: it was not taken apart into a key or a version and {}, which was written.",
-                words::short(saw),
-                words::short(inside)
+                words::short_value(saw),
+                words::short_value(inside)
             ),
             first: false,
         });
@@ -140,7 +140,7 @@ pub(super) fn better(
             return Some(Hint {
                 sentence: format!(
                     "If that was the value before the first operation, all is well: --initial {}.",
-                    shell(&json)
+                    shell_quote(&json)
                 ),
                 first: false,
             });
@@ -163,7 +163,7 @@ fn was_given_up(operation: &Operation) -> bool {
 }
 
 /// What an operation found.
-fn seen(operation: &Operation) -> Option<&Value> {
+fn observed_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         (Function::Read, _) => Some(&operation.completion.value),
         (Function::Cas, Value::List(pair)) => pair.first(),
@@ -181,7 +181,7 @@ fn otherwise_spelled(value: &Value) -> Option<Value> {
 }
 
 /// A word as a shell takes it.
-fn shell(word: &str) -> String {
+fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if word.chars().all(plain) {
         word.to_owned()

@@ -22,18 +22,21 @@ pub(super) struct Act<'h> {
 }
 
 impl Act<'_> {
-    pub(super) fn pending(&self) -> bool {
+    pub(super) fn is_pending(&self) -> bool {
         self.operation.completion.outcome == Outcome::Info
     }
 
     /// `the read of x by process 3 returned 7`.
-    pub(super) fn says(&self, register: &Register<'_>) -> String {
+    pub(super) fn describe_result(&self, register: &Register<'_>) -> String {
         let saw = self.saw.or(self.denied).map(|value| register.value(value));
-        let brief = words::brief(self.operation);
+        let brief = words::name_operation(self.operation);
         match (self.denied, saw) {
-            (None, Some(value)) => format!("{brief} saw {}", words::short(value)),
+            (None, Some(value)) => format!("{brief} saw {}", words::short_value(value)),
             (Some(_), Some(value)) => {
-                format!("{brief} was told that the value is not {}", words::short(value))
+                format!(
+                    "{brief} was told that the value is not {}",
+                    words::short_value(value)
+                )
             }
             (_, None) => brief,
         }
@@ -117,11 +120,11 @@ impl<'h> Register<'h> {
         let mut todo: Vec<u32> = self
             .acts
             .iter()
-            .filter(|act| !act.pending())
+            .filter(|act| !act.is_pending())
             .filter_map(|act| act.saw)
             .collect();
         let mut swaps: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
-        for act in self.acts.iter().filter(|act| act.pending()) {
+        for act in self.acts.iter().filter(|act| act.is_pending()) {
             if let (Some(saw), Some(wrote)) = (act.saw, act.wrote) {
                 swaps.entry(wrote).or_default().push(saw);
             }
@@ -131,7 +134,7 @@ impl<'h> Register<'h> {
                 todo.extend(swaps.get(&value).into_iter().flatten());
             }
         }
-        let counts = |act: &Act<'_>| !act.pending() || act.wrote.is_some_and(|value| seen[value as usize]);
+        let counts = |act: &Act<'_>| !act.is_pending() || act.wrote.is_some_and(|value| seen[value as usize]);
         // Where something must have found the value to differ, any write may be what made it so.
         if self.acts.iter().all(|act| act.denied.is_none()) {
             let (acts, unseen) = std::mem::take(&mut self.acts).into_iter().partition(counts);

@@ -30,7 +30,7 @@ const BETWEEN_CLOCK_READINGS: u64 = 1024;
 
 /// The bounds of the smallest *k* of a register that is not linearizable: no upper one if none was found, and the
 /// greatest number below if there is no such *k* at all.
-pub(super) fn smallest(
+pub(super) fn smallest_k(
     register: &Register<'_>,
     operations: &[&Operation],
     budget: &Budget,
@@ -83,7 +83,7 @@ fn from_nowhere(register: &Register<'_>) -> bool {
             first[value as usize] = first[value as usize].min(act.invoked);
         }
     }
-    let seen = register.acts.iter().filter(|act| !act.pending());
+    let seen = register.acts.iter().filter(|act| !act.is_pending());
     seen.filter_map(|act| Some((first[act.saw? as usize], act.returned)))
         .any(|(written, returned)| written > returned)
 }
@@ -194,7 +194,7 @@ impl Writes {
             let mut found = false;
             for candidate in candidates {
                 let mut taken = Vec::new();
-                if self.epoch(candidate, &mut left, reads, &mut taken) {
+                if self.remove_epoch(candidate, &mut left, reads, &mut taken) {
                     found = true;
                     break;
                 }
@@ -221,7 +221,7 @@ impl Writes {
     }
 
     /// Takes away the last write and all that it forces; false if that leads nowhere.
-    fn epoch(&self, last: u32, left: &mut Left, reads: usize, taken: &mut Vec<u32>) -> bool {
+    fn remove_epoch(&self, last: u32, left: &mut Left, reads: usize, taken: &mut Vec<u32>) -> bool {
         let mut current = last;
         loop {
             let Some(write) = self.writes[current as usize] else {

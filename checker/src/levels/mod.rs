@@ -77,7 +77,7 @@ impl Rank {
 
 /// Whether one key has a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Held {
+pub(crate) enum KeyVerdict {
     /// It has.
     Yes,
     /// It has not, and why.
@@ -88,7 +88,7 @@ pub(crate) enum Held {
 
 /// One key's levels.
 pub(crate) struct KeyLevels {
-    held: Vec<(Rank, Held)>,
+    held: Vec<(Rank, KeyVerdict)>,
     /// Between which bounds the smallest *k* lies for which it is *k*-atomic; no upper one if there is none.
     k: Option<(u64, Option<u64>)>,
 }
@@ -103,8 +103,8 @@ const MOST: usize = 200_000;
 const TIME: Duration = Duration::from_millis(300);
 
 /// What looking for weaker properties may cost, given the budget of the verdict.
-pub(crate) fn budget(of_verdict: &Budget) -> Budget {
-    of_verdict.aside(STATES, BYTES, TIME)
+pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
+    of_verdict.side_budget(STATES, BYTES, TIME)
 }
 
 /// Judges the operations of one key, which are not linearizable, in the order of invocation.
@@ -112,7 +112,7 @@ pub(crate) fn of_key<M: Model>(operations: &[&Operation], model: &M, budget: &Bu
     if operations.len() > MOST || budget.expired() {
         let reason = "it would have kept the verdict waiting".to_owned();
         return KeyLevels {
-            held: vec![(Rank::Sequential, Held::Unknown(reason))],
+            held: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
             k: None,
         };
     }
@@ -126,7 +126,7 @@ pub(crate) fn of_key<M: Model>(operations: &[&Operation], model: &M, budget: &Bu
     };
     let sequential = in_sequence(&register, model, operations, budget);
     let [regular, safe] = regular::judge(&register);
-    let k = k_atomic::smallest(&register, operations, budget);
+    let k = k_atomic::smallest_k(&register, operations, budget);
     let mut held = vec![
         (Rank::Sequential, sequential),
         (Rank::Regular, regular),
@@ -137,8 +137,8 @@ pub(crate) fn of_key<M: Model>(operations: &[&Operation], model: &M, budget: &Bu
 }
 
 /// Whether one order explains the operations of one key and agrees with each process's own.
-pub(crate) fn sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> Held {
-    let budget = bounded(budget);
+pub(crate) fn check_sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
+    let budget = search_budget(budget);
     match Register::new(cell, operations) {
         Some(register) => in_sequence(&register, cell, operations, &budget),
         None => sequential::by_search(cell, operations, &budget),
@@ -150,12 +150,12 @@ fn in_sequence<M: Model>(
     model: &M,
     operations: &[&Operation],
     budget: &Budget,
-) -> Held {
+) -> KeyVerdict {
     sequential::of_register(register).unwrap_or_else(|| sequential::by_search(model, operations, budget))
 }
 
 /// What the search may cost where sequential consistency is all that was promised.
-fn bounded(budget: &Budget) -> Budget {
+fn search_budget(budget: &Budget) -> Budget {
     const BYTES: u64 = 256 << 20;
     budget
         .clone()
@@ -165,8 +165,8 @@ fn bounded(budget: &Budget) -> Budget {
 
 /// The reads among one key's operations that no regular register may have answered so; none if the operations are not
 /// those of a register.
-pub(crate) fn irregular<'h>(cell: &Cell, operations: &[&'h Operation]) -> Option<Vec<&'h Operation>> {
-    Some(regular::lies(&Register::new(cell, operations)?))
+pub(crate) fn irregular_reads<'h>(cell: &Cell, operations: &[&'h Operation]) -> Option<Vec<&'h Operation>> {
+    Some(regular::find_lies(&Register::new(cell, operations)?))
 }
 
 /// Puts the keys' levels together; `open` says that other keys were not decided.
@@ -187,11 +187,11 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
             continue;
         }
         let broken = judged().find_map(|(key, held)| match held {
-            Held::No(reason) => Some(format!("{key}{reason}")),
+            KeyVerdict::No(reason) => Some(format!("{key}{reason}")),
             _ => None,
         });
         let unknown = judged().find_map(|(key, held)| match held {
-            Held::Unknown(reason) => Some(format!("{key}{reason}")),
+            KeyVerdict::Unknown(reason) => Some(format!("{key}{reason}")),
             _ => None,
         });
         let open = open || judged().count() < keys.len();
@@ -255,11 +255,14 @@ mod tests {
     #[test]
     fn no_level_holds_while_a_key_was_not_looked_at() {
         let judged = KeyLevels {
-            held: vec![(Rank::Sequential, Held::Yes), (Rank::Regular, Held::Yes)],
+            held: vec![
+                (Rank::Sequential, KeyVerdict::Yes),
+                (Rank::Regular, KeyVerdict::Yes),
+            ],
             k: Some((2, Some(2))),
         };
         let skipped = KeyLevels {
-            held: vec![(Rank::Sequential, Held::Unknown("too long".to_owned()))],
+            held: vec![(Rank::Sequential, KeyVerdict::Unknown("too long".to_owned()))],
             k: None,
         };
         let keys = [(String::new(), judged), (String::new(), skipped)];

@@ -13,35 +13,38 @@
 //! With the writes in the order of invocation and of completion, and the extremes so far of the other end, each read
 //! is judged in O(log n).
 
-use super::Held;
+use super::KeyVerdict;
 use super::cell::{Act, INITIAL, Register};
 use crate::history::Operation;
 
 /// Whether the register is regular, and whether it is safe.
-pub(super) fn judge(register: &Register<'_>) -> [Held; 2] {
+pub(super) fn judge(register: &Register<'_>) -> [KeyVerdict; 2] {
     let writes = Writes::new(register);
-    let (mut regular, mut safe) = (Held::Yes, Held::Yes);
-    for read in register.acts.iter().filter(|act| !act.pending()) {
+    let (mut regular, mut safe) = (KeyVerdict::Yes, KeyVerdict::Yes);
+    for read in register.acts.iter().filter(|act| !act.is_pending()) {
         if writes.may_say(read) {
             continue;
         }
-        if regular == Held::Yes {
-            regular = Held::No(format!(
+        if regular == KeyVerdict::Yes {
+            regular = KeyVerdict::No(format!(
                 "{}, which neither overlaps it nor was the last before it",
-                read.says(register)
+                read.describe_result(register)
             ));
         }
-        if safe == Held::Yes && !writes.overlap(read) {
-            safe = Held::No(format!("{} although no write overlaps it", read.says(register)));
+        if safe == KeyVerdict::Yes && !writes.overlap(read) {
+            safe = KeyVerdict::No(format!(
+                "{} although no write overlaps it",
+                read.describe_result(register)
+            ));
         }
     }
     [regular, safe]
 }
 
 /// The reads that no regular register may have answered so.
-pub(super) fn lies<'h>(register: &Register<'h>) -> Vec<&'h Operation> {
+pub(super) fn find_lies<'h>(register: &Register<'h>) -> Vec<&'h Operation> {
     let writes = Writes::new(register);
-    let reads = register.acts.iter().filter(|act| !act.pending());
+    let reads = register.acts.iter().filter(|act| !act.is_pending());
     reads
         .filter(|act| !writes.may_say(act))
         .map(|act| act.operation)

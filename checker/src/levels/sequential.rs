@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::Held;
+use super::KeyVerdict;
 use super::cell::{INITIAL, Register};
 use crate::budget::{Budget, Meter, Spent};
 use crate::history::{Operation, Outcome};
@@ -21,7 +21,7 @@ const NONE: u32 = u32::MAX;
 
 /// Decides registers with unique values; none where they repeat, or where an operation was told only what the value
 /// was not.
-pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
+pub(super) fn of_register(register: &Register<'_>) -> Option<KeyVerdict> {
     if !register.unique
         || register
             .acts
@@ -31,7 +31,7 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
         return None;
     }
     if let Some(act) = register.acts.iter().find(|act| act.denied.is_some()) {
-        return Some(Held::No(act.says(register)));
+        return Some(KeyVerdict::No(act.describe_result(register)));
     }
     let (mut writers, mut swaps) = (vec![NONE; register.values()], vec![NONE; register.values()]);
     for (place, act) in register.acts.iter().enumerate() {
@@ -41,7 +41,7 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
         if let (Some(saw), Some(_)) = (act.saw, act.wrote) {
             let other = std::mem::replace(&mut swaps[saw as usize], place as u32);
             if other != NONE {
-                return Some(Held::No(format!(
+                return Some(KeyVerdict::No(format!(
                     "two compare-and-sets from {} succeeded, which was there once",
                     register.value(saw)
                 )));
@@ -53,9 +53,9 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
             .is_some_and(|saw| saw != INITIAL && writers[saw as usize] == NONE)
     });
     if let Some(phantom) = phantom {
-        return Some(Held::No(format!(
+        return Some(KeyVerdict::No(format!(
             "{}, which nobody wrote",
-            phantom.says(register)
+            phantom.describe_result(register)
         )));
     }
     // The piece that each value is in, and its place there; pieces that are tied by compare-and-sets are one.
@@ -79,7 +79,11 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
         }
         count += 1;
     }
-    let cycle = || Some(Held::No("compare-and-sets succeeded in a circle".to_owned()));
+    let cycle = || {
+        Some(KeyVerdict::No(
+            "compare-and-sets succeeded in a circle".to_owned(),
+        ))
+    };
     let mut edges: Vec<Vec<u32>> = vec![Vec::new(); count as usize];
     // Where each process was: the piece, the place in it, and whether more than the write is behind it.
     let mut last: FxHashMap<u64, (u32, u32, bool)> = FxHashMap::default();
@@ -89,7 +93,7 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
             return cycle();
         }
         let here = (piece, place, act.wrote.is_none());
-        let before = if act.pending() {
+        let before = if act.is_pending() {
             last.get(&act.operation.process).copied()
         } else {
             last.insert(act.operation.process, here)
@@ -98,9 +102,9 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
         if before.0 != piece {
             edges[before.0 as usize].push(piece);
         } else if before > here {
-            return Some(Held::No(format!(
+            return Some(KeyVerdict::No(format!(
                 "{}, though process {} had been beyond that",
-                act.says(register),
+                act.describe_result(register),
                 act.operation.process
             )));
         }
@@ -110,15 +114,17 @@ pub(super) fn of_register(register: &Register<'_>) -> Option<Held> {
     for piece in (0..count).filter(|&piece| piece != first) {
         edges[first as usize].push(piece);
     }
-    Some(if acyclic(&edges) {
-        Held::Yes
+    Some(if is_acyclic(&edges) {
+        KeyVerdict::Yes
     } else {
-        Held::No("no order of the writes agrees with what each process saw one after the other".to_owned())
+        KeyVerdict::No(
+            "no order of the writes agrees with what each process saw one after the other".to_owned(),
+        )
     })
 }
 
 /// Whether a graph has no cycle.
-fn acyclic(edges: &[Vec<u32>]) -> bool {
+fn is_acyclic(edges: &[Vec<u32>]) -> bool {
     let mut incoming = vec![0u32; edges.len()];
     for &to in edges.iter().flatten() {
         incoming[to as usize] += 1;
@@ -138,7 +144,7 @@ fn acyclic(edges: &[Vec<u32>]) -> bool {
 }
 
 /// Decides any model by interleaving the processes.
-pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: &Budget) -> Held {
+pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
     let mut processes: BTreeMap<u64, Vec<M::Action>> = BTreeMap::new();
     // Pending operations may come at any time after what their process had done, or never.
     let mut pending: Vec<(u64, usize, M::Action)> = Vec::new();
@@ -146,7 +152,7 @@ pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: 
         let action = match model.action(operation) {
             Ok(Some(action)) => action,
             Ok(None) => continue,
-            Err(unsupported) => return Held::Unknown(unsupported.to_string()),
+            Err(unsupported) => return KeyVerdict::Unknown(unsupported.to_string()),
         };
         let process = processes.entry(operation.process).or_default();
         if operation.completion.outcome == Outcome::Info {
@@ -197,20 +203,22 @@ struct Search<'a, M: Model> {
 }
 
 impl<M: Model> Search<'_, M> {
-    fn run(&mut self, start: Place<M::State>) -> Held {
+    fn run(&mut self, start: Place<M::State>) -> KeyVerdict {
         self.held = self.bytes(&start);
         let mut todo = vec![start];
         match self.search(&mut todo) {
-            Ok(true) => Held::Yes,
-            Ok(false) => Held::No("no order of the operations agrees with that of each process".to_owned()),
-            Err(spent) => Held::Unknown(format!("{spent}")),
+            Ok(true) => KeyVerdict::Yes,
+            Ok(false) => {
+                KeyVerdict::No("no order of the operations agrees with that of each process".to_owned())
+            }
+            Err(spent) => KeyVerdict::Unknown(format!("{spent}")),
         }
     }
 
     fn search(&mut self, todo: &mut Vec<Place<M::State>>) -> Result<bool, Spent> {
         while let Some(mut place) = todo.pop() {
             self.held -= self.bytes(&place);
-            self.settle(&mut place);
+            self.apply_reads(&mut place);
             let done = |(process, actions): (usize, &Vec<M::Action>)| {
                 place.positions[process] as usize == actions.len()
             };
@@ -222,7 +230,7 @@ impl<M: Model> Search<'_, M> {
             }
             // What is remembered stands in a table that may be half empty.
             self.held += 2 * self.bytes(&place);
-            self.meter.charge(self.held)?;
+            self.meter.charge_configuration(self.held)?;
             self.seen.insert(place.clone());
             for number in 0..self.pending.len() {
                 let (process, after, action) = &self.pending[number];
@@ -251,7 +259,7 @@ impl<M: Model> Search<'_, M> {
     /// Keeps a place for later, and charges for it.
     fn put_off(&mut self, place: Place<M::State>, todo: &mut Vec<Place<M::State>>) -> Result<(), Spent> {
         self.held += self.bytes(&place);
-        self.meter.holds(self.held)?;
+        self.meter.may_hold(self.held)?;
         todo.push(place);
         Ok(())
     }
@@ -263,7 +271,7 @@ impl<M: Model> Search<'_, M> {
     }
 
     /// Lets everything take effect that changes nothing.
-    fn settle(&self, place: &mut Place<M::State>) {
+    fn apply_reads(&self, place: &mut Place<M::State>) {
         for (process, actions) in self.processes.iter().enumerate() {
             while let Some(action) = actions.get(place.positions[process] as usize)
                 && self.model.pure(action)

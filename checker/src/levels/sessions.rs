@@ -23,10 +23,10 @@
 use std::collections::BTreeMap;
 
 use super::cell::{INITIAL, Register};
-use super::{Held, Rank};
+use super::{KeyVerdict, Rank};
 
 /// Judges the four guarantees.
-pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, Held)> {
+pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, KeyVerdict)> {
     let ranks = [
         Rank::MonotonicReads,
         Rank::MonotonicWrites,
@@ -34,21 +34,23 @@ pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, Held)> {
         Rank::WritesFollowReads,
     ];
     if !register.unique {
-        return ranks.map(|rank| (rank, Held::Unknown(register.repeats()))).into();
+        return ranks
+            .map(|rank| (rank, KeyVerdict::Unknown(register.repeats())))
+            .into();
     }
-    let sessions = sessions(register);
+    let sessions = steps_by_process(register);
     let reads = edges(register, &sessions, monotonic_reads);
-    let together = |guarantee: fn(&[Step], &mut Versions)| {
+    let together = |guarantee: fn(&[SessionStep], &mut Versions)| {
         let mut versions = edges(register, &sessions, guarantee);
         let own = versions.edges.clone();
         versions.join(&reads);
-        versions.blame(&own, reads.acyclic())
+        versions.blame_guarantee(&own, reads.acyclic())
     };
     let alone = |versions: &Versions, what: &str| {
         if versions.acyclic() {
-            Held::Yes
+            KeyVerdict::Yes
         } else {
-            Held::No(format!("no order of the versions lets every process {what}"))
+            KeyVerdict::No(format!("no order of the versions lets every process {what}"))
         }
     };
     let yours = edges(register, &sessions, read_your_writes);
@@ -62,21 +64,24 @@ pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, Held)> {
 }
 
 /// What a process saw, and then what it wrote.
-struct Step {
+struct SessionStep {
     saw: Option<u32>,
     wrote: Option<u32>,
     pending: bool,
 }
 
 /// The steps of each process.
-fn sessions(register: &Register<'_>) -> Vec<Vec<Step>> {
-    let mut sessions: BTreeMap<u64, Vec<Step>> = BTreeMap::new();
+fn steps_by_process(register: &Register<'_>) -> Vec<Vec<SessionStep>> {
+    let mut sessions: BTreeMap<u64, Vec<SessionStep>> = BTreeMap::new();
     for act in &register.acts {
-        sessions.entry(act.operation.process).or_default().push(Step {
-            saw: act.saw.filter(|_| !act.pending()),
-            wrote: act.wrote,
-            pending: act.pending(),
-        });
+        sessions
+            .entry(act.operation.process)
+            .or_default()
+            .push(SessionStep {
+                saw: act.saw.filter(|_| !act.is_pending()),
+                wrote: act.wrote,
+                pending: act.is_pending(),
+            });
     }
     sessions.into_values().collect()
 }
@@ -87,7 +92,11 @@ struct Versions {
     edges: Vec<Vec<u32>>,
 }
 
-fn edges(register: &Register<'_>, sessions: &[Vec<Step>], guarantee: fn(&[Step], &mut Versions)) -> Versions {
+fn edges(
+    register: &Register<'_>,
+    sessions: &[Vec<SessionStep>],
+    guarantee: fn(&[SessionStep], &mut Versions),
+) -> Versions {
     let mut versions = Versions {
         values: register.values(),
         edges: vec![Vec::new(); register.values()],
@@ -99,7 +108,7 @@ fn edges(register: &Register<'_>, sessions: &[Vec<Step>], guarantee: fn(&[Step],
     versions
 }
 
-fn monotonic_reads(session: &[Step], versions: &mut Versions) {
+fn monotonic_reads(session: &[SessionStep], versions: &mut Versions) {
     let mut saws = session.iter().filter_map(|step| step.saw);
     let Some(mut before) = saws.next() else { return };
     for saw in saws {
@@ -110,7 +119,7 @@ fn monotonic_reads(session: &[Step], versions: &mut Versions) {
     }
 }
 
-fn monotonic_writes(session: &[Step], versions: &mut Versions) {
+fn monotonic_writes(session: &[SessionStep], versions: &mut Versions) {
     let mut before = None;
     for step in session {
         let Some(wrote) = step.wrote else { continue };
@@ -124,7 +133,7 @@ fn monotonic_writes(session: &[Step], versions: &mut Versions) {
     }
 }
 
-fn writes_follow_reads(session: &[Step], versions: &mut Versions) {
+fn writes_follow_reads(session: &[SessionStep], versions: &mut Versions) {
     let mut seen = None;
     for step in session {
         if let Some(saw) = step.saw {
@@ -143,7 +152,7 @@ fn writes_follow_reads(session: &[Step], versions: &mut Versions) {
 
 /// Every version that a process saw is not before any that it wrote until then, itself apart. A tree over its writes
 /// keeps that to a few edges for each read.
-fn read_your_writes(session: &[Step], versions: &mut Versions) {
+fn read_your_writes(session: &[SessionStep], versions: &mut Versions) {
     let writes: Vec<u32> = session
         .iter()
         .filter(|step| !step.pending)
@@ -215,7 +224,7 @@ impl Versions {
     }
 
     /// Whether edges of a guarantee's own are part of a cycle, given whether the others have none by themselves.
-    fn blame(&self, own: &[Vec<u32>], others_acyclic: bool) -> Held {
+    fn blame_guarantee(&self, own: &[Vec<u32>], others_acyclic: bool) -> KeyVerdict {
         let components = self.components();
         let inside = own.iter().enumerate().any(|(from, edges)| {
             edges
@@ -223,11 +232,13 @@ impl Versions {
                 .any(|&to| from as u32 != INITIAL && components[from] == components[to as usize])
         });
         match (inside, others_acyclic) {
-            (false, _) => Held::Yes,
-            (true, true) => {
-                Held::No("no order of the versions agrees with it and with what processes saw".to_owned())
+            (false, _) => KeyVerdict::Yes,
+            (true, true) => KeyVerdict::No(
+                "no order of the versions agrees with it and with what processes saw".to_owned(),
+            ),
+            (true, false) => {
+                KeyVerdict::Unknown("monotonic reads are broken by the same versions".to_owned())
             }
-            (true, false) => Held::Unknown("monotonic reads are broken by the same versions".to_owned()),
         }
     }
 

@@ -63,7 +63,7 @@ pub(crate) struct CellSpec {
 
 impl CellSpec {
     /// Compiles a key's operations. Each gets a class of its own; see [`CellSpec::share_classes`].
-    pub(crate) fn compile<'a>(
+    pub(crate) fn compile_operations<'a>(
         cell: &Cell,
         operations: impl Iterator<Item = &'a Operation> + Clone,
     ) -> Result<(Vec<Op>, Self), Unsupported> {
@@ -74,10 +74,10 @@ impl CellSpec {
             .then(|| Pieces::new(&cell.init(), operations.clone()))
             .flatten();
         let plain = |value: Value| match &pieces {
-            Some(pieces) => pieces.list(value),
+            Some(pieces) => pieces.text_as_list(value),
             None => value,
         };
-        let initial = values.number(&plain(cell.init()));
+        let initial = values.intern_value(&plain(cell.init()));
         let mut spec = CellSpec {
             acts: Vec::new(),
             initial,
@@ -88,7 +88,7 @@ impl CellSpec {
         let mut ops = Vec::with_capacity(operations.size_hint().0);
         for operation in operations {
             let required = operation.completion.outcome != Outcome::Info;
-            if let Some(act) = spec.simple(cell, operation) {
+            if let Some(act) = spec.compile_simple(cell, operation) {
                 if required || !act.pure() {
                     let class = spec.acts.len() as u32;
                     spec.acts.push(act);
@@ -103,12 +103,13 @@ impl CellSpec {
                 continue;
             }
             let act = match action {
-                CellAction::Read(value) => Act::Read(spec.values.number(&plain(value))),
-                CellAction::Write(value) => Act::Write(spec.values.number(&value)),
-                CellAction::Cas(expected, new) => {
-                    Act::Cas(spec.values.number(&expected), spec.values.number(&new))
-                }
-                CellAction::Differs(value) => Act::Differs(spec.values.number(&value)),
+                CellAction::Read(value) => Act::Read(spec.values.intern_value(&plain(value))),
+                CellAction::Write(value) => Act::Write(spec.values.intern_value(&value)),
+                CellAction::Cas(expected, new) => Act::Cas(
+                    spec.values.intern_value(&expected),
+                    spec.values.intern_value(&new),
+                ),
+                CellAction::Differs(value) => Act::Differs(spec.values.intern_value(&value)),
                 CellAction::Contradiction(_) => Act::Contradiction,
                 CellAction::Append(value) => {
                     Act::Append(*appended.entry(value).or_insert_with_key(|value| {
@@ -126,7 +127,7 @@ impl CellSpec {
 
     /// The commonest operations, without copying their values: integers that were read, written, or compared by a
     /// register.
-    fn simple(&mut self, cell: &Cell, operation: &Operation) -> Option<Act> {
+    fn compile_simple(&mut self, cell: &Cell, operation: &Operation) -> Option<Act> {
         use Function::{Cas, Read, Write};
         let outcome = operation.completion.outcome;
         match (&operation.f, &operation.argument, &operation.completion.value) {
@@ -190,7 +191,7 @@ impl CellSpec {
     /// finds, neither itself nor by way of other optional ones. Leaving them out of a legal order keeps it
     /// legal, since what follows there is another write. Not so where appends take up whatever they find (then
     /// the answer is none), nor where something must find the value *not* to be another.
-    pub(crate) fn unread(&self, ops: &[Op]) -> Option<Vec<bool>> {
+    pub(crate) fn find_unread(&self, ops: &[Op]) -> Option<Vec<bool>> {
         let mut found = vec![false; self.values.len()];
         let mut todo = Vec::new();
         let mut optional = Vec::new();
@@ -277,7 +278,7 @@ impl Spec for CellSpec {
 
     fn useless(&self, ops: &[Op]) -> Option<Vec<bool>> {
         let negative = ops.iter().any(|op| matches!(self.act(op), Act::Differs(_)));
-        if negative { None } else { self.unread(ops) }
+        if negative { None } else { self.find_unread(ops) }
     }
 }
 
@@ -355,7 +356,7 @@ impl Values {
     }
 
     /// The number of a value.
-    pub(crate) fn number(&mut self, value: &Value) -> u32 {
+    pub(crate) fn intern_value(&mut self, value: &Value) -> u32 {
         match value {
             Value::Nil => self.nil,
             Value::Int(integer) => self.integer(*integer),
@@ -415,12 +416,12 @@ impl Values {
     }
 
     /// How a list came about; none for other values.
-    pub(crate) fn list(&self, value: u32) -> Option<Path> {
+    pub(crate) fn list_origin(&self, value: u32) -> Option<Path> {
         (self.grows && self.nodes[value as usize] == Node::List).then(|| self.paths[value as usize])
     }
 
     /// The number of an element of lists, if it is in any.
-    pub(crate) fn element(&self, value: &Value) -> Option<u32> {
+    pub(crate) fn element_number(&self, value: &Value) -> Option<u32> {
         self.elements.get(value).copied()
     }
 

@@ -2,16 +2,16 @@
 
 use super::Method;
 use super::cells::{Act, CellSpec};
-use super::methods::race::{Raced, Rules, race};
+use super::methods::race::{RaceResult, Rules, race_methods};
 use super::methods::search::{Answer, WIDEST};
 use super::methods::{lists, phantom, zones};
-use super::problem::{Evidence, Found, Numbered, Op, Spec};
+use super::problem::{Evidence, MethodResult, NumberedModel, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
 
 /// The answer, and how it was come by.
-pub(crate) struct Decided {
-    pub answer: Found,
+pub(crate) struct MethodOutcome {
+    pub answer: MethodResult,
     pub method: Method,
     pub states: u64,
 }
@@ -20,10 +20,10 @@ pub(crate) struct Decided {
 pub(crate) trait Decide: Spec {
     /// Decides a key by the method, or by the cheapest.
     /// Classes may be renumbered.
-    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> Decided;
+    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome;
 
     /// Looks for a legal order from any of the roots by search and frontier, without what is useless.
-    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> Raced;
+    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult;
 
     /// A legal order of the operations (indexes), once the method has found that there is one; none if finding
     /// it again costs more than the budget.
@@ -41,15 +41,15 @@ pub(crate) trait Decide: Spec {
     }
 }
 
-impl<M: Model> Decide for Numbered<'_, M> {
-    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> Decided {
+impl<M: Model> Decide for NumberedModel<'_, M> {
+    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome {
         match method {
             Method::Zones | Method::Lists | Method::Own => not_applicable(method),
             Method::Cheapest | Method::Search | Method::Frontier => by_race(ops, self, method, budget),
         }
     }
 
-    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> Raced {
+    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult {
         race_of_any_model(ops, self, roots, rules, budget)
     }
 
@@ -59,7 +59,7 @@ impl<M: Model> Decide for Numbered<'_, M> {
 
     /// Every state that any actions can lead to, if these are few: so it is with locks.
     fn roots(&mut self, _: &[Op], _: &[Op]) -> Option<Vec<u32>> {
-        self.reachable(STATES_TO_BEGIN_WITH)
+        self.reachable_states(STATES_TO_BEGIN_WITH)
     }
 }
 
@@ -67,7 +67,7 @@ impl<M: Model> Decide for Numbered<'_, M> {
 const STATES_TO_BEGIN_WITH: usize = 32;
 
 impl Decide for CellSpec {
-    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> Decided {
+    fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome {
         let fast = match method {
             Method::Search | Method::Frontier | Method::Own => None,
             Method::Zones => zones::decide(ops, self).map(|answer| (answer, Method::Zones)),
@@ -75,10 +75,15 @@ impl Decide for CellSpec {
             Method::Cheapest => lists::decide(ops, self)
                 .map(|answer| (answer, Method::Lists))
                 .or_else(|| zones::decide(ops, self).map(|answer| (answer, Method::Zones)))
-                .or_else(|| Some((Found::Illegal(vec![self.find_phantom(ops)?].into()), Method::Own))),
+                .or_else(|| {
+                    Some((
+                        MethodResult::Illegal(vec![self.find_phantom(ops)?].into()),
+                        Method::Own,
+                    ))
+                }),
         };
         match fast {
-            Some((answer, method)) => Decided {
+            Some((answer, method)) => MethodOutcome {
                 answer,
                 method,
                 states: 0,
@@ -91,14 +96,14 @@ impl Decide for CellSpec {
         }
     }
 
-    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> Raced {
+    fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult {
         race_from(ops, self, roots, rules, budget)
     }
 
     fn linearize(&mut self, ops: &[Op], method: Method, budget: &Budget) -> Option<Vec<usize>> {
         match method {
-            Method::Zones => zones::order(ops, self),
-            Method::Lists => lists::order(ops, self),
+            Method::Zones => zones::build_order(ops, self),
+            Method::Lists => lists::build_order(ops, self),
             Method::Search | Method::Frontier | Method::Cheapest | Method::Own => {
                 let mut ops = ops.to_vec();
                 self.share_classes(&mut ops);
@@ -144,45 +149,45 @@ impl Decide for CellSpec {
     }
 }
 
-fn not_applicable(method: Method) -> Decided {
+fn not_applicable(method: Method) -> MethodOutcome {
     let reason = format!("the method `{}` does not apply", method.name());
-    Decided {
-        answer: Found::Unknown(reason),
+    MethodOutcome {
+        answer: MethodResult::Unknown(reason),
         method,
         states: 0,
     }
 }
 
 /// Decides by the search, the frontier, or the two raced.
-fn by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget) -> Decided {
+fn by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget) -> MethodOutcome {
     let initial = spec.init();
     let raced = spec.race(ops, &[initial], Rules::new(method), budget);
-    let Raced {
+    let RaceResult {
         answer,
         states,
         winner,
         ..
     } = raced;
     let answer = match answer {
-        Answer::Legal => Found::Legal,
+        Answer::Legal => MethodResult::Legal,
         Answer::Illegal(stuck) => {
             let last = ops[stuck].returned;
             let evidence = ops
                 .iter()
                 .enumerate()
                 .filter(|(_, op)| op.required && op.returned <= last);
-            Found::Illegal(Evidence {
+            MethodResult::Illegal(Evidence {
                 operations: evidence.map(|(index, _)| index).collect(),
                 earliest: raced.earliest,
                 own: None,
             })
         }
-        Answer::Spent(spent) => Found::Unknown(format!("{spent} after {states} configurations")),
-        Answer::TooWide(width) => Found::Unknown(format!(
+        Answer::Spent(spent) => MethodResult::Unknown(format!("{spent} after {states} configurations")),
+        Answer::TooWide(width) => MethodResult::Unknown(format!(
             "{width} operations are in flight at once, more than the {WIDEST} that the search is made for"
         )),
     };
-    Decided {
+    MethodOutcome {
         answer,
         method: winner,
         states,
@@ -190,7 +195,13 @@ fn by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget)
 }
 
 /// The race for whichever model. The search behind it is large; so it is compiled once, and not for each model.
-fn race_of_any_model(ops: &[Op], spec: &mut dyn Spec, roots: &[u32], rules: Rules, budget: &Budget) -> Raced {
+fn race_of_any_model(
+    ops: &[Op],
+    spec: &mut dyn Spec,
+    roots: &[u32],
+    rules: Rules,
+    budget: &Budget,
+) -> RaceResult {
     race_from(ops, spec, roots, rules, budget)
 }
 
@@ -201,9 +212,9 @@ fn race_from<S: Spec + ?Sized>(
     roots: &[u32],
     rules: Rules,
     budget: &Budget,
-) -> Raced {
+) -> RaceResult {
     let Some(useless) = spec.useless(ops).filter(|useless| useless.contains(&true)) else {
-        return race(ops, spec, roots, rules, budget);
+        return race_methods(ops, spec, roots, rules, budget);
     };
     let useful = ops
         .iter()
@@ -211,7 +222,7 @@ fn race_from<S: Spec + ?Sized>(
         .enumerate()
         .filter(|(index, _)| !useless[*index]);
     let (indexes, kept): (Vec<usize>, Vec<Op>) = useful.unzip();
-    let mut raced = race(&kept, spec, roots, rules, budget);
+    let mut raced = race_methods(&kept, spec, roots, rules, budget);
     if let Answer::Illegal(stuck) = &mut raced.answer {
         *stuck = indexes[*stuck];
     }

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::cells::CellSpec;
-use super::decide::{Decide, Decided};
+use super::decide::{Decide, MethodOutcome};
 use super::explain::diagnosis::Lie;
 use super::explain::story::Teller;
 use super::explain::witness;
-use super::merge::{Judged, Merged};
-use super::methods::straight::{self, Straight};
+use super::merge::{KeyResult, MergedResults};
+use super::methods::one_pass::{self, Straight};
 use super::options::{Method, Options};
-use super::partition::{in_parallel, partition};
-use super::problem::{Evidence, Found, Numbered, Op};
+use super::partition::{in_parallel, partition_by_key};
+use super::problem::{Evidence, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
 use crate::history::{History, Key, Operation};
 use crate::models::{Decision, Model, Refutation, Unsupported};
@@ -22,7 +22,7 @@ const EXPLANATION_TIME: Duration = Duration::from_millis(500);
 const EXPLANATION_BYTES: u64 = 64 << 20;
 
 /// The result of checking all keys.
-pub(crate) struct Checked<'h> {
+pub(crate) struct KeyResults<'h> {
     pub finding: Finding,
     /// The keys that are not linearizable, in the order of their names.
     pub invalid: Vec<Option<&'h Key>>,
@@ -31,15 +31,15 @@ pub(crate) struct Checked<'h> {
 }
 
 /// Decides and explains linearizability, without looking for weaker properties.
-pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Checked<'h> {
-    let parts = parts(history, model, options);
+pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> KeyResults<'h> {
+    let parts = split_by_key(history, model, options);
     let threads = options.threads.get();
-    let work = |place: usize, options| Work {
+    let work = |place: usize, options| KeyTask {
         part: &parts[place],
         model,
         options,
     };
-    let mut merged = Merged::default();
+    let mut merged = MergedResults::default();
     let judged = in_parallel(threads, parts.len(), |place| work(place, options).judge());
     for (judged, part) in judged.into_iter().zip(&parts) {
         merged.add(judged, part.key);
@@ -48,7 +48,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     let explaining = Options {
         budget: options
             .budget
-            .aside(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
+            .side_budget(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
         ..options.clone()
     };
     let witnesses = in_parallel(threads, invalid.len(), |place| {
@@ -56,9 +56,9 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
         work(part, &explaining).explain(evidence.clone())
     });
-    Checked {
+    KeyResults {
         invalid: merged.invalid.keys().copied().collect(),
-        undecided: merged.undecided(),
+        undecided: merged.is_undecided(),
         finding: merged.finish(
             model.name(),
             parts.len(),
@@ -73,25 +73,25 @@ struct Part<'h> {
     /// Its operations, in the order of invocation; if a pass over the history has already decided it, only those
     /// that explain the verdict.
     operations: Vec<&'h Operation>,
-    known: Option<Known>,
+    known: Option<DecidedKey>,
 }
 
 /// A key that was decided by a pass over the history.
-struct Known {
+struct DecidedKey {
     legal: bool,
     operations: u64,
 }
 
 /// The keys, in the order of their names.
-fn parts<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<Part<'h>> {
+fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<Part<'h>> {
     let by_zones = matches!(options.method, Method::Cheapest | Method::Zones) && !options.linearizations;
     let cell = model.cell().filter(|_| by_zones && model.partitioned());
-    let straight = cell.and_then(|cell| straight::judge(history, cell, options.threads.get()));
+    let straight = cell.and_then(|cell| one_pass::judge(history, cell, options.threads.get()));
     let general = straight
         .as_ref()
         .is_none_or(|keys| keys.iter().any(|key| matches!(key.straight, Straight::General)));
     let whole = if general {
-        partition(history, model.partitioned())
+        partition_by_key(history, model.partitioned())
     } else {
         Vec::new()
     };
@@ -104,7 +104,7 @@ fn parts<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Ve
         return whole.into_iter().map(part).collect();
     };
     let mut whole = whole.into_iter();
-    let part = |judged: straight::Judged<'h>| {
+    let part = |judged: one_pass::PassResult<'h>| {
         let operations = whole.next().map(|(_, operations)| operations).unwrap_or_default();
         let (legal, operations) = match judged.straight {
             Straight::General => {
@@ -120,7 +120,7 @@ fn parts<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Ve
         Part {
             key: judged.key,
             operations,
-            known: Some(Known {
+            known: Some(DecidedKey {
                 legal,
                 operations: judged.operations,
             }),
@@ -130,30 +130,30 @@ fn parts<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Ve
 }
 
 /// One key, and how to check it.
-struct Work<'a, M: Model> {
+struct KeyTask<'a, M: Model> {
     part: &'a Part<'a>,
     model: &'a M,
     options: &'a Options,
 }
 
-impl<M: Model> Work<'_, M> {
-    fn judge(&self) -> Result<Judged, Unsupported> {
+impl<M: Model> KeyTask<'_, M> {
+    fn judge(&self) -> Result<KeyResult, Unsupported> {
         let Some(known) = &self.part.known else {
             return self.judge_all();
         };
         let answer = if known.legal {
-            Found::Legal
+            MethodResult::Legal
         } else {
             match self.judge_all()?.decided.answer {
-                Found::Illegal(evidence) => Found::Illegal(evidence),
-                _ => Found::Unknown(
+                MethodResult::Illegal(evidence) => MethodResult::Illegal(evidence),
+                _ => MethodResult::Unknown(
                     "internal error: `zones` found a violation without evidence; please report this history"
                         .to_owned(),
                 ),
             }
         };
-        Ok(Judged {
-            decided: Decided {
+        Ok(KeyResult {
+            decided: MethodOutcome {
                 answer,
                 method: Method::Zones,
                 states: 0,
@@ -163,36 +163,41 @@ impl<M: Model> Work<'_, M> {
         })
     }
 
-    fn judge_all(&self) -> Result<Judged, Unsupported> {
+    fn judge_all(&self) -> Result<KeyResult, Unsupported> {
         if let Some(judged) = self.judge_by_own_method() {
             return judged;
         }
         let all = self.part.operations.iter().copied();
         match self.model.cell() {
             Some(cell) => {
-                let (mut ops, mut spec) = CellSpec::compile(cell, all)?;
+                let (mut ops, mut spec) = CellSpec::compile_operations(cell, all)?;
                 Ok(self.decide(&mut ops, &mut spec))
             }
             None => {
-                let (mut ops, mut spec) = Numbered::compile(self.model, all)?;
+                let (mut ops, mut spec) = NumberedModel::compile_operations(self.model, all)?;
                 Ok(self.decide(&mut ops, &mut spec))
             }
         }
     }
 
-    fn decide<S: Decide>(&self, ops: &mut [Op], spec: &mut S) -> Judged {
+    fn decide<S: Decide>(&self, ops: &mut [Op], spec: &mut S) -> KeyResult {
         let Options { method, budget, .. } = self.options;
         let mut decided = spec.decide(ops, *method, budget);
-        Judged {
-            order: self.order(ops, spec, &mut decided),
+        KeyResult {
+            order: self.build_order(ops, spec, &mut decided),
             decided,
             operations: ops.len() as u64,
         }
     }
 
     /// A legal order, by ids, where one is asked for and there is one.
-    fn order<S: Decide>(&self, ops: &[Op], spec: &mut S, decided: &mut Decided) -> Option<Vec<usize>> {
-        if !self.options.linearizations || decided.answer != Found::Legal {
+    fn build_order<S: Decide>(
+        &self,
+        ops: &[Op],
+        spec: &mut S,
+        decided: &mut MethodOutcome,
+    ) -> Option<Vec<usize>> {
+        if !self.options.linearizations || decided.answer != MethodResult::Legal {
             return None;
         }
         let mut order = spec.linearize(ops, decided.method, &self.options.budget);
@@ -209,40 +214,41 @@ impl<M: Model> Work<'_, M> {
                 "internal error: `{}` found an order that is none ({flaw}); please report this history",
                 decided.method.name()
             );
-            decided.answer = Found::Unknown(reason);
+            decided.answer = MethodResult::Unknown(reason);
         }
         order
     }
 
     /// By the model's own method; none if it has none that applies and others may be tried.
-    fn judge_by_own_method(&self) -> Option<Result<Judged, Unsupported>> {
+    fn judge_by_own_method(&self) -> Option<Result<KeyResult, Unsupported>> {
         let Options { method, budget, .. } = self.options;
         if !matches!(method, Method::Cheapest | Method::Own) {
             return None;
         }
         let answer = match self.model.decide(&self.part.operations, budget) {
-            Some(Decision::Legal) => Found::Legal,
-            Some(Decision::Illegal(refutation)) => Found::Illegal(Evidence {
+            Some(Decision::Legal) => MethodResult::Legal,
+            Some(Decision::Illegal(refutation)) => MethodResult::Illegal(Evidence {
                 operations: Vec::new(),
                 earliest: false,
                 own: Some(refutation),
             }),
             None if *method == Method::Own => {
-                Found::Unknown(format!("the method `{}` does not apply", method.name()))
+                MethodResult::Unknown(format!("the method `{}` does not apply", method.name()))
             }
             None => return None,
         };
-        let (ops, mut spec) = match Numbered::compile(self.model, self.part.operations.iter().copied()) {
-            Ok(compiled) => compiled,
-            Err(unsupported) => return Some(Err(unsupported)),
-        };
-        let mut decided = Decided {
+        let (ops, mut spec) =
+            match NumberedModel::compile_operations(self.model, self.part.operations.iter().copied()) {
+                Ok(compiled) => compiled,
+                Err(unsupported) => return Some(Err(unsupported)),
+            };
+        let mut decided = MethodOutcome {
             answer,
             method: Method::Own,
             states: 0,
         };
-        Some(Ok(Judged {
-            order: self.order(&ops, &mut spec, &mut decided),
+        Some(Ok(KeyResult {
+            order: self.build_order(&ops, &mut spec, &mut decided),
             decided,
             operations: ops.len() as u64,
         }))
@@ -255,13 +261,13 @@ impl<M: Model> Work<'_, M> {
         let all = self.part.operations.iter().copied();
         match self.model.cell() {
             Some(cell) => {
-                let (mut ops, mut spec) = CellSpec::compile(cell, all).ok()?;
+                let (mut ops, mut spec) = CellSpec::compile_operations(cell, all).ok()?;
                 spec.share_classes(&mut ops);
-                Some(self.witness(&ops, &mut spec, evidence))
+                Some(self.build_witness(&ops, &mut spec, evidence))
             }
             None => {
-                let (ops, mut spec) = Numbered::compile(self.model, all).ok()?;
-                Some(self.witness(&ops, &mut spec, evidence))
+                let (ops, mut spec) = NumberedModel::compile_operations(self.model, all).ok()?;
+                Some(self.build_witness(&ops, &mut spec, evidence))
             }
         }
     }
@@ -270,16 +276,21 @@ impl<M: Model> Work<'_, M> {
     fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<String>)> {
         let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
         let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
-        let (ops, _) = Numbered::compile(self.model, core.iter().copied()).ok()?;
+        let (ops, _) = NumberedModel::compile_operations(self.model, core.iter().copied()).ok()?;
         let lie = Lie::new(refutation.what, refutation.sentence);
         Some(Teller::new(&core, &ops, self.model).tell_all(self.part.key, lie))
     }
 
     /// The witness, and its lie in a few words.
-    fn witness<S: Decide>(&self, ops: &[Op], spec: &mut S, evidence: Evidence) -> (Witness, Option<String>) {
+    fn build_witness<S: Decide>(
+        &self,
+        ops: &[Op],
+        spec: &mut S,
+        evidence: Evidence,
+    ) -> (Witness, Option<String>) {
         let teller = Teller::new(&self.part.operations, ops, self.model);
-        let sources = |kernel: &[usize]| teller.sources(kernel);
-        let kernel = witness::minimise(ops, spec, evidence, &self.options.budget, sources);
-        teller.tell(&kernel, self.part.key)
+        let sources = |kernel: &[usize]| teller.find_sources(kernel);
+        let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);
+        teller.explain_kernel(&kernel, self.part.key)
     }
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::decide::Decided;
-use super::problem::{Evidence, Found};
+use super::decide::MethodOutcome;
+use super::problem::{Evidence, MethodResult};
 use crate::history::Key;
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Linearization, Verdict, Witness};
 use crate::words;
 
 /// What was decided about one key.
-pub(super) struct Judged {
-    pub decided: Decided,
+pub(super) struct KeyResult {
+    pub decided: MethodOutcome,
     pub operations: u64,
     /// A legal order (ids), where one was asked for and found.
     pub order: Option<Vec<usize>>,
@@ -19,7 +19,7 @@ pub(super) struct Judged {
 
 /// The keys' results so far.
 #[derive(Default)]
-pub(super) struct Merged<'k> {
+pub(super) struct MergedResults<'k> {
     operations: u64,
     states: u64,
     methods: BTreeMap<&'static str, u64>,
@@ -28,9 +28,9 @@ pub(super) struct Merged<'k> {
     orders: Vec<Linearization>,
 }
 
-impl<'k> Merged<'k> {
-    pub(super) fn add(&mut self, judged: Result<Judged, Unsupported>, key: Option<&'k Key>) {
-        let Judged {
+impl<'k> MergedResults<'k> {
+    pub(super) fn add(&mut self, judged: Result<KeyResult, Unsupported>, key: Option<&'k Key>) {
+        let KeyResult {
             decided,
             operations,
             order,
@@ -46,11 +46,11 @@ impl<'k> Merged<'k> {
         self.states += decided.states;
         *self.methods.entry(decided.method.name()).or_default() += 1;
         match decided.answer {
-            Found::Legal => {}
-            Found::Illegal(evidence) => {
+            MethodResult::Legal => {}
+            MethodResult::Illegal(evidence) => {
                 self.invalid.insert(key, evidence);
             }
-            Found::Unknown(reason) => self.unknown.push(match key {
+            MethodResult::Unknown(reason) => self.unknown.push(match key {
                 Some(key) => format!("key {key}: {reason}"),
                 None => reason,
             }),
@@ -58,7 +58,7 @@ impl<'k> Merged<'k> {
     }
 
     /// Whether some key was not decided.
-    pub(super) fn undecided(&self) -> bool {
+    pub(super) fn is_undecided(&self) -> bool {
         !self.unknown.is_empty()
     }
 
@@ -82,7 +82,7 @@ impl<'k> Merged<'k> {
                     of(keys)
                 )
             }
-            Verdict::Unknown => words::undecided(&self.unknown),
+            Verdict::Unknown => words::describe_undecided(&self.unknown),
             Verdict::Invalid => {
                 let broken = self.invalid.keys().next().copied().flatten();
                 let count = self.invalid.len();
@@ -95,7 +95,7 @@ impl<'k> Merged<'k> {
                     ),
                 };
                 // What went wrong comes first.
-                words::sentence(&match witnesses.first() {
+                words::capitalize(&match witnesses.first() {
                     Some((witness, Some(what))) => match &witness.key {
                         Some(key) if count > 1 => format!("{what}, on key {key}: {scope}"),
                         _ => format!("{what}: {scope}"),

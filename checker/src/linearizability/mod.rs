@@ -127,4 +127,4 @@ pub use crate::check::check;
 pub use crate::verdict::Linearization;
 
 pub(crate) use keys::check_keys;
-pub(crate) use partition::{in_parallel, partition};
+pub(crate) use partition::{in_parallel, partition_by_key};

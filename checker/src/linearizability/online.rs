@@ -16,7 +16,7 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::methods::frontier::{Frontier, Invoked, Stop};
+use super::methods::frontier::{Frontier, Invocation, Stop};
 use super::problem::{NEVER, Spec};
 use crate::history::{Completion, Event, EventKind, Key, Moment, Operation, Outcome, Process};
 use crate::models::Model;
@@ -144,7 +144,7 @@ where
 }
 
 /// An operation that is not through yet.
-struct Open {
+struct OpenOperation {
     operation: Operation,
     complete: bool,
     /// Where it stands in the frontier, if it constrains the model and will not stay in flight for ever.
@@ -159,11 +159,11 @@ enum Waiting {
 
 /// One key.
 struct Object<M: Model> {
-    spec: Living<M>,
+    spec: CollectedModel<M>,
     frontier: Frontier<2>,
     /// Events that cannot be looked at yet, by the number of their operation.
     waiting: VecDeque<Waiting>,
-    operations: BTreeMap<u64, Open>,
+    operations: BTreeMap<u64, OpenOperation>,
     /// The open operation of each process.
     numbers: BTreeMap<u64, u64>,
     next: u64,
@@ -175,7 +175,7 @@ struct Object<M: Model> {
 
 impl<M: Model> Object<M> {
     fn new(model: &std::sync::Arc<M>) -> Self {
-        let mut spec = Living {
+        let mut spec = CollectedModel {
             model: std::sync::Arc::clone(model),
             states: Numbers::default(),
             actions: Numbers::default(),
@@ -209,8 +209,8 @@ impl<M: Model> Object<M> {
                 self.next += 1;
                 self.numbers.insert(process, number);
                 self.waiting.push_back(Waiting::Invocation(number));
-                let open = Open {
-                    operation: invoked(process, event, at),
+                let open = OpenOperation {
+                    operation: open_operation(process, event, at),
                     complete: false,
                     slot: None,
                 };
@@ -255,8 +255,8 @@ impl<M: Model> Object<M> {
             };
             match done {
                 Ok(()) => {}
-                Err(Stopped::Violation(at)) => return Some(at),
-                Err(Stopped::GivenUp) => {
+                Err(StopReason::Violation(at)) => return Some(at),
+                Err(StopReason::GivenUp) => {
                     self.given_up = true;
                     self.waiting.clear();
                     self.operations.clear();
@@ -269,7 +269,7 @@ impl<M: Model> Object<M> {
         None
     }
 
-    fn invoke(&mut self, number: u64) -> Result<(), Stopped> {
+    fn invoke(&mut self, number: u64) -> Result<(), StopReason> {
         let Some(open) = self.operations.get_mut(&number) else {
             return Ok(());
         };
@@ -277,7 +277,7 @@ impl<M: Model> Object<M> {
             .spec
             .model
             .action(&open.operation)
-            .map_err(|_| Stopped::GivenUp)?;
+            .map_err(|_| StopReason::GivenUp)?;
         let Some(action) = action else { return Ok(()) };
         let required = open.operation.completion.outcome != Outcome::Info;
         let pure = self.spec.model.pure(&action);
@@ -294,10 +294,10 @@ impl<M: Model> Object<M> {
             let known = self.pending.iter().position(|&other| other == class);
             let position = known.unwrap_or_else(|| {
                 self.pending.push(class);
-                self.frontier.announce(&self.spec, class, true, 1);
+                self.frontier.announce_pending(&self.spec, class, true, 1);
                 self.pending.len() - 1
             });
-            self.frontier.pend(position);
+            self.frontier.invoke_pending(position);
             return Ok(());
         }
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -305,12 +305,12 @@ impl<M: Model> Object<M> {
             self.slots - 1
         });
         if slot as usize >= WIDEST {
-            return Err(Stopped::GivenUp);
+            return Err(StopReason::GivenUp);
         }
         open.slot = Some(slot);
         self.frontier.invoke(
             &mut self.spec,
-            Invoked {
+            Invocation {
                 slot,
                 class,
                 returned,
@@ -320,8 +320,8 @@ impl<M: Model> Object<M> {
         Ok(())
     }
 
-    fn complete(&mut self, number: u64) -> Result<(), Stopped> {
-        let Some(Open { operation, slot, .. }) = self.operations.remove(&number) else {
+    fn complete(&mut self, number: u64) -> Result<(), StopReason> {
+        let Some(OpenOperation { operation, slot, .. }) = self.operations.remove(&number) else {
             return Ok(());
         };
         let Some(slot) = slot else { return Ok(()) };
@@ -332,44 +332,44 @@ impl<M: Model> Object<M> {
         };
         match self.frontier.complete(&mut self.spec, slot, &mut charge) {
             Ok(()) => {}
-            Err(Stop::Limit) => return Err(Stopped::GivenUp),
-            Err(Stop::Empty) if self.frontier.was_cut() => return Err(Stopped::GivenUp),
+            Err(Stop::Limit) => return Err(StopReason::GivenUp),
+            Err(Stop::Empty) if self.frontier.was_cut() => return Err(StopReason::GivenUp),
             Err(Stop::Empty) => {
                 return operation
                     .completion
                     .at
-                    .map_or(Ok(()), |at| Err(Stopped::Violation(at)));
+                    .map_or(Ok(()), |at| Err(StopReason::Violation(at)));
             }
         }
         self.free.push(slot);
         if self.frontier.size() > MOST_CONFIGURATIONS {
-            return Err(Stopped::GivenUp);
+            return Err(StopReason::GivenUp);
         }
-        self.tidy();
+        self.collect_garbage();
         Ok(())
     }
 
     /// Forgets states and actions that nothing refers to any more.
-    fn tidy(&mut self) {
+    fn collect_garbage(&mut self) {
         if self.spec.states.values.len() > LITTER + 2 * self.frontier.size() {
-            self.spec.states.keep(self.frontier.states());
-            self.frontier.renumbered();
+            self.spec.states.retain_and_renumber(self.frontier.states_mut());
+            self.frontier.on_renumbered();
         }
         if self.spec.actions.values.len() > LITTER + 2 * (self.pending.len() + WIDEST) {
             self.spec
                 .actions
-                .keep(self.pending.iter_mut().chain(self.frontier.classes()));
+                .retain_and_renumber(self.pending.iter_mut().chain(self.frontier.classes_mut()));
         }
     }
 }
 
 /// Why a key is not watched any more.
-enum Stopped {
+enum StopReason {
     Violation(Moment),
     GivenUp,
 }
 
-fn invoked(process: u64, event: &Event, at: Moment) -> Operation {
+fn open_operation(process: u64, event: &Event, at: Moment) -> Operation {
     Operation {
         id: 0,
         process,
@@ -407,7 +407,7 @@ impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
     }
 
     /// Keeps only what these numbers stand for, and gives it new ones.
-    fn keep<'n>(&mut self, numbers: impl Iterator<Item = &'n mut u32>) {
+    fn retain_and_renumber<'n>(&mut self, numbers: impl Iterator<Item = &'n mut u32>) {
         let mut kept = Numbers::default();
         for number in numbers {
             *number = kept.number(self.values[*number as usize].clone());
@@ -417,13 +417,13 @@ impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
 }
 
 /// A model whose states and actions are numbered while something refers to them.
-struct Living<M: Model> {
+struct CollectedModel<M: Model> {
     model: std::sync::Arc<M>,
     states: Numbers<M::State>,
     actions: Numbers<M::Action>,
 }
 
-impl<M: Model> Spec for Living<M> {
+impl<M: Model> Spec for CollectedModel<M> {
     fn init(&self) -> u32 {
         0
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::history::{History, Key, Operation};
 
 /// The operations of each key, in the order of the keys' names.
-pub(crate) fn partition(history: &History, partitioned: bool) -> Vec<(Option<&Key>, Vec<&Operation>)> {
+pub(crate) fn partition_by_key(history: &History, partitioned: bool) -> Vec<(Option<&Key>, Vec<&Operation>)> {
     if !partitioned {
         return vec![(None, history.operations.iter().collect())];
     }

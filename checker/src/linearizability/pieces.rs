@@ -63,7 +63,7 @@ impl Pieces {
         }
         let clear = |operation: &Operation| match &operation.completion.value {
             Value::List(_) => false,
-            Value::Text(text) => pieces.parts(text) != Parts::Several,
+            Value::Text(text) => pieces.split_text(text) != Parts::Several,
             _ => true,
         };
         let mut reads = operations.filter(|operation| operation.f == Function::Read);
@@ -71,7 +71,7 @@ impl Pieces {
     }
 
     /// Takes a text apart.
-    pub(crate) fn parts(&self, text: &str) -> Parts {
+    pub(crate) fn split_text(&self, text: &str) -> Parts {
         let text = text.as_bytes();
         // For each place, whether it can be reached in one way (and by a piece of which length) or in several.
         let mut reached = vec![(0u8, 0usize); text.len() + 1];
@@ -108,9 +108,9 @@ impl Pieces {
     }
 
     /// A text as the list that it spells; any other value as it is.
-    pub(crate) fn list(&self, value: Value) -> Value {
+    pub(crate) fn text_as_list(&self, value: Value) -> Value {
         match &value {
-            Value::Text(text) => match self.parts(text) {
+            Value::Text(text) => match self.split_text(text) {
                 Parts::One(parts) => Value::from(parts),
                 Parts::None | Parts::Several => value,
             },
@@ -139,12 +139,15 @@ mod tests {
             }
         };
         let clear = pieces(&["x1y", "x22y", "é"]);
-        assert_eq!(clear.parts("x22yéx1y"), Parts::One(texts(&["x22y", "é", "x1y"])));
-        assert_eq!(clear.parts(""), Parts::One(Vec::new()));
-        assert_eq!(clear.parts("x1yx2y"), Parts::None);
+        assert_eq!(
+            clear.split_text("x22yéx1y"),
+            Parts::One(texts(&["x22y", "é", "x1y"]))
+        );
+        assert_eq!(clear.split_text(""), Parts::One(Vec::new()));
+        assert_eq!(clear.split_text("x1yx2y"), Parts::None);
         let unclear = pieces(&["a", "ab", "b", "c"]);
-        assert_eq!(unclear.parts("cab"), Parts::Several);
-        assert_eq!(unclear.parts("abc"), Parts::Several);
-        assert_eq!(unclear.parts("ac"), Parts::One(texts(&["a", "c"])));
+        assert_eq!(unclear.split_text("cab"), Parts::Several);
+        assert_eq!(unclear.split_text("abc"), Parts::Several);
+        assert_eq!(unclear.split_text("ac"), Parts::One(texts(&["a", "c"])));
     }
 }

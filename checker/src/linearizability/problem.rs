@@ -57,7 +57,7 @@ pub(crate) trait Spec {
 }
 
 /// Any model, its states and actions numbered as they turn up and its transitions remembered.
-pub(crate) struct Numbered<'m, M: Model> {
+pub(crate) struct NumberedModel<'m, M: Model> {
     model: &'m M,
     actions: Vec<M::Action>,
     states: Vec<M::State>,
@@ -67,9 +67,9 @@ pub(crate) struct Numbered<'m, M: Model> {
     held: usize,
 }
 
-impl<'m, M: Model> Numbered<'m, M> {
+impl<'m, M: Model> NumberedModel<'m, M> {
     /// Compiles a key's operations.
-    pub(crate) fn compile<'a>(
+    pub(crate) fn compile_operations<'a>(
         model: &'m M,
         operations: impl IntoIterator<Item = &'a Operation>,
     ) -> Result<(Vec<Op>, Self), Unsupported> {
@@ -93,7 +93,7 @@ impl<'m, M: Model> Numbered<'m, M> {
         let initial = model.init();
         let held = model.bytes(&initial);
         let numbers = FxHashMap::from_iter([(initial.clone(), 0)]);
-        let spec = Numbered {
+        let spec = NumberedModel {
             model,
             actions,
             states: vec![initial],
@@ -105,7 +105,7 @@ impl<'m, M: Model> Numbered<'m, M> {
     }
 
     /// All states that the actions lead to from the initial one in any order, if there are no more than that.
-    pub(crate) fn reachable(&mut self, most: usize) -> Option<Vec<u32>> {
+    pub(crate) fn reachable_states(&mut self, most: usize) -> Option<Vec<u32>> {
         let mut reached = vec![0];
         let mut next = 0;
         while let Some(&state) = reached.get(next) {
@@ -123,7 +123,7 @@ impl<'m, M: Model> Numbered<'m, M> {
     }
 }
 
-impl<M: Model> Spec for Numbered<'_, M> {
+impl<M: Model> Spec for NumberedModel<'_, M> {
     fn init(&self) -> u32 {
         0
     }
@@ -177,7 +177,7 @@ pub(crate) fn op(operation: &Operation, class: u32, required: bool) -> Op {
 
 /// What was found out about one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum MethodResult {
     /// There is a legal order.
     Legal,
     /// There is none.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::partition::partition;
+use super::partition::partition_by_key;
 use crate::history::{History, Operation, Outcome};
 use crate::models::Model;
 use crate::verdict::Linearization;
@@ -52,7 +52,7 @@ impl std::error::Error for Flaw {}
 /// # Errors
 /// The first flaw.
 pub fn verify<M: Model>(history: &History, model: &M, orders: &[Linearization]) -> Result<(), Flaw> {
-    let keys = partition(history, model.partitioned());
+    let keys = partition_by_key(history, model.partitioned());
     if !keys
         .iter()
         .map(|(key, _)| *key)

@@ -74,7 +74,7 @@ impl Cell {
     }
 
     /// What [`super::VersionedRegister`] does to its value.
-    pub(crate) fn versioned() -> Self {
+    pub(crate) fn apply_versioned() -> Self {
         Self::new(Kind::Versioned)
     }
 
@@ -101,7 +101,7 @@ impl Cell {
     /// The same with another initial value.
     #[must_use]
     pub fn initial(mut self, value: Value) -> Self {
-        self.initial = self.normal(value);
+        self.initial = self.normalize_value(value);
         self
     }
 
@@ -117,7 +117,7 @@ impl Cell {
     }
 
     /// In a list, absent is empty.
-    fn normal(&self, value: Value) -> Value {
+    fn normalize_value(&self, value: Value) -> Value {
         if self.kind == Kind::AppendList && value == Value::Nil {
             Value::List(Arc::from([]))
         } else {
@@ -196,7 +196,9 @@ impl Model for Cell {
             {
                 None
             }
-            Function::Read => Some(CellAction::Read(self.normal(operation.completion.value.clone()))),
+            Function::Read => Some(CellAction::Read(
+                self.normalize_value(operation.completion.value.clone()),
+            )),
             Function::Write => Some(CellAction::Write(operation.argument.clone())),
             Function::Append => Some(CellAction::Append(operation.argument.clone())),
             _ => Some(CellAction::Write(Value::Nil)),

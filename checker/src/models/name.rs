@@ -174,7 +174,7 @@ impl ModelName {
         }
         Finding {
             verdict: Verdict::Unknown,
-            sentence: words::undecided(&["the history has no operations".to_owned()]),
+            sentence: words::describe_undecided(&["the history has no operations".to_owned()]),
             ..finding
         }
     }
@@ -203,7 +203,7 @@ impl ModelName {
             Value::Int(sum) => sum,
             Value::Nil => 0,
             ref other if matches!(self, ModelName::Counter | ModelName::LinearizableCounter) => {
-                let sentence = words::undecided(&[format!(
+                let sentence = words::describe_undecided(&[format!(
                     "a counter cannot begin with {other}, which is no integer"
                 )]);
                 return Finding::new("counter", Verdict::Unknown, sentence, String::new());

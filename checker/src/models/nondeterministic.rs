@@ -118,7 +118,7 @@ impl<M: NondeterministicModel> Model for Nondeterministic<M> {
     }
 
     fn init(&self) -> Self::State {
-        ordered(self.0.init())
+        sort_unique(self.0.init())
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<M::Action>, Unsupported> {
@@ -126,7 +126,7 @@ impl<M: NondeterministicModel> Model for Nondeterministic<M> {
     }
 
     fn step(&self, states: &Self::State, action: &M::Action) -> Option<Self::State> {
-        let next = ordered(
+        let next = sort_unique(
             states
                 .iter()
                 .flat_map(|state| self.0.step(state, action))
@@ -166,7 +166,7 @@ impl<M: NondeterministicModel> Model for Nondeterministic<M> {
     }
 }
 
-fn ordered<S: Ord>(mut states: Vec<S>) -> Vec<S> {
+fn sort_unique<S: Ord>(mut states: Vec<S>) -> Vec<S> {
     states.sort_unstable();
     states.dedup();
     states

@@ -21,7 +21,7 @@ pub enum QueueAction {
 }
 
 /// The action of an operation, given the names of the functions that put in and take out.
-fn action(
+fn action_of(
     model: &str,
     put: &str,
     take: &str,
@@ -78,7 +78,7 @@ impl Model for FifoQueue {
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<QueueAction>, Unsupported> {
-        action(self.name(), "enqueue", "dequeue", operation)
+        action_of(self.name(), "enqueue", "dequeue", operation)
     }
 
     fn step(&self, queue: &Vec<Value>, action: &QueueAction) -> Option<Vec<Value>> {
@@ -137,7 +137,7 @@ impl Model for Stack {
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<QueueAction>, Unsupported> {
-        action(self.name(), "push", "pop", operation)
+        action_of(self.name(), "push", "pop", operation)
     }
 
     fn step(&self, stack: &Vec<Value>, action: &QueueAction) -> Option<Vec<Value>> {
@@ -197,7 +197,7 @@ impl NondeterministicModel for UnorderedQueue {
     }
 
     fn action(&self, operation: &Operation) -> Result<Option<QueueAction>, Unsupported> {
-        action(self.name(), "enqueue", "dequeue", operation)
+        action_of(self.name(), "enqueue", "dequeue", operation)
     }
 
     fn step(&self, bag: &Self::State, action: &QueueAction) -> Vec<Self::State> {

@@ -46,13 +46,13 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
             functions.push(&operation.f);
         }
     }
-    if let Some((name, what)) = transactions(history, &functions) {
+    if let Some((name, what)) = transaction_model(history, &functions) {
         return name
             .parse()
             .map_err(|_| Unrecognised(format!("these are {what}, which the model {name} judges")));
     }
     let Some(model) = IN_ORDER.into_iter().find(|model| model.knows_all(&functions)) else {
-        return Err(Unrecognised::mixed(&functions));
+        return Err(Unrecognised::mixed_functions(&functions));
     };
     let tells_number = |operation: &Operation| {
         let completion = &operation.completion;
@@ -84,11 +84,11 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
 pub fn transactions_of(history: &History) -> Option<TransactionModel> {
     let functions: BTreeSet<&Function> = history.operations.iter().map(|operation| &operation.f).collect();
     let functions: Vec<&Function> = functions.into_iter().collect();
-    transactions(history, &functions)?.0.parse().ok()
+    transaction_model(history, &functions)?.0.parse().ok()
 }
 
 /// The model that transactions belong to, by its name, with what they are; none if there are no transactions.
-fn transactions(history: &History, functions: &[&Function]) -> Option<(&'static str, &'static str)> {
+fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'static str, &'static str)> {
     let has = |name: &str| functions.iter().any(|function| function.name() == name);
     let steps = || {
         let values = history
@@ -136,7 +136,7 @@ fn are_balances(value: &Value) -> bool {
 pub struct Unrecognised(pub String);
 
 impl Unrecognised {
-    fn mixed(functions: &[&Function]) -> Self {
+    fn mixed_functions(functions: &[&Function]) -> Self {
         let strange = functions
             .iter()
             .find(|function| ModelName::that_know(function.name()).is_empty());

@@ -29,7 +29,7 @@ impl VersionedRegister {
     /// A register that begins with `initial`, in a version below all that are told.
     pub fn new(initial: Value) -> Self {
         VersionedRegister {
-            cell: Cell::versioned().initial(initial),
+            cell: Cell::apply_versioned().initial(initial),
         }
     }
 

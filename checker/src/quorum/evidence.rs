@@ -33,17 +33,18 @@ pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
         }
     };
     for (_, mut operations) in by_key(history) {
-        let mut removals: Vec<&Operation> = operations.iter().copied().filter(|one| removes(one)).collect();
+        let mut removals: Vec<&Operation> =
+            operations.iter().copied().filter(|one| may_remove(one)).collect();
         removals.sort_by_key(|removal| removal.invoked.index);
         operations.retain(|operation| quorum(operation).is_some());
         told += operations.len() as u64;
         for operation in &operations {
-            if let Some(why) = quorum(operation).and_then(|quorum| alone(operation, quorum, promise)) {
+            if let Some(why) = quorum(operation).and_then(|quorum| check_alone(operation, quorum, promise)) {
                 convict(vec![operation], why);
             }
         }
         if promise != Promise::Eventual {
-            missed(&operations, &removals, promise, &mut convict);
+            find_missed_writes(&operations, &removals, promise, &mut convict);
         }
     }
     if told == 0 {
@@ -76,7 +77,7 @@ fn quorum(operation: &Operation) -> Option<&Quorum> {
 fn witness(operations: Vec<&Operation>, why: String) -> Witness {
     let mut story: Vec<String> = Vec::new();
     for operation in &operations {
-        story.push(words::did(operation));
+        story.push(words::describe_operation(operation));
         if let Some(quorum) = quorum(operation) {
             story.push(took_part(operation, quorum));
         }
@@ -144,8 +145,8 @@ fn join(names: &[String]) -> String {
 }
 
 /// What is wrong with an operation, looked at alone.
-fn alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<String> {
-    let brief = || words::sentence(&words::brief(operation));
+fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<String> {
+    let brief = || words::capitalize(&words::name_operation(operation));
     let of: BTreeSet<u16> = quorum.of.iter().copied().collect();
     if of.len() < quorum.of.len() {
         return Some(format!(
@@ -170,7 +171,7 @@ fn alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<Str
         return None;
     }
     let newest = quorum.answers.iter().filter_map(|(_, tag)| *tag).max();
-    if newest.is_some() && newest != quorum.tag && ordered(quorum) {
+    if newest.is_some() && newest != quorum.tag && is_ordered(quorum) {
         let returned = quorum
             .tag
             .map_or("nothing".to_owned(), |tag| format!("version {tag}"));
@@ -194,7 +195,7 @@ fn alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<Str
 }
 
 /// Whether it may have removed the key.
-fn removes(operation: &Operation) -> bool {
+fn may_remove(operation: &Operation) -> bool {
     let removal = match operation.f {
         Function::Delete => true,
         Function::Write => operation.argument == Value::Nil,
@@ -216,7 +217,7 @@ fn newest_may_be_removal(removals: &[&Operation], over: Tag, read: &Operation) -
 }
 
 /// Whether versions are in one order: an answer to a read then has a tag wherever the key was written.
-fn ordered(quorum: &Quorum) -> bool {
+fn is_ordered(quorum: &Quorum) -> bool {
     quorum.tag.is_some() || quorum.answers.iter().all(|(_, tag)| tag.is_none())
 }
 
@@ -224,7 +225,7 @@ fn ordered(quorum: &Quorum) -> bool {
 type Floor<'h> = Vec<(u16, Tag, &'h Operation)>;
 
 /// Operations that missed what was over before they began, though the quorums have to meet (E5).
-fn missed<'h>(
+fn find_missed_writes<'h>(
     operations: &[&'h Operation],
     removals: &[&Operation],
     promise: Promise,
@@ -268,7 +269,7 @@ fn missed<'h>(
             // A writer asks a read quorum for the newest version; how many that are is not told, but as many as have to.
             quorum.tag.is_some_and(|own| own <= *tag)
         };
-        if !behind || (quorum.tag.is_none() && !ordered(quorum)) {
+        if !behind || (quorum.tag.is_none() && !is_ordered(quorum)) {
             continue;
         }
         let common: Vec<u16> = quorum
@@ -286,7 +287,7 @@ fn missed<'h>(
         };
         let why = format!(
             "{} has {}, though version {tag} was over before it began: {met} (E5).",
-            words::sentence(&words::brief(operation)),
+            words::capitalize(&words::name_operation(operation)),
             quorum
                 .tag
                 .map_or("no version".to_owned(), |own| format!("version {own}")),

@@ -13,10 +13,10 @@ use crate::{levels, words};
 /// Whether every read returned the last write completed before it, or one that overlaps it (Lamport, 1986; with several
 /// writers Shao et al., 2011). O(n log n).
 pub fn regularity(history: &History) -> Finding {
-    let mut found = Found::new("regularity", history);
+    let mut found = Irregularities::new("regularity", history);
     for (key, operations) in by_key(history) {
-        match levels::irregular(&Cell::register(), &operations) {
-            Some(lies) => found.lies(key, &lies, |read| stale(read, &operations)),
+        match levels::irregular_reads(&Cell::register(), &operations) {
+            Some(lies) => found.lies(key, &lies, |read| find_staleness(read, &operations)),
             None => found.unknown = true,
         }
     }
@@ -31,7 +31,7 @@ pub fn regularity(history: &History) -> Finding {
 /// Whether every read returned something that was written, or is being written, and did not surely fail; how stale reads
 /// are is measured and not judged.
 pub fn validity(history: &History) -> Finding {
-    let mut found = Found::new("validity", history);
+    let mut found = Irregularities::new("validity", history);
     for (key, operations) in by_key(history) {
         let strange = |operation: &&Operation| operation.f != Function::Read && !writes(operation);
         if operations.iter().any(strange) {
@@ -53,7 +53,7 @@ pub fn validity(history: &History) -> Finding {
             .filter(|read| is_read(read) && !written(&read.completion.value, read.returned()))
             .copied()
             .collect();
-        found.lies(key, &lies, |read| stale(read, &operations));
+        found.lies(key, &lies, |read| find_staleness(read, &operations));
     }
     let measured = staleness(history).map_or(String::new(), |measured| format!(" {}", measured.sentence()));
     found.finish(
@@ -71,7 +71,7 @@ fn writes(operation: &Operation) -> bool {
 }
 
 /// The write that a read returned, if there is one, and the newest that was over when the read began.
-fn stale<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Operation>, String) {
+fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Operation>, String) {
     let value = &read.completion.value;
     let written = |write: &&&Operation| {
         let what = if write.f == Function::Delete {
@@ -91,7 +91,11 @@ fn stale<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Oper
     // A write that failed explains nothing where another one wrote the same, or where it was there from the beginning.
     let failed = operations.iter().filter(written).copied().next();
     let failed = failed.filter(|_| source.is_none() && *value != Value::Nil);
-    let said = format!("{} returned {}", words::brief(read), words::short(value));
+    let said = format!(
+        "{} returned {}",
+        words::name_operation(read),
+        words::short_value(value)
+    );
     let newer = operations
         .iter()
         .filter(|write| writes(write) && write.completion.outcome == Outcome::Ok)
@@ -109,7 +113,7 @@ fn stale<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Oper
                 core,
                 format!(
                     "{said}, though {} was over before it began: a stale read.",
-                    words::brief(newer)
+                    words::name_operation(newer)
                 ),
             )
         }
@@ -125,7 +129,7 @@ fn stale<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec<&'h Oper
 }
 
 /// What was found so far.
-struct Found {
+struct Irregularities {
     property: &'static str,
     reads: u64,
     operations: u64,
@@ -135,10 +139,10 @@ struct Found {
     witnesses: Vec<Witness>,
 }
 
-impl Found {
+impl Irregularities {
     fn new(property: &'static str, history: &History) -> Self {
         let reads = history.operations.iter().filter(|operation| is_read(operation));
-        Found {
+        Irregularities {
             property,
             reads: reads.count() as u64,
             operations: history.operations.len() as u64,
@@ -160,8 +164,11 @@ impl Found {
         };
         if self.witnesses.len() < WITNESSES {
             let (core, why) = explain(first);
-            let mut story: Vec<String> = core.iter().map(|operation| words::did(operation)).collect();
-            story.push(words::sentence(&why));
+            let mut story: Vec<String> = core
+                .iter()
+                .map(|operation| words::describe_operation(operation))
+                .collect();
+            story.push(words::capitalize(&why));
             self.witnesses.push(Witness {
                 key: key.cloned(),
                 operations: core.into_iter().cloned().collect(),
@@ -179,9 +186,9 @@ impl Found {
         match self.witnesses.first() {
             None if self.unknown => {
                 let why = "Not decided: an operation is not one of a register.";
-                self.finding(Verdict::Unknown, why.to_owned())
+                self.build_finding(Verdict::Unknown, why.to_owned())
             }
-            None => self.finding(Verdict::Valid, valid(reads)),
+            None => self.build_finding(Verdict::Valid, valid(reads)),
             Some(first) => {
                 let why = first.story.last().cloned().unwrap_or_default();
                 let more = match self.lies {
@@ -189,12 +196,12 @@ impl Found {
                     2 => " 1 other read is as wrong.".to_owned(),
                     lies => format!(" {} other reads are as wrong.", lies - 1),
                 };
-                self.finding(Verdict::Invalid, format!("Not {word}: {why}{more}"))
+                self.build_finding(Verdict::Invalid, format!("Not {word}: {why}{more}"))
             }
         }
     }
 
-    fn finding(self, verdict: Verdict, sentence: String) -> Finding {
+    fn build_finding(self, verdict: Verdict, sentence: String) -> Finding {
         Finding::new(self.property.to_owned(), verdict, sentence, "intervals of writes")
             .with_evidence(self.operations, self.witnesses)
     }

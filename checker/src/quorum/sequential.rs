@@ -6,7 +6,7 @@ use super::WITNESSES;
 use super::keys::{by_key, is_read};
 use crate::budget::Budget;
 use crate::history::{History, Key, Operation, Value};
-use crate::levels::{self, Held};
+use crate::levels::{self, KeyVerdict};
 use crate::linearizability::Options;
 use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
@@ -24,17 +24,18 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
     let mut broken = 0;
     let mut unknown = None;
     for (key, operations) in by_key(history) {
-        match levels::sequential(&cell, &operations, &options.budget) {
-            Held::Yes => {}
-            Held::Unknown(why) => unknown = unknown.or(Some(why)),
-            Held::No(why) => {
+        match levels::check_sequential(&cell, &operations, &options.budget) {
+            KeyVerdict::Yes => {}
+            KeyVerdict::Unknown(why) => unknown = unknown.or(Some(why)),
+            KeyVerdict::No(why) => {
                 broken += 1;
                 if witnesses.len() < WITNESSES {
-                    let fails = |some: &[&Operation]| match levels::sequential(&cell, some, &options.budget) {
-                        Held::No(why) => Some(why),
-                        _ => None,
-                    };
-                    witnesses.push(witness(key, operations, why, &fails, &options.budget));
+                    let fails =
+                        |some: &[&Operation]| match levels::check_sequential(&cell, some, &options.budget) {
+                            KeyVerdict::No(why) => Some(why),
+                            _ => None,
+                        };
+                    witnesses.push(build_witness(key, operations, why, &fails, &options.budget));
                 }
             }
         }
@@ -67,7 +68,7 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
 }
 
 /// As few operations as still prove it. What is proven remains so when the time is up: then these are more.
-fn witness(
+fn build_witness(
     key: Option<&Key>,
     mut core: Vec<&Operation>,
     mut why: String,
@@ -84,7 +85,7 @@ fn witness(
                 break;
             }
             let end = (start + size).min(core.len());
-            let fewer = sourced([&core[..start], &core[end..]].concat());
+            let fewer = without_unsourced_reads([&core[..start], &core[end..]].concat());
             effort += core.len();
             match fails(&fewer) {
                 Some(reason) => (core, why) = (fewer, reason),
@@ -98,7 +99,10 @@ fn witness(
     }
     let reads = core.iter().copied().filter(|operation| is_read(operation));
     let culprit = reads.max_by_key(|read| read.returned());
-    let mut story: Vec<String> = core.iter().map(|operation| words::did(operation)).collect();
+    let mut story: Vec<String> = core
+        .iter()
+        .map(|operation| words::describe_operation(operation))
+        .collect();
     if effort >= EFFORT {
         story.push("To look for a smaller witness would have cost too much.".to_owned());
     }
@@ -109,7 +113,7 @@ fn witness(
             (culprit, format!("{name}{why}."))
         }
     };
-    story.push(words::sentence(&said));
+    story.push(words::capitalize(&said));
     Witness {
         key: key.cloned(),
         culprit: culprit.map(|read| read.id),
@@ -131,22 +135,22 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
     let before = own.pop().filter(|_| core.iter().all(alone))?;
     let returned = &last.completion.value;
     // What it knew already came back: it was the read in between that saw something older.
-    if let Some(first) = own.iter().rev().find(|one| known(one) == returned)
+    if let Some(first) = own.iter().rev().find(|one| known_value(one) == returned)
         && is_read(before)
-        && known(before) != returned
+        && known_value(before) != returned
     {
         let why = format!(
             "{} returned {}, though the same process had {} {} before, and saw {} again afterwards.",
-            words::brief(before),
-            words::short(known(before)),
-            had(first),
-            words::short(returned),
-            words::short(returned),
+            words::name_operation(before),
+            words::short_value(known_value(before)),
+            describe_knowledge(first),
+            words::short_value(returned),
+            words::short_value(returned),
         );
         return Some((before, why));
     }
     let writer = |value: &Value| core.iter().find(|one| !is_read(one) && one.argument == *value);
-    let order = match (writer(returned), writer(known(before))) {
+    let order = match (writer(returned), writer(known_value(before))) {
         (Some(older), Some(newer)) if older.process == newer.process && older.process != last.process => {
             format!(", which process {} wrote after it", newer.process)
         }
@@ -154,16 +158,16 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
     };
     let why = format!(
         "{} returned {}, though the same process had {} {} before{order}.",
-        words::brief(last),
-        words::short(returned),
-        had(before),
-        words::short(known(before)),
+        words::name_operation(last),
+        words::short_value(returned),
+        describe_knowledge(before),
+        words::short_value(known_value(before)),
     );
     Some((last, why))
 }
 
 /// The value that who asked for it knows from an operation.
-fn known(operation: &Operation) -> &Value {
+fn known_value(operation: &Operation) -> &Value {
     if is_read(operation) {
         &operation.completion.value
     } else {
@@ -172,12 +176,12 @@ fn known(operation: &Operation) -> &Value {
 }
 
 /// How it came to know it.
-fn had(operation: &Operation) -> &'static str {
+fn describe_knowledge(operation: &Operation) -> &'static str {
     if is_read(operation) { "seen" } else { "written" }
 }
 
 /// Without the reads of what none of these wrote: they would be a violation that the history need not have.
-fn sourced(operations: Vec<&Operation>) -> Vec<&Operation> {
+fn without_unsourced_reads(operations: Vec<&Operation>) -> Vec<&Operation> {
     let written: FxHashSet<&Value> = operations
         .iter()
         .filter(|operation| !is_read(operation))

@@ -82,7 +82,7 @@ impl Staleness {
     /// The share that random quorums of this size predict.
     pub fn predicted(&self, k: usize) -> f64 {
         let (n, w, r) = self.quorums;
-        missed(n, w, r).powi(i32::try_from(k).unwrap_or(i32::MAX))
+        miss_probability(n, w, r).powi(i32::try_from(k).unwrap_or(i32::MAX))
     }
 
     /// Whether more reads were behind than random quorums predict, by more than five standard deviations.
@@ -106,7 +106,7 @@ impl Staleness {
             sentence += &format!(", at most by {worst} {writes}");
         }
         if let Some(longest) = self.since_ns.last() {
-            sentence += &format!(" and {}", words::span(*longest));
+            sentence += &format!(" and {}", words::duration(*longest));
         }
         sentence
             + &format!(
@@ -117,7 +117,7 @@ impl Staleness {
 }
 
 /// With which chance a random read quorum misses a random write quorum.
-pub(super) fn missed(n: u16, w: u16, r: u16) -> f64 {
+pub(super) fn miss_probability(n: u16, w: u16, r: u16) -> f64 {
     let mut chance = 1.0;
     for drawn in 0..r {
         let (others, left) = (n.saturating_sub(w).saturating_sub(drawn), n - drawn);
@@ -217,7 +217,7 @@ impl Staleness {
 
 #[cfg(test)]
 mod tests {
-    use super::missed;
+    use super::miss_probability;
 
     #[test]
     fn the_chance_to_miss_a_write_is_that_of_random_quorums() {
@@ -230,7 +230,7 @@ mod tests {
             (5, 2, 2, 30.0),
             (5, 3, 3, 0.0),
         ] {
-            let chance = 100.0 * missed(n, w, r);
+            let chance = 100.0 * miss_probability(n, w, r);
             assert!((chance - percent).abs() < 0.05, "({n},{w},{r}): {chance} %");
         }
     }

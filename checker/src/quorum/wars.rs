@@ -91,7 +91,7 @@ mod tests {
                     all += 1;
                 }
             }
-            let predicted = super::super::staleness::missed(n as u16, w as u16, r as u16);
+            let predicted = super::super::staleness::miss_probability(n as u16, w as u16, r as u16);
             let share = missed as f64 / f64::from(all);
             assert!(
                 (share - predicted).abs() < 1e-9,

@@ -68,7 +68,7 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
                     sentence: format!(
                         "{by} was told that {said}, which in no order that agrees with real time was so in its window, \
                          {}.",
-                        words::window(culprit)
+                        words::describe_window(culprit)
                     ),
                 }));
             }

@@ -36,7 +36,7 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
                 return Some(Decision::Illegal(Refutation {
                     core: vec![operation.id],
                     what: format!("{element} is shown twice"),
-                    sentence: format!("{} shows {element} twice.", words::brief(operation)),
+                    sentence: format!("{} shows {element} twice.", words::name_operation(operation)),
                 }));
             }
             Some(_) => return None,
@@ -61,7 +61,13 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
     let mut shown: BTreeSet<&Value> = BTreeSet::new();
     for (elements, read) in reads {
         if let Some(missing) = before.0.difference(elements).next() {
-            return Some(apart(before.1.unwrap_or(read), read, missing, elements, before.0));
+            return Some(find_apart(
+                before.1.unwrap_or(read),
+                read,
+                missing,
+                elements,
+                before.0,
+            ));
         }
         let new: Vec<&Value> = elements.difference(before.0).collect();
         for &element in &new {
@@ -74,7 +80,7 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                     what: format!("{element} was shown although nobody had added it"),
                     sentence: format!(
                         "{} shows {element}, which no operation that can have succeeded had asked to add by then.",
-                        words::brief(read)
+                        words::name_operation(read)
                     ),
                 });
             };
@@ -92,15 +98,15 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                     sentence: if lacks.id == late.id {
                         format!(
                             "{} had completed before {} was invoked, which does not show {element}.",
-                            words::brief(add),
-                            words::brief(late)
+                            words::name_operation(add),
+                            words::name_operation(late)
                         )
                     } else {
                         format!(
                             "{} had completed before {} was invoked, yet {} shows the one and not the other.",
-                            words::brief(add),
-                            words::brief(late),
-                            words::brief(lacks)
+                            words::name_operation(add),
+                            words::name_operation(late),
+                            words::name_operation(lacks)
                         )
                     },
                 });
@@ -113,11 +119,11 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
         if let Some(late) = too_late(read, latest) {
             return Some(Refutation {
                 core: vec![read.id, late.id],
-                what: format!("{} was too early", words::brief(read)),
+                what: format!("{} was too early", words::name_operation(read)),
                 sentence: format!(
                     "{} had completed before {} was invoked, yet it must come after that.",
-                    words::brief(read),
-                    words::brief(late)
+                    words::name_operation(read),
+                    words::name_operation(late)
                 ),
             });
         }
@@ -135,9 +141,9 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                 what: format!("{element} is missing"),
                 sentence: format!(
                     "{} had completed before {} was invoked, yet {} does not show {element}.",
-                    words::brief(add),
-                    words::brief(late),
-                    words::brief(last)
+                    words::name_operation(add),
+                    words::name_operation(late),
+                    words::name_operation(last)
                 ),
             });
         }
@@ -158,7 +164,7 @@ fn later<'h>(latest: Option<&'h Operation>, operation: &'h Operation) -> Option<
 }
 
 /// Two reads of which each shows what the other lacks.
-fn apart(
+fn find_apart(
     one: &Operation,
     other: &Operation,
     missing: &Value,
@@ -175,8 +181,8 @@ fn apart(
         what: format!("two reads disagree on {missing} and {extra}"),
         sentence: format!(
             "{} shows {missing} but not {extra}, and {} shows {extra} but not {missing}: neither can be the first.",
-            words::brief(one),
-            words::brief(other)
+            words::name_operation(one),
+            words::name_operation(other)
         ),
     }
 }

@@ -60,7 +60,7 @@ fn judge(history: &History, every_read: bool) -> Finding {
         let until = set.strange.unwrap_or(u64::MAX);
         set.reads.retain(|read| read.returned() <= until);
     }
-    let mut found = Found::default();
+    let mut found = SetAnomalies::default();
     for (key, set) in &keys {
         set.judge(*key, every_read, &mut found);
     }
@@ -80,7 +80,7 @@ fn judge(history: &History, every_read: bool) -> Finding {
             "Every one of {} reads shows what it must and nothing else; no acknowledged element is lost.",
             found.reads
         ),
-        Verdict::Unknown => words::undecided(&found.unknown),
+        Verdict::Unknown => words::describe_undecided(&found.unknown),
         Verdict::Invalid => found.sentence(),
     };
     found.witnesses.truncate(WITNESSES);
@@ -89,7 +89,7 @@ fn judge(history: &History, every_read: bool) -> Finding {
 }
 
 #[derive(Default)]
-struct Found {
+struct SetAnomalies {
     violations: u64,
     lost: u64,
     doubled: u64,
@@ -99,7 +99,7 @@ struct Found {
     witnesses: Vec<Witness>,
 }
 
-impl Found {
+impl SetAnomalies {
     fn sentence(&self) -> String {
         let mut parts = Vec::new();
         for (count, what) in [
@@ -133,7 +133,7 @@ struct Element<'h> {
 }
 
 impl<'h> Set<'h> {
-    fn judge(&self, key: Option<&Key>, every_read: bool, found: &mut Found) {
+    fn judge(&self, key: Option<&Key>, every_read: bool, found: &mut SetAnomalies) {
         let (elements, order) = self.elements();
         let settled = self
             .adds
@@ -149,7 +149,7 @@ impl<'h> Set<'h> {
             .iter()
             .filter(|read| read.completion.outcome == Outcome::Ok)
         {
-            let Some(shown) = shown(read) else {
+            let Some(shown) = shown_elements(read) else {
                 let value = &read.completion.value;
                 found
                     .unknown
@@ -172,7 +172,7 @@ impl<'h> Set<'h> {
                     }
                 } else if *count == possible.max(1) + 1 && reported.insert(element, ()).is_none() {
                     found.doubled += 1;
-                    found.report(key, doubled(element, adds, read, possible));
+                    found.report(key, duplicate_witness(element, adds, read, possible));
                 }
             }
             if !is_final && !every_read {
@@ -228,7 +228,7 @@ impl<'h> Set<'h> {
             .iter()
             .filter(|read| read.completion.outcome == Outcome::Ok)
         {
-            for element in shown(read).unwrap_or_default() {
+            for element in shown_elements(read).unwrap_or_default() {
                 note(element, None, Some(read));
             }
         }
@@ -236,7 +236,7 @@ impl<'h> Set<'h> {
     }
 }
 
-impl Found {
+impl SetAnomalies {
     fn report(&mut self, key: Option<&Key>, (operations, story): (Vec<&Operation>, Vec<String>)) {
         self.violations += 1;
         let culprit = operations
@@ -257,7 +257,7 @@ impl Found {
 }
 
 /// What a read shows; an absent set is empty.
-fn shown(read: &Operation) -> Option<&[Value]> {
+fn shown_elements(read: &Operation) -> Option<&[Value]> {
     match &read.completion.value {
         Value::List(elements) => Some(elements),
         Value::Nil => Some(&[]),
@@ -273,14 +273,14 @@ fn may_show(add: &Operation, read: &Operation) -> bool {
 type Explained<'h> = (Vec<&'h Operation>, Vec<String>);
 
 fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> Explained<'h> {
-    let mut story = vec![words::did(read)];
+    let mut story = vec![words::describe_operation(read)];
     if let Some(failed) = adds.iter().find(|add| add.completion.outcome == Outcome::Fail) {
-        story.insert(0, words::did(failed));
+        story.insert(0, words::describe_operation(failed));
         story.push(format!(
             "The set shows {element}, which was only ever added by an operation that failed: a dirty read."
         ));
     } else if let Some(later) = adds.first() {
-        story.push(words::did(later));
+        story.push(words::describe_operation(later));
         story.push(format!(
             "The set showed {element} before anyone had asked to add it."
         ));
@@ -292,14 +292,18 @@ fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> 
     (vec![read], story)
 }
 
-fn doubled<'h>(
+fn duplicate_witness<'h>(
     element: &Value,
     adds: &[&'h Operation],
     read: &'h Operation,
     possible: usize,
 ) -> Explained<'h> {
-    let mut story: Vec<String> = adds.iter().take(1).map(|add| words::did(add)).collect();
-    story.push(words::did(read));
+    let mut story: Vec<String> = adds
+        .iter()
+        .take(1)
+        .map(|add| words::describe_operation(add))
+        .collect();
+    story.push(words::describe_operation(read));
     story.push(if possible <= 1 {
         format!("The set shows {element} more than once, although it was added only once: a double apply.")
     } else {
@@ -311,7 +315,7 @@ fn doubled<'h>(
 }
 
 fn lost<'h>(element: &Value, proof: &'h Operation, read: &'h Operation, is_final: bool) -> Explained<'h> {
-    let mut story = vec![words::did(proof), words::did(read)];
+    let mut story = vec![words::describe_operation(proof), words::describe_operation(read)];
     let then = if is_final {
         "is missing from the final read: it is lost"
     } else {

@@ -6,15 +6,15 @@ use crate::history::{Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-use super::cycles::{Family, families};
+use super::cycles::{Family, find_families};
 use super::evidence::{Evidence, of_cycle};
 use super::graph::{Graph, Order};
 use super::levels::{Anomaly, Isolation, Level};
-use super::reads::{Oddities, Oddity, disordered, oddities};
+use super::oddities::of_oddity;
+use super::reads::{Oddities, Oddity, find_disordered, find_oddities};
 use super::record::{NONE, Object, Transactions};
 use super::registers::{Facts, Registers};
-use super::serial::{Gate, arrange, schedule, sessions, verify, verify_snapshots};
-use super::told::of_oddity;
+use super::serial::{Gate, arrange, find_schedule, session_edges, verify, verify_snapshots};
 use super::versions::{Edges, ListOrders, Writers};
 
 /// An anomaly that was found, and how often.
@@ -81,7 +81,7 @@ fn analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
     let writers = Writers::of(transactions);
     let mut analysis = Analysis {
         transactions,
-        fault: fault(transactions, &writers),
+        fault: find_defect(transactions, &writers),
         writers,
         oddities: Vec::new(),
         families: Vec::new(),
@@ -100,7 +100,7 @@ fn analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
 }
 
 /// What makes a history useless.
-fn fault(transactions: &Transactions, writers: &Writers) -> Option<String> {
+fn find_defect(transactions: &Transactions, writers: &Writers) -> Option<String> {
     if transactions.is_mixed() {
         return Some("some transactions append to lists, others write registers".to_owned());
     }
@@ -117,7 +117,7 @@ impl Analysis<'_> {
         let transactions = self.transactions;
         let committed = &self.writers.committed;
         let mut orders = ListOrders::of(transactions, &self.writers);
-        let mut edges = orders.edges(transactions, &self.writers);
+        let mut edges = orders.build_edges(transactions, &self.writers);
         let graph = Graph::new(edges.nodes, &edges.edges);
         let placed = arrange(transactions, committed, &graph, Order::Realtime, &mut ());
         if verify(transactions, &placed, Order::Realtime) {
@@ -127,14 +127,14 @@ impl Analysis<'_> {
         }
         drop(graph);
         self.look_at_reads();
-        let disordered = disordered(transactions, &self.writers, &orders);
+        let disordered = find_disordered(transactions, &self.writers, &orders);
         if disordered.count > 0 {
             self.oddities.push((Anomaly::CyclicVersions, ANY, disordered));
         }
         edges
             .edges
-            .extend(sessions(transactions, &self.writers.committed));
-        let found = families(
+            .extend(session_edges(transactions, &self.writers.committed));
+        let found = find_families(
             transactions,
             &placed,
             &self.writers.committed,
@@ -153,7 +153,7 @@ impl Analysis<'_> {
         // were never read, what is known of their order is all that counts for these, but for a view.
         self.places = std::mem::take(&mut orders.place);
         let sure = orders.unread.iter().all(|&unread| unread < 2);
-        self.conclude(|level| match level.isolation {
+        self.add_implied_levels(|level| match level.isolation {
             Isolation::ConsistentView => sure,
             isolation => isolation <= Isolation::RepeatableRead,
         });
@@ -169,7 +169,7 @@ impl Analysis<'_> {
         };
         // Where the store tells the order of its changes, that shows at once whether it kept its promise; it accuses nobody.
         let versions = given.is_none_or(|given| given.versions);
-        let (edges, _) = registers.edges(Facts { versions, ..strict });
+        let (edges, _) = registers.build_edges(Facts { versions, ..strict });
         let graph = Graph::new(edges.nodes, &edges.edges);
         let placed = arrange(
             transactions,
@@ -218,9 +218,11 @@ impl Analysis<'_> {
         };
         let mut known_keys = BTreeSet::new();
         for (from, facts) in passes {
-            let (mut edges, mut cyclic) = registers.edges(facts);
+            let (mut edges, mut cyclic) = registers.build_edges(facts);
             cyclic.retain(|(key, _)| known_keys.insert(*key));
-            edges.edges.extend(sessions(transactions, &writers.committed));
+            edges
+                .edges
+                .extend(session_edges(transactions, &writers.committed));
             if !cyclic.is_empty() {
                 let count = cyclic.len();
                 let first = cyclic.into_iter().take(WITNESSES).map(|(key, circle)| {
@@ -237,7 +239,7 @@ impl Analysis<'_> {
                 let found = Oddities { count, first };
                 self.oddities.push((Anomaly::CyclicVersions, from, found));
             }
-            let found = families(transactions, &[], &writers.committed, edges.nodes, &edges.edges);
+            let found = find_families(transactions, &[], &writers.committed, edges.nodes, &edges.edges);
             // What a weaker level shows already needs no more to be told.
             let known = |family: &Family, known: &(Level, Family)| {
                 known.1.shape <= family.shape
@@ -254,11 +256,11 @@ impl Analysis<'_> {
             }
         }
         // Below snapshots any order of the versions will do that the flow of information allows.
-        self.conclude(|level| level.isolation <= Isolation::ReadCommitted);
+        self.add_implied_levels(|level| level.isolation <= Isolation::ReadCommitted);
     }
 
     fn look_at_reads(&mut self) {
-        let found = oddities(self.transactions, &self.writers).0;
+        let found = find_oddities(self.transactions, &self.writers).0;
         self.oddities
             .extend(found.into_iter().map(|(anomaly, found)| (anomaly, ANY, found)));
     }
@@ -269,7 +271,7 @@ impl Analysis<'_> {
             isolation: Isolation::Serializable,
             order,
         };
-        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes(level) {
+        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes_level(level) {
             let graph = Graph::new(edges.nodes, &edges.edges);
             let serial = arrange(self.transactions, &self.writers.committed, &graph, order, gate);
             if verify(self.transactions, &serial, order) {
@@ -285,8 +287,8 @@ impl Analysis<'_> {
             isolation: Isolation::SnapshotIsolation,
             order,
         };
-        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes(level) {
-            let schedule = schedule(
+        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes_level(level) {
+            let schedule = find_schedule(
                 self.transactions,
                 &self.writers.committed,
                 edges.nodes,
@@ -300,30 +302,32 @@ impl Analysis<'_> {
     }
 
     /// Adds the levels that hold because a stronger one does, or because nothing refutes them where that is enough.
-    fn conclude(&mut self, enough: impl Fn(Level) -> bool) {
+    fn add_implied_levels(&mut self, enough: impl Fn(Level) -> bool) {
         for level in Level::all() {
-            if enough(level) && !self.refutes(level) || self.holds.iter().any(|held| held.implies(level)) {
+            if enough(level) && !self.refutes_level(level)
+                || self.holds.iter().any(|held| held.implies(level))
+            {
                 self.holds.insert(level);
             }
         }
     }
 
     /// Whether something that was found forbids the level.
-    fn refutes(&self, level: Level) -> bool {
+    fn refutes_level(&self, level: Level) -> bool {
         self.oddities
             .iter()
             .any(|(anomaly, from, _)| level.forbids(*anomaly, Order::Free) && level.implies(*from))
             || self
                 .families
                 .iter()
-                .any(|(from, family)| forbids(level, *from, family))
+                .any(|(from, family)| cycles_forbid(level, *from, family))
     }
 
     /// Whether the history has a level.
     pub fn verdict(&self, level: Level) -> Verdict {
         match () {
             () if self.fault.is_some() => Verdict::Unknown,
-            () if self.refutes(level) => Verdict::Invalid,
+            () if self.refutes_level(level) => Verdict::Invalid,
             () if self.holds.contains(&level) => Verdict::Valid,
             () => Verdict::Unknown,
         }
@@ -368,7 +372,7 @@ impl Analysis<'_> {
     }
 
     /// Where a value stands in its list; [`NONE`] if it was never read.
-    pub(super) fn place(&self, key: u32, value: u32) -> u32 {
+    pub(super) fn position_in_list(&self, key: u32, value: u32) -> u32 {
         self.places
             .get(self.writers.at(key, value))
             .copied()
@@ -388,7 +392,7 @@ impl Analysis<'_> {
         let families = self
             .families
             .iter()
-            .filter(|(from, family)| forbids(level, *from, family));
+            .filter(|(from, family)| cycles_forbid(level, *from, family));
         evidence.extend(
             families
                 .flat_map(|(_, family)| &family.cycles)
@@ -473,7 +477,7 @@ impl Analysis<'_> {
     pub fn serial_order(&self) -> Option<impl Iterator<Item = String>> {
         let (_, serial) = self.serial.as_ref()?;
         Some(serial.iter().map(|&number| {
-            let operation = self.transactions.operation(number);
+            let operation = self.transactions.to_operation(number);
             let did = if operation.completion.outcome == Outcome::Ok {
                 &operation.completion.value
             } else {
@@ -482,8 +486,8 @@ impl Analysis<'_> {
             format!(
                 "process {} ({}): {}",
                 operation.process,
-                words::window(&operation),
-                words::short(did)
+                words::describe_window(&operation),
+                words::short_value(did)
             )
         }))
     }
@@ -492,7 +496,7 @@ impl Analysis<'_> {
         let mut operations: Vec<Operation> = evidence
             .members
             .iter()
-            .map(|member| self.transactions.operation(member.number))
+            .map(|member| self.transactions.to_operation(member.number))
             .collect();
         operations.sort_by_key(|operation| operation.id);
         let mut story = vec![format!("{}:", evidence.title())];
@@ -500,11 +504,11 @@ impl Analysis<'_> {
             .members
             .iter()
             .map(|member| format!("{} ({}) {}.", member.label, member.run, member.steps.join("; ")));
-        story.extend(abridged(members.collect(), "transactions"));
+        story.extend(abridge_lines(members.collect(), "transactions"));
         let legs = evidence.legs.iter().filter(|_| !evidence.is_whole);
-        let legs = legs.map(|leg| format!("{}.", words::sentence(&leg.reason)));
-        story.extend(abridged(legs.collect(), "reasons"));
-        story.push(format!("{}.", words::sentence(&evidence.conclusion)));
+        let legs = legs.map(|leg| format!("{}.", words::capitalize(&leg.reason)));
+        story.extend(abridge_lines(legs.collect(), "reasons"));
+        story.push(format!("{}.", words::capitalize(&evidence.conclusion)));
         Witness {
             key: None,
             operations,
@@ -516,12 +520,12 @@ impl Analysis<'_> {
 }
 
 /// Whether cycles refute a level whose transactions have at least the edges that follow from another.
-fn forbids(level: Level, from: Level, family: &Family) -> bool {
+fn cycles_forbid(level: Level, from: Level, family: &Family) -> bool {
     level.implies(from) && level.forbids_cycle(family.shape, family.order)
 }
 
 /// The first and the last of many lines.
-fn abridged(mut lines: Vec<String>, what: &str) -> Vec<String> {
+fn abridge_lines(mut lines: Vec<String>, what: &str) -> Vec<String> {
     const FIRST: usize = 6;
     const LAST: usize = 2;
     if let Some(more) = lines.len().checked_sub(FIRST + LAST).filter(|more| *more > 1) {

@@ -16,13 +16,13 @@ pub struct Bank {
 
 /// What all accounts hold together, once a read has told.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct KnownTotal {
     accounts: usize,
     total: i64,
 }
 
 /// What a read of all accounts shows.
-enum Shown {
+enum BalanceRead {
     Right,
     Wrong(String),
     /// It cannot be compared with the reads before.
@@ -30,26 +30,26 @@ enum Shown {
 }
 
 impl Bank {
-    fn look(self, known: &mut Option<Known>, balances: &[(&Value, i64)]) -> Shown {
+    fn look(self, known: &mut Option<KnownTotal>, balances: &[(&Value, i64)]) -> BalanceRead {
         let sum = balances
             .iter()
             .try_fold(0i64, |sum, (_, balance)| sum.checked_add(*balance));
         let Some(sum) = sum else {
-            return Shown::Other("The sum of the accounts does not fit in 64 bits.".to_owned());
+            return BalanceRead::Other("The sum of the accounts does not fit in 64 bits.".to_owned());
         };
         let accounts = balances.len();
-        let expected = known.get_or_insert(Known {
+        let expected = known.get_or_insert(KnownTotal {
             accounts,
             total: self.total.unwrap_or(sum),
         });
         if expected.accounts != accounts {
-            return Shown::Other(format!(
+            return BalanceRead::Other(format!(
                 "Reads saw {} accounts, and {accounts} of them.",
                 expected.accounts
             ));
         }
         if sum != expected.total {
-            return Shown::Wrong(format!(
+            return BalanceRead::Wrong(format!(
                 "Together the accounts hold {}, but this read saw {sum}.",
                 expected.total
             ));
@@ -58,10 +58,10 @@ impl Bank {
             .iter()
             .filter(|(_, balance)| *balance < 0 && !self.overdrafts);
         match overdrawn.next() {
-            None => Shown::Right,
-            Some((account, balance)) => Shown::Wrong(format!(
+            None => BalanceRead::Right,
+            Some((account, balance)) => BalanceRead::Wrong(format!(
                 "Account {} holds {balance}, which is less than nothing.",
-                words::short(account)
+                words::short_value(account)
             )),
         }
     }
@@ -82,16 +82,16 @@ impl Bank {
         for operation in &history.operations {
             let completion = &operation.completion;
             let Some(balances) =
-                balances(&operation.f, &completion.value).filter(|_| completion.outcome == Outcome::Ok)
+                read_balances(&operation.f, &completion.value).filter(|_| completion.outcome == Outcome::Ok)
             else {
                 continue;
             };
             reads += 1;
             let earlier = *first.get_or_insert(operation);
             let problem = match self.look(&mut known, &balances) {
-                Shown::Right => continue,
-                Shown::Wrong(problem) => problem,
-                Shown::Other(problem) => {
+                BalanceRead::Right => continue,
+                BalanceRead::Wrong(problem) => problem,
+                BalanceRead::Other(problem) => {
                     other.get_or_insert(problem);
                     continue;
                 }
@@ -101,7 +101,11 @@ impl Bank {
                 // Where the total is known, nothing but the read itself is needed.
                 let mut operations = vec![earlier.clone(), operation.clone()];
                 operations.drain(..usize::from(self.total.is_some() || earlier.id == operation.id));
-                let story = operations.iter().map(words::did).chain([problem]).collect();
+                let story = operations
+                    .iter()
+                    .map(words::describe_operation)
+                    .chain([problem])
+                    .collect();
                 finding.witnesses.push(Witness {
                     key: None,
                     operations,
@@ -111,7 +115,7 @@ impl Bank {
                 });
             }
         }
-        if let Some(Known { accounts, total }) = known {
+        if let Some(KnownTotal { accounts, total }) = known {
             (finding.verdict, finding.sentence) = match (wrong, other) {
                 (0, None) => (
                     Verdict::Valid,
@@ -129,7 +133,7 @@ impl Bank {
 
     /// Watches a history while it grows, for the first read that is wrong.
     pub fn watch(self) -> impl Watch {
-        Watching {
+        BankWatch {
             bank: self,
             known: None,
             proven: None,
@@ -138,18 +142,18 @@ impl Bank {
 }
 
 #[derive(Debug)]
-struct Watching {
+struct BankWatch {
     bank: Bank,
-    known: Option<Known>,
+    known: Option<KnownTotal>,
     proven: Option<Proven>,
 }
 
-impl Watch for Watching {
+impl Watch for BankWatch {
     fn feed(&mut self, event: &Event) -> Option<&Proven> {
         if self.proven.is_none()
             && event.kind == EventKind::Ok
-            && let Some(balances) = balances(&event.f, &event.value)
-            && let Shown::Wrong(_) = self.bank.look(&mut self.known, &balances)
+            && let Some(balances) = read_balances(&event.f, &event.value)
+            && let BalanceRead::Wrong(_) = self.bank.look(&mut self.known, &balances)
         {
             let at = Moment {
                 index: event.index,
@@ -162,7 +166,7 @@ impl Watch for Watching {
 }
 
 /// What a read saw of the accounts.
-fn balances<'a>(f: &Function, value: &'a Value) -> Option<Vec<(&'a Value, i64)>> {
+fn read_balances<'a>(f: &Function, value: &'a Value) -> Option<Vec<(&'a Value, i64)>> {
     let Value::List(parts) = value else {
         return None;
     };

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use crate::history::Outcome;
 
-use super::graph::{Edge, Graph, Kind, Order, Shape, cycles, is_base};
+use super::graph::{Edge, Graph, Kind, Order, Shape, cyclic_components, is_base};
 use super::record::{NONE, Transactions};
 
 /// A cycle: each transaction with why it has to come before the next.
@@ -107,16 +107,16 @@ impl Knots {
             .zip(&mut left)
             .for_each(|(committed, left)| *left = *committed);
         placed.iter().for_each(|&one| left[one as usize] = false);
-        let (numbers, kept) = renumber(&left);
+        let (numbers, kept) = renumber_nodes(&left);
         let own: Vec<u32> = kept
             .iter()
             .copied()
             .filter(|&node| (node as usize) < count)
             .collect();
-        let mut edges = renumbered(edges.iter().copied(), &numbers);
+        let mut edges = renumber_edges(edges.iter().copied(), &numbers);
         let nodes = with_barriers(transactions, &own, &mut edges, kept.len() as u32) as usize;
-        let component = cycles(nodes, &edges, Shape::Any, Order::Realtime);
-        let (numbers, kept) = renumber(&component.iter().map(Option::is_some).collect::<Vec<_>>());
+        let component = cyclic_components(nodes, &edges, Shape::Any, Order::Realtime);
+        let (numbers, kept) = renumber_nodes(&component.iter().map(Option::is_some).collect::<Vec<_>>());
         let together = |edge: &Edge| component[edge.from as usize] == component[edge.to as usize];
         Knots {
             transactions: kept
@@ -124,7 +124,7 @@ impl Knots {
                 .filter_map(|&node| own.get(node as usize).copied())
                 .collect(),
             nodes: kept.len(),
-            edges: renumbered(edges.into_iter().filter(together), &numbers),
+            edges: renumber_edges(edges.into_iter().filter(together), &numbers),
             knots: component
                 .iter()
                 .flatten()
@@ -136,7 +136,7 @@ impl Knots {
 }
 
 /// New numbers for those that are kept, and the old ones of these.
-fn renumber(kept: &[bool]) -> (Vec<u32>, Vec<u32>) {
+fn renumber_nodes(kept: &[bool]) -> (Vec<u32>, Vec<u32>) {
     let mut old = Vec::new();
     let numbers = kept.iter().enumerate().map(|(node, &kept)| {
         if !kept {
@@ -148,7 +148,7 @@ fn renumber(kept: &[bool]) -> (Vec<u32>, Vec<u32>) {
     (numbers.collect(), old)
 }
 
-fn renumbered(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edge> {
+fn renumber_edges(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edge> {
     edges
         .map(|edge| Edge {
             from: numbers[edge.from as usize],
@@ -162,7 +162,7 @@ fn renumbered(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edge> {
 /// All kinds of cycles that exist. In each knot only those are told that no other one there implies.
 ///
 /// `placed` are transactions that a serial order in real time begins with: these lie on no cycle.
-pub(super) fn families(
+pub(super) fn find_families(
     transactions: &Transactions,
     placed: &[u32],
     committed: &[bool],
@@ -192,14 +192,14 @@ pub(super) fn families(
                 }
                 _ => knots.edges.iter().copied().filter(open).collect(),
             };
-            let component = cycles(knots.nodes, &edges, shape, order);
+            let component = cyclic_components(knots.nodes, &edges, shape, order);
             let search = Search {
                 graph: &graph,
                 transactions: knots.transactions.len() as u32,
                 shape,
                 order,
             };
-            let starts = search.starts(&edges, &component);
+            let starts = search.start_edges(&edges, &component);
             let mut by_knot: Vec<Vec<Edge>> = vec![Vec::new(); knots.knots];
             for edge in starts {
                 by_knot[knots.knot[edge.from as usize] as usize].push(edge);
@@ -211,13 +211,15 @@ pub(super) fn families(
                 let mut inside: Vec<Vec<Edge>> = vec![Vec::new(); knots.knots];
                 for &edge in &edges {
                     let knot = knots.knot[edge.from as usize] as usize;
-                    if !by_knot[knot].is_empty() && is_base(edge.kind, shape, order) && meet(&component, edge)
+                    if !by_knot[knot].is_empty()
+                        && is_base(edge.kind, shape, order)
+                        && share_component(&component, edge)
                     {
                         inside[knot].push(edge);
                     }
                 }
                 found.retain(|&knot| {
-                    by_knot[knot] = returning(&inside[knot], &by_knot[knot]);
+                    by_knot[knot] = returning_edges(&inside[knot], &by_knot[knot]);
                     !by_knot[knot].is_empty()
                 });
             }
@@ -235,7 +237,7 @@ pub(super) fn families(
             let mut cycles: Vec<Cycle> = found
                 .iter()
                 .take(LOOKED_AT)
-                .filter_map(|&knot| search.shortest(&by_knot[knot]))
+                .filter_map(|&knot| search.shortest_cycle(&by_knot[knot]))
                 .map(|legs| Cycle {
                     shape,
                     order,
@@ -254,7 +256,7 @@ pub(super) fn families(
 }
 
 /// Whether both ends of an edge have a half in the same component.
-fn meet(component: &[Option<u32>], edge: Edge) -> bool {
+fn share_component(component: &[Option<u32>], edge: Edge) -> bool {
     let halves = |node: u32| [component[2 * node as usize], component[2 * node as usize + 1]];
     let to = halves(edge.to);
     halves(edge.from)
@@ -266,7 +268,7 @@ fn meet(component: &[Option<u32>], edge: Edge) -> bool {
 ///
 /// The edges that may be used have no cycle of their own. So one pass in topological order tells for 64 ends at a time whom
 /// they reach.
-fn returning(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
+fn returning_edges(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
     let mut nodes: rustc_hash::FxHashMap<u32, u32> = rustc_hash::FxHashMap::default();
     for node in anti.iter().chain(edges).flat_map(|edge| [edge.to, edge.from]) {
         let next = nodes.len() as u32;
@@ -333,7 +335,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Edges that every cycle of this kind has one of, where they lie on a cycle.
-    fn starts(&self, edges: &[Edge], component: &[Option<u32>]) -> Vec<Edge> {
+    fn start_edges(&self, edges: &[Edge], component: &[Option<u32>]) -> Vec<Edge> {
         let together = |from: usize, to: usize| component[from].is_some() && component[from] == component[to];
         let on_cycle = |edge: &&Edge| {
             let (from, to) = (edge.from as usize, edge.to as usize);
@@ -357,7 +359,7 @@ impl Search<'_> {
     }
 
     /// The shortest cycle through any of the edges, as far as a bounded effort tells; there is one through each.
-    fn shortest(&self, starts: &[Edge]) -> Option<Vec<(u32, Kind)>> {
+    fn shortest_cycle(&self, starts: &[Edge]) -> Option<Vec<(u32, Kind)>> {
         let mut best: Option<Vec<(u32, Kind)>> = None;
         let mut effort = EFFORT;
         for (tried, &start) in starts.iter().enumerate() {
@@ -365,7 +367,7 @@ impl Search<'_> {
                 break;
             }
             let longest = best.as_ref().map_or(usize::MAX, |best| best.len() - 1);
-            if let Some(cycle) = self.back(start, longest, &mut effort) {
+            if let Some(cycle) = self.shortest_way_back(start, longest, &mut effort) {
                 best = Some(cycle);
             }
         }
@@ -375,7 +377,7 @@ impl Search<'_> {
     /// The shortest way back along an edge, if it has at most so many transactions.
     ///
     /// A state is a node and whether rw led there. A way to a hub or barrier costs nothing.
-    fn back(&self, start: Edge, longest: usize, effort: &mut usize) -> Option<Vec<(u32, Kind)>> {
+    fn shortest_way_back(&self, start: Edge, longest: usize, effort: &mut usize) -> Option<Vec<(u32, Kind)>> {
         let state = |node: u32, anti: bool| {
             let matters = self.shape == Shape::Apart;
             2 * node + u32::from(anti && matters)
@@ -396,7 +398,7 @@ impl Search<'_> {
             reached.insert(at, (before, by));
             let (node, anti) = (at / 2, at % 2 == 1);
             if at == goal {
-                return Some(self.cycle(&reached, at, start));
+                return Some(self.read_cycle(&reached, at, start));
             }
             for &(to, kind) in self.graph.from(node) {
                 *effort = effort.saturating_sub(1);
@@ -428,7 +430,7 @@ impl Search<'_> {
     }
 
     /// Reads the cycle off from its end.
-    fn cycle(
+    fn read_cycle(
         &self,
         reached: &rustc_hash::FxHashMap<u32, (u32, Kind)>,
         end: u32,

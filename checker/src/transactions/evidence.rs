@@ -8,7 +8,7 @@ use super::analysis::{Analysis, Phenomenon};
 use super::cycles::Cycle;
 use super::graph::{Kind, Order, Shape};
 use super::levels::Anomaly;
-use super::record::{NONE, Step};
+use super::record::{MicroOp, NONE};
 
 /// A few transactions that show an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Evidence {
         };
         format!(
             "{} ({})",
-            words::sentence(self.anomaly.plain()),
+            words::capitalize(self.anomaly.plain()),
             phenomenon.name()
         )
     }
@@ -79,7 +79,7 @@ type Version = (u32, u32, u32);
 /// Collects the transactions that sentences speak of, and gives them labels.
 pub(super) struct Teller<'a> {
     pub analysis: &'a Analysis<'a>,
-    members: Vec<(u32, Vec<(Step, String)>)>,
+    members: Vec<(u32, Vec<(MicroOp, String)>)>,
 }
 
 impl<'a> Teller<'a> {
@@ -99,7 +99,7 @@ impl<'a> Teller<'a> {
         format!("T{}", at + 1)
     }
 
-    fn did(&mut self, number: u32, step: Step, what: String) {
+    fn did(&mut self, number: u32, step: MicroOp, what: String) {
         self.name(number);
         if let Some((_, steps)) = self.members.iter_mut().find(|(known, _)| *known == number) {
             steps.push((step, what));
@@ -109,46 +109,46 @@ impl<'a> Teller<'a> {
     pub(super) fn key(&self, key: u32) -> String {
         match self.analysis.transactions.key_names.get(key) {
             Value::Int(number) => format!("key {number}"),
-            name => plain(name),
+            name => plain_text(name),
         }
     }
 
     pub(super) fn value(&self, key: u32, value: u32) -> String {
-        plain(self.analysis.transactions.keys[key as usize].values.get(value))
+        plain_text(self.analysis.transactions.keys[key as usize].values.get(value))
     }
 
     /// `read x = […, 3, 4]`, and notes it.
     pub(super) fn read(&mut self, number: u32, key: u32, chain: u32, len: u32) -> String {
-        let version = match self.analysis.transactions.version(key, chain, len) {
+        let version = match self.analysis.transactions.intern_version(key, chain, len) {
             Value::List(elements) => {
                 let from = elements.len().saturating_sub(ELEMENTS);
-                let mut shown: Vec<String> = elements[from..].iter().map(plain).collect();
+                let mut shown: Vec<String> = elements[from..].iter().map(plain_text).collect();
                 if from > 0 {
                     shown.insert(0, "…".to_owned());
                 }
                 format!("[{}]", shown.join(", "))
             }
             Value::Nil => "nothing".to_owned(),
-            other => plain(&other),
+            other => plain_text(&other),
         };
         let text = format!("read {} = {version}", self.key(key));
-        self.did(number, Step::Read { key, chain, len }, text.clone());
+        self.did(number, MicroOp::Read { key, chain, len }, text.clone());
         text
     }
 
     /// `appended 5 to x`, and notes it.
-    pub(super) fn wrote(&mut self, number: u32, key: u32, value: u32) -> String {
+    pub(super) fn describe_write(&mut self, number: u32, key: u32, value: u32) -> String {
         let verb = match self.analysis.transactions.object() {
             Object::Lists => "appended",
             Object::Registers => "wrote",
         };
         let text = format!("{verb} {} to {}", self.value(key, value), self.key(key));
-        self.did(number, Step::Write { key, value }, text.clone());
+        self.did(number, MicroOp::Write { key, value }, text.clone());
         text
     }
 
     /// Why one transaction has to come before another: a few words, and a sentence.
-    fn reason(&mut self, from: u32, to: u32, kind: Kind) -> (String, String) {
+    fn describe_reason(&mut self, from: u32, to: u32, kind: Kind) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
         let frame = |number: u32| &transactions.frames[number as usize];
@@ -161,7 +161,9 @@ impl<'a> Teller<'a> {
             Kind::Realtime => {
                 let times = (frame(from).ended, frame(to).invoked);
                 let gap = match times {
-                    (Some(end), Some(begin)) if begin.time > end.time => words::span(begin.time - end.time),
+                    (Some(end), Some(begin)) if begin.time > end.time => {
+                        words::duration(begin.time - end.time)
+                    }
                     _ => {
                         return (
                             "ended before".to_owned(),
@@ -175,34 +177,34 @@ impl<'a> Teller<'a> {
                 )
             }
             Kind::Rw => {
-                let Some((read, (key, value))) = self.pair(from, to, |holds, _| !holds) else {
+                let Some((read, (key, value))) = self.find_read_and_write(from, to, |holds, _| !holds) else {
                     return (String::new(), format!("{one} missed what {other} wrote"));
                 };
                 let saw = self.read(from, read.0, read.1, read.2);
-                let wrote = self.wrote(to, key, value);
+                let wrote = self.describe_write(to, key, value);
                 let value = self.value(key, value);
                 let mut reason = format!("{one} {saw}, so it missed that {other} {wrote}");
-                reason += &self.later(key, read.2, to);
+                reason += &self.explain_later_write(key, read.2, to);
                 (format!("missed {value}"), reason)
             }
             Kind::Wr => {
-                let Some((read, (key, value))) = self.pair(to, from, |holds, _| holds) else {
+                let Some((read, (key, value))) = self.find_read_and_write(to, from, |holds, _| holds) else {
                     return (String::new(), format!("{other} saw what {one} wrote"));
                 };
                 let saw = self.read(to, read.0, read.1, read.2);
-                let wrote = self.wrote(from, key, value);
+                let wrote = self.describe_write(from, key, value);
                 let value = self.value(key, value);
                 (
                     format!("{value} was seen by"),
                     format!("{other} {saw}, so it saw that {one} {wrote}"),
                 )
             }
-            Kind::Ww | Kind::Link => self.overwrote(from, to),
+            Kind::Ww | Kind::Link => self.explain_overwrite(from, to),
         }
     }
 
     /// A read of one and a write of another of the same key, which the read holds or not; the newest write if there are several.
-    fn pair(
+    fn find_read_and_write(
         &self,
         reader: u32,
         writer: u32,
@@ -211,11 +213,11 @@ impl<'a> Teller<'a> {
         let transactions = self.analysis.transactions;
         let writes = transactions.steps(writer);
         transactions.steps(reader).iter().find_map(|&step| {
-            let Step::Read { key, chain, len } = step else {
+            let MicroOp::Read { key, chain, len } = step else {
                 return None;
             };
             let written = writes.iter().rev().find_map(|&step| match step {
-                Step::Write { key: other, value } if other == key => {
+                MicroOp::Write { key: other, value } if other == key => {
                     fits(self.holds(key, chain, len, value), value).then_some((key, value))
                 }
                 _ => None,
@@ -225,12 +227,12 @@ impl<'a> Teller<'a> {
     }
 
     fn holds(&self, key: u32, chain: u32, len: u32, value: u32) -> bool {
-        super::reads::holds(self.analysis.transactions, key, chain, len, value)
+        super::reads::contains_value(self.analysis.transactions, key, chain, len, value)
     }
 
     /// The cycle without transactions that only stand between two others: who missed an element of a list missed all that came
     /// after it, and who saw one saw all before it.
-    fn shortened(&self, cycle: &Cycle) -> Vec<(u32, Kind)> {
+    fn shorten_cycle(&self, cycle: &Cycle) -> Vec<(u32, Kind)> {
         let mut legs = cycle.legs.clone();
         let lists = self.analysis.transactions.object() == Object::Lists;
         let (mut at, mut kept) = (0, 0);
@@ -240,11 +242,13 @@ impl<'a> Teller<'a> {
             // In a long fork no two that missed something may follow each other.
             let apart = cycle.shape != Shape::Apart || last.1 != Kind::Rw;
             let kind = match (one.1, between.1) {
-                (Kind::Rw, Kind::Ww) if apart => {
-                    self.pair(one.0, last.0, |holds, _| !holds).map(|_| Kind::Rw)
-                }
-                (Kind::Ww, Kind::Wr) => self.pair(last.0, one.0, |holds, _| holds).map(|_| Kind::Wr),
-                (Kind::Ww, Kind::Ww) => self.successive(one.0, last.0).map(|_| Kind::Ww),
+                (Kind::Rw, Kind::Ww) if apart => self
+                    .find_read_and_write(one.0, last.0, |holds, _| !holds)
+                    .map(|_| Kind::Rw),
+                (Kind::Ww, Kind::Wr) => self
+                    .find_read_and_write(last.0, one.0, |holds, _| holds)
+                    .map(|_| Kind::Wr),
+                (Kind::Ww, Kind::Ww) => self.find_successive_writes(one.0, last.0).map(|_| Kind::Ww),
                 _ => None,
             };
             if let Some(kind) = kind {
@@ -260,15 +264,17 @@ impl<'a> Teller<'a> {
     }
 
     /// A key of which one transaction wrote a value and another one a later value, with both.
-    fn successive(&self, from: u32, to: u32) -> Option<Version> {
+    fn find_successive_writes(&self, from: u32, to: u32) -> Option<Version> {
         let transactions = self.analysis.transactions;
-        let place = |key: u32, value: u32| self.analysis.place(key, value);
+        let place = |key: u32, value: u32| self.analysis.position_in_list(key, value);
         transactions.steps(from).iter().find_map(|&step| {
-            let Step::Write { key, value } = step else {
+            let MicroOp::Write { key, value } = step else {
                 return None;
             };
             let next = transactions.steps(to).iter().find_map(|&step| match step {
-                Step::Write { key: k, value: v } if k == key && place(key, value) < place(key, v) => Some(v),
+                MicroOp::Write { key: k, value: v } if k == key && place(key, value) < place(key, v) => {
+                    Some(v)
+                }
                 _ => None,
             });
             next.map(|next| (key, value, next))
@@ -276,14 +282,17 @@ impl<'a> Teller<'a> {
     }
 
     /// Why one write comes before another of the same key: somebody read both, or one without the other.
-    fn overwrote(&mut self, from: u32, to: u32) -> (String, String) {
+    fn explain_overwrite(&mut self, from: u32, to: u32) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
-        let place = |key: u32, value: u32| self.analysis.place(key, value);
-        let Some((key, value, next)) = self.successive(from, to) else {
+        let place = |key: u32, value: u32| self.analysis.position_in_list(key, value);
+        let Some((key, value, next)) = self.find_successive_writes(from, to) else {
             return (String::new(), format!("{other} overwrote what {one} wrote"));
         };
-        let (first, second) = (self.wrote(from, key, value), self.wrote(to, key, next));
+        let (first, second) = (
+            self.describe_write(from, key, value),
+            self.describe_write(to, key, next),
+        );
         let label = format!("{} replaced by {}", self.value(key, value), self.value(key, next));
         let mut reason = format!("{one} {first} before {other} {second}");
         if transactions.object() == Object::Lists {
@@ -291,7 +300,7 @@ impl<'a> Teller<'a> {
             let shows = |&number: &u32| {
                 transactions.frames[number as usize].outcome == Outcome::Ok
                     && transactions.steps(number).iter().any(|step| match *step {
-                        Step::Read { key: k, chain, len } if k == key => {
+                        MicroOp::Read { key: k, chain, len } if k == key => {
                             self.holds(key, chain, len, value) && self.holds(key, chain, len, next) != unread
                         }
                         _ => false,
@@ -302,8 +311,8 @@ impl<'a> Teller<'a> {
                 .chain(0..transactions.len() as u32)
                 .find(shows);
             if let Some(witness) = near
-                && let Some(&Step::Read { chain, len, .. }) = transactions.steps(witness).iter().find(|step| {
-                    matches!(**step, Step::Read { key: k, chain, len } if k == key && self.holds(key, chain, len, value)
+                && let Some(&MicroOp::Read { chain, len, .. }) = transactions.steps(witness).iter().find(|step| {
+                    matches!(**step, MicroOp::Read { key: k, chain, len } if k == key && self.holds(key, chain, len, value)
                         && self.holds(key, chain, len, next) != unread)
                 })
             {
@@ -311,22 +320,22 @@ impl<'a> Teller<'a> {
                 reason += &format!(": {} {saw}", self.name(witness));
             }
         } else {
-            reason += &self.later(key, value + 1, to);
+            reason += &self.explain_later_write(key, value + 1, to);
         }
         (label, reason)
     }
 
     /// Why what a transaction wrote to a register came after a version of it: it had read that, or somebody had been done with
     /// it before the transaction began. A list shows that by itself.
-    fn later(&mut self, key: u32, version: u32, writer: u32) -> String {
+    fn explain_later_write(&mut self, key: u32, version: u32, writer: u32) -> String {
         let transactions = self.analysis.transactions;
         if transactions.object() == Object::Lists || version == 0 {
             return String::new();
         }
         let touches = |number: u32| {
             transactions.steps(number).iter().find(|step| match **step {
-                Step::Read { key: k, len, .. } => (k, len) == (key, version),
-                Step::Write { key: k, value } => (k, value + 1) == (key, version),
+                MicroOp::Read { key: k, len, .. } => (k, len) == (key, version),
+                MicroOp::Write { key: k, value } => (k, value + 1) == (key, version),
             })
         };
         let name = self.name(writer);
@@ -341,12 +350,12 @@ impl<'a> Teller<'a> {
             .take_while(|&one| transactions.frames[one as usize].ended < began);
         match done.find_map(|one| Some((one, *touches(one)?))) {
             None => String::new(),
-            Some((one, Step::Read { .. })) => {
+            Some((one, MicroOp::Read { .. })) => {
                 let saw = self.read(one, key, 0, version);
                 format!("; {} {saw} before {name} began", self.name(one))
             }
-            Some((one, Step::Write { value, .. })) => {
-                let wrote = self.wrote(one, key, value);
+            Some((one, MicroOp::Write { value, .. })) => {
+                let wrote = self.describe_write(one, key, value);
                 format!("; {} {wrote} before {name} began", self.name(one))
             }
         }
@@ -361,10 +370,10 @@ impl<'a> Teller<'a> {
     ) -> Evidence {
         let transactions = self.analysis.transactions;
         let members = self.members.into_iter().enumerate().map(|(at, (number, noted))| {
-            let text_of = |step: &Step| Some(noted.iter().find(|(known, _)| known == step)?.1.clone());
+            let text_of = |step: &MicroOp| Some(noted.iter().find(|(known, _)| known == step)?.1.clone());
             let mut steps: Vec<String> = transactions.steps(number).iter().filter_map(text_of).collect();
             steps.dedup();
-            let operation = transactions.operation(number);
+            let operation = transactions.to_operation(number);
             let node = operation
                 .node
                 .as_ref()
@@ -382,7 +391,7 @@ impl<'a> Teller<'a> {
                 run: format!(
                     "process {}{node}, {}{failed}",
                     operation.process,
-                    words::window(&operation)
+                    words::describe_window(&operation)
                 ),
                 steps,
             }
@@ -399,17 +408,17 @@ impl<'a> Teller<'a> {
 }
 
 /// A key or value as people write it.
-fn plain(value: &Value) -> String {
+fn plain_text(value: &Value) -> String {
     match value {
         Value::Text(text) => text.to_string(),
-        other => words::short(other),
+        other => words::short_value(other),
     }
 }
 
 /// A cycle in words.
 pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     let mut teller = Teller::new(analysis);
-    let steps = teller.shortened(cycle);
+    let steps = teller.shorten_cycle(cycle);
     steps.iter().for_each(|&(number, _)| {
         teller.name(number);
     });
@@ -417,7 +426,7 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     let mut legs = Vec::with_capacity(count);
     for (at, &(from, kind)) in steps.iter().enumerate() {
         let to = (at + 1) % count;
-        let (label, reason) = teller.reason(from, steps[to].0, kind);
+        let (label, reason) = teller.describe_reason(from, steps[to].0, kind);
         legs.push(Leg {
             from: at,
             to,
@@ -427,7 +436,7 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     }
     let conclusion = match steps[..] {
         [(one, Kind::Rw), (other, Kind::Realtime)] | [(other, Kind::Realtime), (one, Kind::Rw)] => {
-            stale(&mut teller, one, other)
+            describe_stale_read(&mut teller, one, other)
         }
         _ => None,
     };
@@ -446,17 +455,17 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
 }
 
 /// A read that missed what had been acknowledged before it began.
-fn stale(teller: &mut Teller, reader: u32, writer: u32) -> Option<String> {
-    let (read, (key, value)) = teller.pair(reader, writer, |holds, _| !holds)?;
+fn describe_stale_read(teller: &mut Teller, reader: u32, writer: u32) -> Option<String> {
+    let (read, (key, value)) = teller.find_read_and_write(reader, writer, |holds, _| !holds)?;
     let frame = |number: u32| &teller.analysis.transactions.frames[number as usize];
     let (end, begin) = (frame(writer).ended?, frame(reader).invoked?);
     let gap = match begin.time.checked_sub(end.time) {
-        Some(gap) if gap > 0 => format!(" {}", words::span(gap)),
+        Some(gap) if gap > 0 => format!(" {}", words::duration(gap)),
         _ => String::new(),
     };
     let (one, other) = (teller.name(reader), teller.name(writer));
     let saw = teller.read(reader, read.0, read.1, read.2);
-    let wrote = teller.wrote(writer, key, value);
+    let wrote = teller.describe_write(writer, key, value);
     Some(format!(
         "{one} {saw} although {other} had {wrote} and been acknowledged{gap} before"
     ))

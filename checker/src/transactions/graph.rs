@@ -142,7 +142,7 @@ impl Graph {
 }
 
 /// The number of each node's strongly connected component; none for nodes that lie on no cycle.
-pub(super) fn components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) -> Vec<Option<u32>> {
+pub(super) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) -> Vec<Option<u32>> {
     let link = |(from, to)| Edge {
         from,
         to,
@@ -175,15 +175,20 @@ pub(super) fn components(nodes: usize, edges: impl Iterator<Item = (u32, u32)>) 
 
 /// Components of what a shape and an order allow. A node that is reached by rw cannot leave by rw where none may follow
 /// another: so there each node stands for two, `2n` that was reached by something else, and `2n + 1` that rw reached.
-pub(super) fn cycles(nodes: usize, edges: &[Edge], shape: Shape, order: Order) -> Vec<Option<u32>> {
+pub(super) fn cyclic_components(
+    nodes: usize,
+    edges: &[Edge],
+    shape: Shape,
+    order: Order,
+) -> Vec<Option<u32>> {
     let base = |edge: &&Edge| is_base(edge.kind, shape, order);
     match shape {
         Shape::Writes | Shape::Information => {
-            components(nodes, edges.iter().filter(base).map(|edge| (edge.from, edge.to)))
+            strong_components(nodes, edges.iter().filter(base).map(|edge| (edge.from, edge.to)))
         }
         Shape::Any => {
             let all = edges.iter().filter(|edge| edge.kind == Kind::Rw || base(edge));
-            components(nodes, all.map(|edge| (edge.from, edge.to)))
+            strong_components(nodes, all.map(|edge| (edge.from, edge.to)))
         }
         Shape::OneAnti | Shape::Apart => {
             let halves = edges.iter().flat_map(|edge| {
@@ -196,7 +201,7 @@ pub(super) fn cycles(nodes: usize, edges: &[Edge], shape: Shape, order: Order) -
                 };
                 pair.into_iter().flatten()
             });
-            components(2 * nodes, halves)
+            strong_components(2 * nodes, halves)
         }
     }
 }

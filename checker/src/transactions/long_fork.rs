@@ -6,7 +6,7 @@ use crate::history::Outcome;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-use super::record::{Step, Transactions};
+use super::record::{MicroOp, Transactions};
 
 /// Checks that any two reads of the same keys can be put in an order: of what one of them saw, the other saw all.
 ///
@@ -25,7 +25,7 @@ pub fn check(transactions: &Transactions) -> Finding {
         }
         let mut seen: Vec<(u32, u32)> = Vec::new();
         for &step in steps {
-            if let Step::Read { key, len, .. } = step {
+            if let MicroOp::Read { key, len, .. } = step {
                 seen.push((key, len));
                 if len > 0 {
                     let before = std::mem::replace(&mut values[key as usize], len);
@@ -54,7 +54,7 @@ pub fn check(transactions: &Transactions) -> Finding {
         finding.sentence = "No transaction read several keys and nothing else.".to_owned();
     }
     if let Some(key) = repeated {
-        let name = words::short(transactions.key_names.get(key));
+        let name = words::short_value(transactions.key_names.get(key));
         finding.verdict = Verdict::Unknown;
         finding.sentence = format!(
             "{name} had several values; this check is for keys that are written once. Try rw-register."
@@ -70,7 +70,7 @@ pub fn check(transactions: &Transactions) -> Finding {
             if let (Some(&one), Some(&other)) = (missed, other) {
                 finding
                     .witnesses
-                    .push(witness(transactions, (pair[0].1, one), (pair[1].1, other)));
+                    .push(build_witness(transactions, (pair[0].1, one), (pair[1].1, other)));
             }
         }
     }
@@ -86,13 +86,16 @@ pub fn check(transactions: &Transactions) -> Finding {
 }
 
 /// Each read, with the key that only it saw written.
-fn witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)) -> Witness {
-    let mut operations = vec![transactions.operation(one.0), transactions.operation(other.0)];
+fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)) -> Witness {
+    let mut operations = vec![
+        transactions.to_operation(one.0),
+        transactions.to_operation(other.0),
+    ];
     operations.sort_by_key(|operation| operation.id);
     let told = |(number, saw): (u32, u32), missed: u32| {
-        let operation = transactions.operation(number);
-        let name = |key: u32| words::short(transactions.key_names.get(key));
-        let (process, when) = (operation.process, words::window(&operation));
+        let operation = transactions.to_operation(number);
+        let name = |key: u32| words::short_value(transactions.key_names.get(key));
+        let (process, when) = (operation.process, words::describe_window(&operation));
         format!(
             "Process {process} ({when}) saw what was written to {}, and missed what was written to {}.",
             name(saw),

@@ -41,12 +41,12 @@ mod graph;
 mod levels;
 pub mod long_fork;
 mod model;
+mod oddities;
 mod online;
 mod reads;
 mod record;
 mod registers;
 mod serial;
-mod told;
 mod versions;
 
 pub use analysis::{Analysis, Phenomenon, analyse, analyse_with};

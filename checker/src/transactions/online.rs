@@ -14,7 +14,7 @@ const GROWTH: usize = 16;
 
 /// An invocation that has not ended.
 #[derive(Clone, Debug)]
-struct Pending {
+struct OpenInvocation {
     operation: usize,
     at: Moment,
     node: Option<Arc<str>>,
@@ -29,7 +29,7 @@ struct Pending {
 pub struct Online {
     level: Level,
     transactions: Transactions,
-    pending: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, OpenInvocation>,
     invoked: usize,
     /// Looks again when there are so many.
     next: usize,
@@ -49,12 +49,12 @@ impl Online {
         }
     }
 
-    fn ended(&mut self, process: u64, event: &Event, outcome: Outcome, at: Moment) {
+    fn end_transaction(&mut self, process: u64, event: &Event, outcome: Outcome, at: Moment) {
         let Some(pending) = self.pending.remove(&process) else {
             return;
         };
         let node = event.node.as_deref().or(pending.node.as_deref());
-        self.transactions.begin(
+        self.transactions.begin_transaction(
             pending.operation,
             process,
             node,
@@ -74,11 +74,11 @@ impl Online {
     }
 
     /// Whether the level is refuted by now, whatever becomes of what is still running.
-    fn refuted(&mut self) -> bool {
+    fn is_refuted(&mut self) -> bool {
         let before = self.transactions.len();
         for (process, pending) in &self.pending {
             let node = pending.node.as_deref();
-            self.transactions.begin(
+            self.transactions.begin_transaction(
                 pending.operation,
                 *process,
                 node,
@@ -111,7 +111,7 @@ impl Watch for Online {
             EventKind::Invoke => {
                 let operation = self.invoked;
                 self.invoked += 1;
-                let pending = Pending {
+                let pending = OpenInvocation {
                     operation,
                     at,
                     node: event.node.clone(),
@@ -124,10 +124,10 @@ impl Watch for Online {
             EventKind::Fail => Outcome::Fail,
             EventKind::Info => Outcome::Info,
         };
-        self.ended(process, event, outcome, at);
+        self.end_transaction(process, event, outcome, at);
         if outcome == Outcome::Ok && self.transactions.len() >= self.next {
             self.next = self.transactions.len() + self.transactions.len() / GROWTH + 1;
-            if self.refuted() {
+            if self.is_refuted() {
                 self.proven = Some(Proven { key: None, at });
             }
         }

@@ -8,7 +8,7 @@ use crate::history::Outcome;
 
 use super::Object;
 use super::levels::Anomaly;
-use super::record::{NONE, Step, Transactions};
+use super::record::{MicroOp, NONE, Transactions};
 use super::versions::{ListOrders, Writers};
 
 /// One anomaly, and who shows it.
@@ -34,9 +34,9 @@ pub(super) struct Oddities {
 const TOLD: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct Found(pub BTreeMap<Anomaly, Oddities>);
+pub(super) struct FoundOddities(pub BTreeMap<Anomaly, Oddities>);
 
-impl Found {
+impl FoundOddities {
     pub(super) fn add(&mut self, anomaly: Anomaly, key: u32, value: u32, reader: u32, other: u32) {
         self.add_by(anomaly, key, value, || (reader, other));
     }
@@ -59,12 +59,12 @@ impl Found {
 }
 
 /// Looks at every read on its own.
-pub(super) fn oddities(transactions: &Transactions, writers: &Writers) -> Found {
-    let mut found = Found::default();
+pub(super) fn find_oddities(transactions: &Transactions, writers: &Writers) -> FoundOddities {
+    let mut found = FoundOddities::default();
     if transactions.object() == Object::Lists {
-        chains(transactions, writers, &mut found);
+        check_chains(transactions, writers, &mut found);
     }
-    let mut own = Own {
+    let mut own = OwnView {
         last: vec![(NONE, 0, 0); transactions.keys.len()],
     };
     // By key and version read: the first transaction that replaced it.
@@ -76,14 +76,14 @@ pub(super) fn oddities(transactions: &Transactions, writers: &Writers) -> Found 
         let steps = transactions.steps(number);
         for (at, &step) in steps.iter().enumerate() {
             match step {
-                Step::Write { key, value } => {
+                MicroOp::Write { key, value } => {
                     let before = own.before(number, key);
                     own.last[key as usize] = (number, before.map_or(NONE, |(read, _)| read), at as u32 + 1);
                     let Some((read, written)) = before else { continue };
-                    let Some(Step::Read { chain, len, .. }) = steps.get(read as usize).copied() else {
+                    let Some(MicroOp::Read { chain, len, .. }) = steps.get(read as usize).copied() else {
                         continue;
                     };
-                    if holds(transactions, key, chain, len, value) {
+                    if contains_value(transactions, key, chain, len, value) {
                         found.add(Anomaly::FutureRead, key, value, number, NONE);
                     } else if written == 0 {
                         let chain = if len == 0 { 0 } else { chain };
@@ -93,15 +93,15 @@ pub(super) fn oddities(transactions: &Transactions, writers: &Writers) -> Found 
                         }
                     }
                 }
-                Step::Read { key, chain, len } => {
-                    if !own.agrees(transactions, steps, number, at, key, chain, len) {
+                MicroOp::Read { key, chain, len } => {
+                    if !own.agrees_with_own_steps(transactions, steps, number, at, key, chain, len) {
                         found.add(Anomaly::Internal, key, NONE, number, NONE);
                     }
                     own.last[key as usize] = (number, at as u32, 0);
-                    let Some(value) = newest(transactions, key, chain, len) else {
+                    let Some(value) = newest_value(transactions, key, chain, len) else {
                         continue;
                     };
-                    let writer = writers.writer(key, value);
+                    let writer = writers.find_writer(key, value);
                     if transactions.object() == Object::Registers {
                         if writer == NONE {
                             found.add(Anomaly::GarbageRead, key, value, number, NONE);
@@ -111,7 +111,7 @@ pub(super) fn oddities(transactions: &Transactions, writers: &Writers) -> Found 
                             found.add(Anomaly::AbortedRead, key, value, number, writer);
                         }
                     }
-                    if writer != NONE && writer != number && writers.replaced(key, value) {
+                    if writer != NONE && writer != number && writers.is_replaced(key, value) {
                         found.add(Anomaly::IntermediateRead, key, value, number, writer);
                     }
                 }
@@ -122,7 +122,13 @@ pub(super) fn oddities(transactions: &Transactions, writers: &Writers) -> Found 
 }
 
 /// Whether a value was there when a version was read.
-pub(super) fn holds(transactions: &Transactions, key: u32, chain: u32, len: u32, value: u32) -> bool {
+pub(super) fn contains_value(
+    transactions: &Transactions,
+    key: u32,
+    chain: u32,
+    len: u32,
+    value: u32,
+) -> bool {
     match transactions.object() {
         Object::Lists if len == 0 => false,
         Object::Lists => {
@@ -133,7 +139,7 @@ pub(super) fn holds(transactions: &Transactions, key: u32, chain: u32, len: u32,
 }
 
 /// The last element of a list, or a register's value.
-fn newest(transactions: &Transactions, key: u32, chain: u32, len: u32) -> Option<u32> {
+fn newest_value(transactions: &Transactions, key: u32, chain: u32, len: u32) -> Option<u32> {
     let last = len.checked_sub(1)?;
     Some(match transactions.object() {
         Object::Lists => transactions.keys[key as usize].chains[chain as usize][last as usize],
@@ -143,11 +149,11 @@ fn newest(transactions: &Transactions, key: u32, chain: u32, len: u32) -> Option
 
 /// What the transaction at hand knows of each key: its own number, the step of its last read of it, and one more than that of
 /// its last write after it.
-struct Own {
+struct OwnView {
     last: Vec<(u32, u32, u32)>,
 }
 
-impl Own {
+impl OwnView {
     fn before(&self, number: u32, key: u32) -> Option<(u32, u32)> {
         let (by, read, written) = self.last[key as usize];
         (by == number).then_some((read, written))
@@ -155,10 +161,10 @@ impl Own {
 
     /// Whether a read shows what the transaction read and wrote before.
     #[allow(clippy::too_many_arguments)]
-    fn agrees(
+    fn agrees_with_own_steps(
         &self,
         transactions: &Transactions,
-        steps: &[Step],
+        steps: &[MicroOp],
         number: u32,
         at: usize,
         key: u32,
@@ -169,13 +175,13 @@ impl Own {
             return true;
         };
         let known = match steps.get(read as usize) {
-            Some(&Step::Read { chain, len, .. }) => Some((chain, len)),
+            Some(&MicroOp::Read { chain, len, .. }) => Some((chain, len)),
             _ => None,
         };
         if transactions.object() == Object::Registers {
             let last = (written > 0).then(|| steps[written as usize - 1]);
             return match last {
-                Some(Step::Write { value, .. }) => len == value + 1,
+                Some(MicroOp::Write { value, .. }) => len == value + 1,
                 _ => known.is_none_or(|(_, before)| before == len),
             };
         }
@@ -191,7 +197,7 @@ impl Own {
         if written > 0 {
             let from = known.map_or(0, |_| read as usize + 1);
             let own = steps[from..at].iter().rev().filter_map(|step| match step {
-                Step::Write { key: other, value } if *other == key => Some(value),
+                MicroOp::Write { key: other, value } if *other == key => Some(value),
                 _ => None,
             });
             for value in own {
@@ -208,7 +214,7 @@ impl Own {
 }
 
 /// What is wrong with the lists that were read, whoever read them.
-fn chains(transactions: &Transactions, writers: &Writers, found: &mut Found) {
+fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut FoundOddities) {
     // By value: the last chain that had it.
     let mut seen = vec![NONE; writers.values()];
     let mut chains = 0;
@@ -222,7 +228,7 @@ fn chains(transactions: &Transactions, writers: &Writers, found: &mut Found) {
                     found.add_by(Anomaly::DuplicateElements, key, value, || (reader(at), NONE));
                     continue;
                 }
-                let writer = writers.writer(key, value);
+                let writer = writers.find_writer(key, value);
                 if writer == NONE {
                     found.add_by(Anomaly::GarbageRead, key, value, || (reader(at), NONE));
                     continue;
@@ -254,15 +260,19 @@ fn chains(transactions: &Transactions, writers: &Writers, found: &mut Found) {
 }
 
 /// Transactions that appended to a list in another order than reads show, or of whose elements only a later one was kept.
-pub(super) fn disordered(transactions: &Transactions, writers: &Writers, orders: &ListOrders) -> Oddities {
-    let mut found = Found::default();
+pub(super) fn find_disordered(
+    transactions: &Transactions,
+    writers: &Writers,
+    orders: &ListOrders,
+) -> Oddities {
+    let mut found = FoundOddities::default();
     let mut last = vec![(NONE, 0); transactions.keys.len()];
     for number in 0..transactions.len() as u32 {
         if transactions.frames[number as usize].outcome != Outcome::Ok {
             continue;
         }
         for &step in transactions.steps(number) {
-            let Step::Write { key, value } = step else {
+            let MicroOp::Write { key, value } = step else {
                 continue;
             };
             let at = writers.at(key, value);
@@ -281,7 +291,7 @@ pub(super) fn disordered(transactions: &Transactions, writers: &Writers, orders:
 
 /// The first transaction that read so much of a chain. Only asked for what goes into a finding.
 fn first_reader(transactions: &Transactions, key: u32, chain: u32, len: u32) -> u32 {
-    let reads = |step: &Step| matches!(step, Step::Read { key: k, chain: c, len: l } if *k == key && *c == chain && *l >= len);
+    let reads = |step: &MicroOp| matches!(step, MicroOp::Read { key: k, chain: c, len: l } if *k == key && *c == chain && *l >= len);
     let mut numbers = 0..transactions.len() as u32;
     numbers
         .find(|&number| transactions.steps(number).iter().any(reads))

@@ -91,7 +91,7 @@ pub(super) struct KeyRecord {
 
 /// One thing that a transaction did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum MicroOp {
     /// It wrote or appended the value.
     Write { key: u32, value: u32 },
     /// It read a version. Of a list: the first `len` elements of the chain. Of a register: the value `len - 1`, and
@@ -135,7 +135,7 @@ pub enum Object {
 pub struct Transactions {
     /// In the order in which they ended.
     pub(super) frames: Vec<Frame>,
-    steps: Vec<Step>,
+    steps: Vec<MicroOp>,
     pub(super) key_names: Names,
     pub(super) keys: Vec<KeyRecord>,
     pub(super) nodes: Vec<Arc<str>>,
@@ -165,7 +165,7 @@ impl Transactions {
         self.mixed
     }
 
-    pub(super) fn steps(&self, transaction: u32) -> &[Step] {
+    pub(super) fn steps(&self, transaction: u32) -> &[MicroOp] {
         let at = transaction as usize;
         let end = self
             .frames
@@ -175,7 +175,7 @@ impl Transactions {
     }
 
     /// Adds a transaction, whose steps follow. `operation` is its place in the order of invocation.
-    pub(crate) fn begin(
+    pub(crate) fn begin_transaction(
         &mut self,
         operation: usize,
         process: u64,
@@ -212,7 +212,7 @@ impl Transactions {
 
     /// The number of a key.
     #[inline]
-    pub(crate) fn key(&mut self, name: &Value) -> u32 {
+    pub(crate) fn intern_key(&mut self, name: &Value) -> u32 {
         let key = self.key_names.value(name);
         if key as usize == self.keys.len() {
             self.keys.push(KeyRecord::default());
@@ -224,7 +224,7 @@ impl Transactions {
     pub(crate) fn write(&mut self, object: Object, key: u32, value: &Value) {
         self.mixed |= *self.object.get_or_insert(object) != object;
         let value = self.keys[key as usize].values.value(value);
-        self.steps.push(Step::Write { key, value });
+        self.steps.push(MicroOp::Write { key, value });
     }
 
     /// The last transaction read a register, or something that was never written.
@@ -236,12 +236,12 @@ impl Transactions {
                 self.keys[key as usize].values.value(value) + 1
             }
         };
-        self.steps.push(Step::Read { key, chain: 0, len });
+        self.steps.push(MicroOp::Read { key, chain: 0, len });
     }
 
     /// The number of an element of a key's list.
     #[inline]
-    pub(crate) fn element(&mut self, key: u32, value: &Value) -> u32 {
+    pub(crate) fn intern_element(&mut self, key: u32, value: &Value) -> u32 {
         self.keys[key as usize].values.value(value)
     }
 
@@ -263,7 +263,7 @@ impl Transactions {
             chains.len() - 1
         }) as u32;
         let len = read.len() as u32;
-        self.steps.push(Step::Read { key, chain, len });
+        self.steps.push(MicroOp::Read { key, chain, len });
     }
 
     /// All were run by one process, whose name nobody told.
@@ -303,14 +303,15 @@ impl Transactions {
                     } else {
                         Object::Registers
                     };
-                    let key = self.key(key);
+                    let key = self.intern_key(key);
                     self.write(object, key, value);
                 }
                 "r" | "read" if !ended_well => {}
                 "r" | "read" => {
-                    let key = self.key(key);
+                    let key = self.intern_key(key);
                     if let Value::List(elements) = value {
-                        let read: Vec<u32> = elements.iter().map(|one| self.element(key, one)).collect();
+                        let read: Vec<u32> =
+                            elements.iter().map(|one| self.intern_element(key, one)).collect();
                         self.read_list(key, &read);
                     } else {
                         self.read_value(key, value);
@@ -338,7 +339,7 @@ impl Transactions {
             let completion = &operation.completion;
             let node = completion.node.as_deref().or(operation.node.as_deref());
             let invoked = Some(operation.invoked);
-            transactions.begin(
+            transactions.begin_transaction(
                 operation.id,
                 operation.process,
                 node,
@@ -360,7 +361,7 @@ impl Transactions {
     }
 
     /// What a read returned.
-    pub(super) fn version(&self, key: u32, chain: u32, len: u32) -> Value {
+    pub(super) fn intern_version(&self, key: u32, chain: u32, len: u32) -> Value {
         let record = &self.keys[key as usize];
         match (self.object(), len) {
             (Object::Lists, 0) => Value::from(vec![]),
@@ -378,7 +379,7 @@ impl Transactions {
     }
 
     /// The transaction as an operation of a history.
-    pub(super) fn operation(&self, transaction: u32) -> Operation {
+    pub(super) fn to_operation(&self, transaction: u32) -> Operation {
         let frame = &self.frames[transaction as usize];
         let write = match self.object() {
             Object::Lists => Value::from("append"),
@@ -387,13 +388,16 @@ impl Transactions {
         let (mut argument, mut result) = (Vec::new(), Vec::new());
         for &step in self.steps(transaction) {
             let (key, asked, told, f) = match step {
-                Step::Write { key, value } => {
+                MicroOp::Write { key, value } => {
                     let value = self.keys[key as usize].values.get(value).clone();
                     (key, value.clone(), value, write.clone())
                 }
-                Step::Read { key, chain, len } => {
-                    (key, Value::Nil, self.version(key, chain, len), Value::from("r"))
-                }
+                MicroOp::Read { key, chain, len } => (
+                    key,
+                    Value::Nil,
+                    self.intern_version(key, chain, len),
+                    Value::from("r"),
+                ),
             };
             let key = self.key_names.get(key).clone();
             argument.push(Value::from(vec![f.clone(), key.clone(), asked]));

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::history::Outcome;
 
-use super::graph::{Kind, Order, components};
-use super::record::{NONE, Step, Transactions};
+use super::graph::{Kind, Order, strong_components};
+use super::record::{MicroOp, NONE, Transactions};
 use super::serial::Gate;
 use super::versions::{Edges, Writers};
 
@@ -65,7 +65,7 @@ impl<'a> Registers<'a> {
         let mut last = vec![NONE; transactions.keys.len()];
         for by in (0..transactions.len() as u32).filter(|&by| writers.committed[by as usize]) {
             for &step in transactions.steps(by) {
-                let (Step::Read { key, .. } | Step::Write { key, .. }) = step;
+                let (MicroOp::Read { key, .. } | MicroOp::Write { key, .. }) = step;
                 let known = touches
                     .get(last[key as usize] as usize)
                     .is_some_and(|touch| touch.by == by);
@@ -80,14 +80,14 @@ impl<'a> Registers<'a> {
                 }
                 let touch = &mut touches[last[key as usize] as usize];
                 match step {
-                    Step::Read { len, .. } if touch.wrote == NONE => {
+                    MicroOp::Read { len, .. } if touch.wrote == NONE => {
                         reads.push((key, len, by));
                         if touch.read == NONE {
                             touch.read = len;
                         }
                     }
-                    Step::Read { .. } => {}
-                    Step::Write { value, .. } => {
+                    MicroOp::Read { .. } => {}
+                    MicroOp::Write { value, .. } => {
                         if touch.wrote != NONE {
                             rewrites.push((key, touch.wrote, value + 1));
                         }
@@ -109,7 +109,7 @@ impl<'a> Registers<'a> {
     }
 
     /// Pairs of versions of which the first was replaced before the second was there.
-    fn pairs(&self, facts: Facts) -> Vec<(u32, u32, u32)> {
+    fn ordered_pairs(&self, facts: Facts) -> Vec<(u32, u32, u32)> {
         let mut pairs = self.rewrites.clone();
         for touches in self.touches.chunk_by(|one, other| one.key == other.key) {
             let key = touches[0].key;
@@ -192,13 +192,13 @@ impl<'a> Registers<'a> {
 
     /// All dependencies that follow from the facts, and the keys whose versions would have to replace each other in a circle, each
     /// with such versions.
-    pub(super) fn edges(&self, facts: Facts) -> (Edges, Vec<(u32, Vec<u32>)>) {
-        let mut pairs = self.pairs(facts);
+    pub(super) fn build_edges(&self, facts: Facts) -> (Edges, Vec<(u32, Vec<u32>)>) {
+        let mut pairs = self.ordered_pairs(facts);
         // Each key has one node more than values: the initial state.
         let node = |key: u32, version: u32| self.writers.at(key, version) + key as usize;
         let nodes = self.writers.values() + self.transactions.keys.len();
         let both = |&(key, one, other): &(u32, u32, u32)| (node(key, one) as u32, node(key, other) as u32);
-        let component = components(nodes, pairs.iter().map(both));
+        let component = strong_components(nodes, pairs.iter().map(both));
         let circular = |pair: &(u32, u32, u32)| {
             let (one, other) = both(pair);
             component[one as usize].is_some() && component[one as usize] == component[other as usize]
@@ -206,7 +206,7 @@ impl<'a> Registers<'a> {
         let mut cyclic: Vec<(u32, Vec<u32>)> = Vec::new();
         for pair in pairs.iter().filter(|pair| circular(pair)) {
             if cyclic.last().is_none_or(|last| last.0 != pair.0) {
-                cyclic.push((pair.0, circle(&pairs, *pair)));
+                cyclic.push((pair.0, find_circle(&pairs, *pair)));
             }
         }
         pairs.retain(|pair| !circular(pair));
@@ -243,14 +243,14 @@ impl<'a> Registers<'a> {
                 .iter()
                 .take_while(|read| (read.0, read.1) == (key, version));
             let readers: Vec<u32> = readers.map(|read| read.2).collect();
-            edges.fan(&readers, &to, Kind::Rw);
-            edges.fan(self.writer(key, version).as_slice(), &to, Kind::Ww);
+            edges.connect_all(&readers, &to, Kind::Rw);
+            edges.connect_all(self.writer(key, version).as_slice(), &to, Kind::Ww);
         }
         (edges, cyclic)
     }
 
     fn writer(&self, key: u32, version: u32) -> Option<u32> {
-        self.writers.committed(key, version.checked_sub(1)?)
+        self.writers.committed_writer(key, version.checked_sub(1)?)
     }
 
     /// Lets a write come only when all have read what it replaces.
@@ -286,7 +286,7 @@ impl<'a> Registers<'a> {
 }
 
 /// Versions of a key that replace each other in a circle, which the pair is part of; there are no fewer.
-fn circle(pairs: &[(u32, u32, u32)], (key, first, second): (u32, u32, u32)) -> Vec<u32> {
+fn find_circle(pairs: &[(u32, u32, u32)], (key, first, second): (u32, u32, u32)) -> Vec<u32> {
     let mut before = BTreeMap::from([(second, first)]);
     let mut queue = VecDeque::from([second]);
     while let Some(at) = queue.pop_front().filter(|&at| at != first) {

@@ -7,7 +7,7 @@ use crate::history::Outcome;
 
 use super::Object;
 use super::graph::{Edge, Graph, Kind, Order, Shape, is_base};
-use super::record::{NONE, Step, Transactions};
+use super::record::{MicroOp, NONE, Transactions};
 
 /// What else decides when a transaction may come next.
 pub(super) trait Gate {
@@ -114,7 +114,7 @@ pub(super) fn arrange(
 }
 
 /// Edges from each transaction to the next of its process.
-pub(super) fn sessions(transactions: &Transactions, committed: &[bool]) -> Vec<Edge> {
+pub(super) fn session_edges(transactions: &Transactions, committed: &[bool]) -> Vec<Edge> {
     let mut last: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
     let mut edges = Vec::new();
     for (number, frame) in transactions.frames.iter().enumerate() {
@@ -154,10 +154,10 @@ impl<'a> Store<'a> {
     }
 
     /// Does a step. False if it is a read that returned something else than what is there.
-    fn does(&mut self, step: Step) -> bool {
+    fn apply_step(&mut self, step: MicroOp) -> bool {
         let lists = self.transactions.object() == Object::Lists;
         match step {
-            Step::Write { key, value } if lists => {
+            MicroOp::Write { key, value } if lists => {
                 let now = &mut self.now[key as usize];
                 let chains = &self.transactions.keys[key as usize].chains;
                 for (agreed, chain) in self.agreed[key as usize].iter_mut().zip(chains) {
@@ -166,11 +166,11 @@ impl<'a> Store<'a> {
                 *now += 1;
                 true
             }
-            Step::Write { key, value } => {
+            MicroOp::Write { key, value } => {
                 self.now[key as usize] = value + 1;
                 true
             }
-            Step::Read { key, chain, len } => {
+            MicroOp::Read { key, chain, len } => {
                 let begins = !lists || len == 0 || self.agreed[key as usize][chain as usize] == len;
                 self.now[key as usize] == len && begins
             }
@@ -185,8 +185,8 @@ pub(super) fn verify(transactions: &Transactions, serial: &[u32], order: Order) 
     let mut store = Store::new(transactions);
     let replayed = serial
         .iter()
-        .all(|&one| transactions.steps(one).iter().all(|&step| store.does(step)));
-    replayed && complete(transactions, serial) && respects(transactions, serial, order)
+        .all(|&one| transactions.steps(one).iter().all(|&step| store.apply_step(step)));
+    replayed && complete(transactions, serial) && respects_edges(transactions, serial, order)
 }
 
 /// Whether all that were acknowledged are there, none that failed, and none twice.
@@ -204,7 +204,7 @@ fn complete(transactions: &Transactions, serial: &[u32]) -> bool {
 }
 
 /// Whether nothing comes before what it has to come after.
-fn respects(transactions: &Transactions, serial: &[u32], order: Order) -> bool {
+fn respects_edges(transactions: &Transactions, serial: &[u32], order: Order) -> bool {
     let frame = |one: u32| &transactions.frames[one as usize];
     let mut first_end = u64::MAX;
     let mut later: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
@@ -228,7 +228,7 @@ pub(super) enum Moment {
 
 /// Puts snapshots and commits in an order that respects all edges. What depends on another transaction takes its snapshot after
 /// that one's commit; what overwrites something that another one read commits after that one's snapshot.
-pub(super) fn schedule(
+pub(super) fn find_schedule(
     transactions: &Transactions,
     committed: &[bool],
     nodes: usize,
@@ -297,13 +297,13 @@ pub(super) fn verify_snapshots(transactions: &Transactions, schedule: &[Moment],
                 taken[one as usize] = at;
                 let steps = transactions.steps(one);
                 let keys = steps.iter().filter_map(|step| match *step {
-                    Step::Write { key, .. } => Some(key as usize),
-                    Step::Read { .. } => None,
+                    MicroOp::Write { key, .. } => Some(key as usize),
+                    MicroOp::Read { .. } => None,
                 });
                 let before: Vec<_> = keys
                     .map(|key| (key, store.now[key], store.agreed[key].clone()))
                     .collect();
-                if !steps.iter().all(|&step| store.does(step)) {
+                if !steps.iter().all(|&step| store.apply_step(step)) {
                     return false;
                 }
                 for (key, now, agreed) in before {
@@ -312,15 +312,15 @@ pub(super) fn verify_snapshots(transactions: &Transactions, schedule: &[Moment],
             }
             Moment::Commit(one) => {
                 for &step in transactions.steps(one) {
-                    if let Step::Write { key, .. } = step {
+                    if let MicroOp::Write { key, .. } = step {
                         if written[key as usize] > taken[one as usize] {
                             return false;
                         }
-                        store.does(step);
+                        store.apply_step(step);
                     }
                 }
                 for &step in transactions.steps(one) {
-                    if let Step::Write { key, .. } = step {
+                    if let MicroOp::Write { key, .. } = step {
                         written[key as usize] = at;
                     }
                 }

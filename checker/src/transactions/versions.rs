@@ -3,7 +3,7 @@
 use crate::history::Outcome;
 
 use super::graph::{Edge, Kind};
-use super::record::{NONE, Step, Transactions};
+use super::record::{MicroOp, NONE, Transactions};
 
 /// Writers of all values, and the transactions that took effect.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl Writers {
         let mut last = vec![(NONE, 0usize); transactions.keys.len()];
         for number in 0..transactions.len() as u32 {
             for &step in transactions.steps(number) {
-                let Step::Write { key, value } = step else {
+                let MicroOp::Write { key, value } = step else {
                     continue;
                 };
                 let at = writers.at(key, value);
@@ -62,12 +62,12 @@ impl Writers {
                 last[key as usize] = (number, at);
             }
         }
-        writers.see(transactions);
+        writers.mark_observed(transactions);
         writers
     }
 
     /// Marks the transactions of unknown outcome that were seen.
-    fn see(&mut self, transactions: &Transactions) {
+    fn mark_observed(&mut self, transactions: &Transactions) {
         if !transactions
             .frames
             .iter()
@@ -79,7 +79,7 @@ impl Writers {
             |number: u32| number != NONE && transactions.frames[number as usize].outcome == Outcome::Info;
         for (key, record) in transactions.keys.iter().enumerate() {
             for &value in record.chains.iter().flatten() {
-                let writer = self.writer(key as u32, value);
+                let writer = self.find_writer(key as u32, value);
                 if unknown(writer) {
                     self.committed[writer as usize] = true;
                 }
@@ -88,11 +88,11 @@ impl Writers {
         if transactions.object() == super::Object::Registers {
             for number in 0..transactions.len() as u32 {
                 for &step in transactions.steps(number) {
-                    if let Step::Read { key, len, .. } = step
+                    if let MicroOp::Read { key, len, .. } = step
                         && len > 0
-                        && unknown(self.writer(key, len - 1))
+                        && unknown(self.find_writer(key, len - 1))
                     {
-                        let writer = self.writer(key, len - 1);
+                        let writer = self.find_writer(key, len - 1);
                         self.committed[writer as usize] = true;
                     }
                 }
@@ -105,18 +105,18 @@ impl Writers {
     }
 
     /// Who wrote a value; [`NONE`] if nobody did.
-    pub(super) fn writer(&self, key: u32, value: u32) -> u32 {
+    pub(super) fn find_writer(&self, key: u32, value: u32) -> u32 {
         self.writer[self.at(key, value)]
     }
 
     /// Who wrote a value, if that took effect.
-    pub(super) fn committed(&self, key: u32, value: u32) -> Option<u32> {
-        let writer = self.writer(key, value);
+    pub(super) fn committed_writer(&self, key: u32, value: u32) -> Option<u32> {
+        let writer = self.find_writer(key, value);
         (writer != NONE && self.committed[writer as usize]).then_some(writer)
     }
 
     /// Whether the writer wrote the key again later.
-    pub(super) fn replaced(&self, key: u32, value: u32) -> bool {
+    pub(super) fn is_replaced(&self, key: u32, value: u32) -> bool {
         self.replaced[self.at(key, value)]
     }
 
@@ -145,7 +145,7 @@ impl Edges {
 
     /// An edge from each of some to each of others, without loops. Both are sorted. Where they are many, a hub keeps that
     /// linear; those that are on both sides then depend on each other in a ring.
-    pub(super) fn fan(&mut self, from: &[u32], to: &[u32], kind: Kind) {
+    pub(super) fn connect_all(&mut self, from: &[u32], to: &[u32], kind: Kind) {
         if from.len().saturating_mul(to.len()) <= FEW {
             for &from in from {
                 to.iter().for_each(|&to| self.add(from, to, kind));
@@ -218,7 +218,7 @@ impl ListOrders {
     }
 
     /// The list's elements in order.
-    pub(super) fn elements<'a>(&self, transactions: &'a Transactions, key: u32) -> &'a [u32] {
+    pub(super) fn list_elements<'a>(&self, transactions: &'a Transactions, key: u32) -> &'a [u32] {
         match self.chain[key as usize] {
             NONE => &[],
             chain => &transactions.keys[key as usize].chains[chain as usize],
@@ -227,13 +227,14 @@ impl ListOrders {
 
     /// Who wrote the first committed element at or after a place.
     fn next(&self, transactions: &Transactions, writers: &Writers, key: u32, place: usize) -> Option<u32> {
-        let rest = self.elements(transactions, key).get(place..)?;
-        rest.iter().find_map(|&value| writers.committed(key, value))
+        let rest = self.list_elements(transactions, key).get(place..)?;
+        rest.iter()
+            .find_map(|&value| writers.committed_writer(key, value))
     }
 
     /// All dependencies among transactions that took effect. What was appended and never read comes after everything that
     /// was read.
-    pub(super) fn edges(&mut self, transactions: &Transactions, writers: &Writers) -> Edges {
+    pub(super) fn build_edges(&mut self, transactions: &Transactions, writers: &Writers) -> Edges {
         let mut edges = Edges {
             edges: Vec::new(),
             nodes: transactions.len(),
@@ -241,10 +242,10 @@ impl ListOrders {
         let mut last: Vec<Vec<u32>> = vec![Vec::new(); transactions.keys.len()];
         let mut unread: Vec<Vec<u32>> = vec![Vec::new(); transactions.keys.len()];
         for key in 0..transactions.keys.len() as u32 {
-            let elements = self.elements(transactions, key);
+            let elements = self.list_elements(transactions, key);
             let (mut before, mut sure) = (None, None);
             for &value in elements {
-                let Some(writer) = writers.committed(key, value) else {
+                let Some(writer) = writers.committed_writer(key, value) else {
                     continue;
                 };
                 if let Some(before) = before {
@@ -263,7 +264,7 @@ impl ListOrders {
         for number in (0..transactions.len() as u32).filter(|&number| writers.committed[number as usize]) {
             for &step in transactions.steps(number) {
                 match step {
-                    Step::Write { key, value } => {
+                    MicroOp::Write { key, value } => {
                         let at = writers.at(key, value);
                         if self.place[at] == NONE && !self.stray[at] {
                             let unread = &mut unread[key as usize];
@@ -273,12 +274,15 @@ impl ListOrders {
                             }
                         }
                     }
-                    Step::Read { key, chain, len } => {
+                    MicroOp::Read { key, chain, len } => {
                         let read = match len {
                             0 => &[][..],
                             len => &transactions.keys[key as usize].chains[chain as usize][..len as usize],
                         };
-                        let writer = read.iter().rev().find_map(|&value| writers.committed(key, value));
+                        let writer = read
+                            .iter()
+                            .rev()
+                            .find_map(|&value| writers.committed_writer(key, value));
                         if let Some(writer) = writer {
                             edges.add(writer, number, Kind::Wr);
                             if writer == number {
@@ -305,16 +309,16 @@ impl ListOrders {
         for key in 0..transactions.keys.len() as u32 {
             let unread = &unread[key as usize];
             if !unread.is_empty() {
-                edges.fan(&last[key as usize], unread, Kind::Rw);
-                let wrote = self.elements(transactions, key).iter().rev();
-                let mut last = wrote.filter_map(|&value| writers.committed(key, value));
+                edges.connect_all(&last[key as usize], unread, Kind::Rw);
+                let wrote = self.list_elements(transactions, key).iter().rev();
+                let mut last = wrote.filter_map(|&value| writers.committed_writer(key, value));
                 let sure = |writer: &u32| transactions.frames[*writer as usize].outcome == Outcome::Ok;
                 if let Some(writer) = last.next() {
-                    edges.fan(&[writer], unread, Kind::Ww);
+                    edges.connect_all(&[writer], unread, Kind::Ww);
                     if !sure(&writer)
                         && let Some(writer) = last.find(sure)
                     {
-                        edges.fan(&[writer], unread, Kind::Ww);
+                        edges.connect_all(&[writer], unread, Kind::Ww);
                     }
                 }
             }

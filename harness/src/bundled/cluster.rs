@@ -37,7 +37,7 @@ impl RunningCluster {
     }
 
     /// Keeps it up until it is interrupted, and stops it. `changed` is told when a node dies or the leader changes.
-    pub fn keep(self, changed: &mut dyn FnMut(&Input)) {
+    pub fn run_until_interrupted(self, changed: &mut dyn FnMut(&Input)) {
         let mut step = |_: u64, input: Input, actions: &mut Vec<perjury_runner::Action>| match input {
             Input::Interrupt => actions.push(perjury_runner::Action::Finish),
             other => changed(&other),

@@ -7,7 +7,7 @@ use std::io::Write;
 use perjury_results::{Evidence, github};
 
 /// The file that the job's summary goes into, if there is one.
-fn summary() -> Option<OsString> {
+fn summary_file() -> Option<OsString> {
     std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty())
 }
 
@@ -16,13 +16,13 @@ fn takes_commands() -> bool {
 }
 
 /// Whether anybody wants to be told.
-pub fn listens() -> bool {
-    summary().is_some() || takes_commands()
+pub fn is_enabled() -> bool {
+    summary_file().is_some() || takes_commands()
 }
 
 /// Adds Markdown to the job's summary, if there is one.
 pub fn add(markdown: &str) {
-    let Some(path) = summary() else { return };
+    let Some(path) = summary_file() else { return };
     let opened = OpenOptions::new().create(true).append(true).open(&path);
     if let Err(error) = opened.and_then(|mut file| file.write_all(markdown.as_bytes())) {
         // The verdict is worth more than its summary.
@@ -34,10 +34,10 @@ pub fn add(markdown: &str) {
 }
 
 /// Adds a run to the job's summary and annotates what it found.
-pub fn tell(evidence: &Evidence) {
-    add(&github::summary(evidence));
+pub fn publish_run(evidence: &Evidence) {
+    add(&github::render_summary(evidence));
     if takes_commands() {
         // On standard error, where commands of a workflow are understood as well: standard output is for data.
-        let _ = std::io::stderr().write_all(github::annotations(evidence).as_bytes());
+        let _ = std::io::stderr().write_all(github::render_annotations(evidence).as_bytes());
     }
 }

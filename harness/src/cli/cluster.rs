@@ -30,7 +30,7 @@ pub struct ClusterArgs {
 const NODES: u16 = 3;
 
 /// Starts a cluster, prints where it is, and keeps it up until Ctrl-C.
-pub fn cluster(args: &ClusterArgs) -> Outcome {
+pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
     if let Some(description) = foreign::find(&args.system, &args.settings)? {
         if args.mutant.is_some() {
@@ -42,7 +42,8 @@ pub fn cluster(args: &ClusterArgs) -> Outcome {
     }
     let nodes = args.nodes.unwrap_or(NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
-    let (mutant, settings) = super::spec::planted(&args.system, args.mutant.as_deref(), &args.settings)?;
+    let (mutant, settings) =
+        super::spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     config.setup.settings = settings;
     config.setup.mutant = mutant.and_then(|name| Some(name.split_once('/')?.1.to_owned()));
     config.setup.options.seed = super::repeat::draw_seed();
@@ -69,7 +70,7 @@ pub fn cluster(args: &ClusterArgs) -> Outcome {
         say!("\nCtrl-C stops the cluster and removes its data");
     }
     let mut led = None;
-    cluster.keep(&mut |input| match input {
+    cluster.run_until_interrupted(&mut |input| match input {
         Input::View(view) if view.leader != led => {
             led = view.leader;
             if let Some((node, term)) = led {

@@ -79,7 +79,8 @@ pub fn apply(command: Command, file: &Path) -> Result<Command, ConfigError> {
                     format!("{name:?} takes a text, a number, true or false, or a list of these"),
                 )
             })?;
-            refused(&command, &section, name, &values).map_or(Ok(()), |problem| Err(fault(line, problem)))?;
+            refusal_reason(&command, &section, name, &values)
+                .map_or(Ok(()), |problem| Err(fault(line, problem)))?;
             command = command.mut_subcommand(&section, |subcommand| {
                 subcommand.mut_arg(id, |arg| arg.default_values(values))
             });
@@ -98,7 +99,7 @@ fn options_of(command: &Command) -> Vec<(String, String)> {
 }
 
 /// Why the option does not take these values, if it does not: clap takes defaults on trust.
-fn refused(command: &Command, section: &str, name: &str, values: &[String]) -> Option<String> {
+fn refusal_reason(command: &Command, section: &str, name: &str, values: &[String]) -> Option<String> {
     let arg = command
         .find_subcommand(section)?
         .get_arguments()

@@ -20,10 +20,10 @@ struct Look {
 }
 
 /// Looks at the machine and prints what tests can rely on. Exits 255 if real processes cannot be run at all.
-pub fn doctor() -> Outcome {
-    let mut looks = vec![machine(), ports(), disk(), files(), clock(), root()];
+pub fn doctor_command() -> Outcome {
+    let mut looks = vec![machine(), check_ports(), disk(), files(), check_clock(), root()];
     #[cfg(target_os = "linux")]
-    looks.extend([namespaces(), proxies()]);
+    looks.extend([check_namespaces(), check_proxies()]);
     #[cfg(not(target_os = "linux"))]
     looks.push(Look {
         what: "partitions",
@@ -31,7 +31,7 @@ pub fn doctor() -> Outcome {
         found: "links between the nodes of other systems can be cut on Linux only".to_owned(),
     });
     looks.extend([other_clocks(), other_disks()]);
-    looks.push(systems());
+    looks.push(check_systems());
     let mut out = std::io::stdout().lock();
     for look in &looks {
         let mark = if look.good { "ok  " } else { "no  " };
@@ -68,7 +68,7 @@ fn machine() -> Look {
 }
 
 /// A test of fifteen nodes listens on some 250 ports.
-fn ports() -> Look {
+fn check_ports() -> Look {
     const WANTED: usize = 256;
     let mut held = Vec::new();
     for _ in 0..WANTED {
@@ -140,7 +140,7 @@ fn files() -> Look {
 }
 
 /// The smallest step of the monotonic clock that shows: latencies are measured with it.
-fn clock() -> Look {
+fn check_clock() -> Look {
     let step = (0..1000)
         .map(|_| {
             let began = Instant::now();
@@ -177,8 +177,8 @@ fn root() -> Look {
 }
 
 /// Which of the systems that come as descriptions have their programs here.
-fn systems() -> Look {
-    let found: Vec<String> = foreign::described()
+fn check_systems() -> Look {
+    let found: Vec<String> = foreign::described_systems()
         .into_iter()
         .map(|system| match system.missing {
             None => format!("{} is installed", system.name),
@@ -220,7 +220,7 @@ fn other_disks() -> Look {
 
 /// Whether each node of a system of others can have a network of its own.
 #[cfg(target_os = "linux")]
-fn namespaces() -> Look {
+fn check_namespaces() -> Look {
     let found = Namespaces::start(1, 0);
     Look {
         what: "namespaces",
@@ -237,7 +237,7 @@ fn namespaces() -> Look {
 
 /// Whether the links of a system of others can be cut without that.
 #[cfg(target_os = "linux")]
-fn proxies() -> Look {
+fn check_proxies() -> Look {
     let found = Proxies::start(1, 0);
     Look {
         what: "proxies",

@@ -24,7 +24,7 @@ pub struct TryArgs {
 }
 
 /// Shows what would be run, runs it, asks everything once, and names mistakes. Exits 0 if there are none.
-pub fn examine(args: &TryArgs) -> Outcome {
+pub fn examine_command(args: &TryArgs) -> Outcome {
     let description = foreign::find(&args.system, &args.settings)?.ok_or_else(|| {
         Trouble::Usage(format!(
             "{} comes with the program and needs no description; name a file: ./mykv.toml",
@@ -86,7 +86,7 @@ pub fn examine(args: &TryArgs) -> Outcome {
         out,
         "\nno mistake found; now: {} --system {} --nemesis kill,pause",
         super::repeat::program("test"),
-        super::repeat::quoted(&args.system)
+        super::repeat::shell_quote(&args.system)
     )?;
     Ok(exit::VALID)
 }

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant, SystemTime};
 use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
 use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
-use perjury_runner::{Finished, Notice, Runner};
-use perjury_simulator::{Case, Comparison, Expected, Lockstep, RunOptions, Setup, Violation};
+use perjury_runner::{FinishedTest, Notice, Runner};
+use perjury_simulator::{Case, Comparison, ExpectedOutcome, Lockstep, RunOptions, Setup, Violation};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::ConfigError;
 use perjury_workloads::Workload;
 
-use super::executed::{ExecutedTest, INTERRUPTED, drive};
-use super::interrupt::Armed;
+use super::executed::{ExecutedTest, INTERRUPTED, drive_to_end};
+use super::interrupt::InterruptGuard;
 use super::test_record::to_setup;
 use super::{Trouble, foreign, maelstrom, quorums, run_file};
 use crate::bundled::environment::{ClusterConfig, LockstepResult};
@@ -49,12 +49,12 @@ impl PreparedTest {
             Runner::new(setup.options.clone(), workload_of(record)?, setup.plan.clone())
                 .map_err(|error| usage(&error))
         };
-        if let Some(description) = foreign::recorded(record)? {
-            let config = foreign::config(description, record);
+        if let Some(description) = foreign::recorded_description(record)? {
+            let config = foreign::build_config(description, record);
             return Ok(PreparedTest::Foreign(Box::new((runner(&setup)?, config))));
         }
         if record.maelstrom {
-            let config = maelstrom::config(record)?;
+            let config = maelstrom::build_config(record)?;
             return Ok(PreparedTest::Maelstrom(Box::new((runner(&setup)?, config))));
         }
         if record.environment == "sim" {
@@ -127,7 +127,7 @@ impl PreparedTest {
         let mut progress = Progress::new(Duration::from_millis(record.time_limit_ms), quiet);
         let mut listener = |notice: &Notice| {
             recorder.notice(notice);
-            progress.notice(notice);
+            progress.on_notice(notice);
         };
         let mut ran = match self {
             PreparedTest::Processes(ready) => on_processes(*ready, &folder, &mut listener)?,
@@ -153,10 +153,10 @@ impl PreparedTest {
 }
 
 /// What its system promises of registers.
-fn promised(record: &TestRecord) -> Promise {
+fn system_promise(record: &TestRecord) -> Promise {
     match &record.description {
         Some(description) => description.promise.unwrap_or_default(),
-        None => perjury_simulator::promised(&record.system, &to_setup(record).cluster()),
+        None => perjury_simulator::promise_for(&record.system, &to_setup(record).cluster()),
     }
 }
 
@@ -176,13 +176,13 @@ pub fn judge(
         operation.completion.quorum = None;
     }
     let mut findings = workload.judge(&seen, options);
-    findings.extend(quorum::evidence(history, promised(record)));
+    findings.extend(quorum::evidence(history, system_promise(record)));
     Ok(findings)
 }
 
 /// What its system promises of its registers, or what is expected of it.
 pub fn promise_of(record: &TestRecord) -> Promise {
-    record.expected.unwrap_or_else(|| promised(record))
+    record.expected.unwrap_or_else(|| system_promise(record))
 }
 
 /// What its clients do, which judges what its system promises them.
@@ -190,7 +190,7 @@ pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, Trouble> {
     let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &to_setup(record).cluster());
     let mut options = to_setup(record)
         .workload
-        .options(promise_of(record), agrees_within_ms);
+        .to_options(promise_of(record), agrees_within_ms);
     if record.maelstrom {
         maelstrom::apply_settings(record, &mut options)?;
     }
@@ -215,7 +215,7 @@ fn on_processes(
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap_or_default()
     });
-    let (mut finished, summary) = drive(
+    let (mut finished, summary) = drive_to_end(
         runner,
         move || interrupter.interrupt(),
         |step| environment.run(step, listener),
@@ -258,7 +258,7 @@ fn in_step(
     lockstep: &Lockstep,
     led: &LockstepResult,
     traced: Option<Breach>,
-    finished: &mut Finished,
+    finished: &mut FinishedTest,
     more: &mut Vec<Finding>,
 ) {
     if let Some(why) = &led.stopped {
@@ -307,11 +307,11 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
     let wanted = RunOptions {
         notices: true,
         messages: true,
-        ..case.wanted()
+        ..case.run_options()
     };
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
-    let _armed = Armed::new(move || {
+    let _armed = InterruptGuard::new(move || {
         say!("{INTERRUPTED}");
         stop.store(true, Ordering::SeqCst);
     })?;
@@ -328,7 +328,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
         false => case.compare(&outcome).map_err(usage)?,
     };
     // The whole run comes to something else.
-    case.expected = (!cut_short).then(|| Expected::of(&outcome));
+    case.expected = (!cut_short).then(|| ExpectedOutcome::of(&outcome));
     case.version = env!("CARGO_PKG_VERSION").to_owned();
     say!(
         "{} events in {:.1} s of virtual time{}, trace hash {:016x}",
@@ -368,7 +368,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
     let mut more = vec![match evidence.as_ref().zip(violation) {
         Some((evidence, violation)) => evidence.to_finding(&violation, method),
         None => {
-            let sentence = traces::unbroken(outcome.events, "events", outcome.measured.as_deref());
+            let sentence = traces::describe_unbroken(outcome.events, "events", outcome.measured.as_deref());
             Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
         }
     }];
@@ -438,7 +438,7 @@ impl<'a> Recorder<'a> {
         if self.failed.is_some() {
             return;
         }
-        let mut done = self.writer.notice(notice);
+        let mut done = self.writer.write_notice(notice);
         if self.flushed.elapsed() >= FLUSH_EVERY {
             done = done.and_then(|()| self.writer.flush());
             self.flushed = Instant::now();

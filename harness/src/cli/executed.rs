@@ -2,11 +2,11 @@
 
 use perjury_checker::Finding;
 use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
-use perjury_runner::{Finished, Messages, Runner};
+use perjury_runner::{FinishedTest, Messages, Runner};
 use perjury_simulator::{Case, Comparison};
 
 use super::Trouble;
-use super::interrupt::Armed;
+use super::interrupt::InterruptGuard;
 use crate::bundled::environment::Summary;
 use crate::event_loop::Step;
 
@@ -16,7 +16,7 @@ pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checki
 /// What a test left behind.
 pub struct ExecutedTest {
     /// What clients saw, and what became of everything.
-    pub finished: Finished,
+    pub finished: FinishedTest,
     /// What is known besides: the protocol's invariants.
     pub more: Vec<Finding>,
     /// The steps behind one of these findings.
@@ -36,7 +36,7 @@ pub struct ExecutedTest {
 
 impl ExecutedTest {
     /// What a run left of which nothing else is known.
-    pub fn of(finished: Finished) -> Self {
+    pub fn of(finished: FinishedTest) -> Self {
         ExecutedTest {
             finished,
             more: Vec::new(),
@@ -62,12 +62,12 @@ impl ExecutedTest {
 }
 
 /// Lets the runner drive a cluster to the end of its test; Ctrl-C calls `interrupt` meanwhile.
-pub fn drive(
+pub fn drive_to_end(
     mut runner: Runner,
     interrupt: impl Fn() + Send + 'static,
     run: impl FnOnce(Step<'_>) -> Summary,
-) -> Result<(Finished, Summary), Trouble> {
-    let _armed = Armed::new(move || {
+) -> Result<(FinishedTest, Summary), Trouble> {
+    let _armed = InterruptGuard::new(move || {
         say!("{INTERRUPTED}");
         interrupt();
     })?;

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use perjury_runner::exit;
-use perjury_simulator::explore::{Bounds, Disk, Doing, Exploration, Limits, Seen, Walked, explore as walk};
+use perjury_simulator::explore::{
+    Bounds, ClientOperation, Disk, Exploration, ExploreProgress, ExploreResult, Limits, explore as walk,
+};
 
-use super::interrupt::{Armed, interrupted};
+use super::interrupt::{InterruptGuard, is_interrupted};
 use super::parse::setting;
 use super::{Outcome, Trouble, spec};
 
@@ -97,7 +99,7 @@ pub enum DiskArg {
 /// Walks, and says what was seen and what was found.
 pub fn explore(args: &ExploreArgs) -> Outcome {
     let exploration = exploration(args)?;
-    let _armed = Armed::new(|| say!("interrupted: the result so far follows"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
     let began = Instant::now();
     let every = Duration::from_millis(if std::io::stderr().is_terminal() {
         500
@@ -110,7 +112,7 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
             told = Instant::now();
             say!("{}", line(seen, began.elapsed()));
         }
-        !interrupted()
+        !is_interrupted()
     })
     .map_err(|error| Trouble::Usage(error.to_string()))?;
     let took = began.elapsed();
@@ -124,7 +126,7 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
         exit::VIOLATION
     } else if walked.exhausted {
         exit::VALID
-    } else if interrupted() {
+    } else if is_interrupted() {
         exit::INTERRUPTED
     } else {
         exit::UNKNOWN
@@ -132,7 +134,7 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
 }
 
 fn exploration(args: &ExploreArgs) -> Result<Exploration, Trouble> {
-    let (mutant, settings) = spec::planted(&args.system, args.mutant.as_deref(), &args.settings)?;
+    let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     let disk = match args.disk {
         Some(DiskArg::Instant) => Disk::Instant,
         Some(DiskArg::Later) => Disk::Later,
@@ -141,10 +143,10 @@ fn exploration(args: &ExploreArgs) -> Result<Exploration, Trouble> {
     };
     let operations = args.operations.iter().map(|operation| match operation {
         OperationArg::None => None,
-        OperationArg::Read => Some(Doing::Read),
-        OperationArg::Write => Some(Doing::Write),
-        OperationArg::Cas => Some(Doing::Cas),
-        OperationArg::Append => Some(Doing::Append),
+        OperationArg::Read => Some(ClientOperation::Read),
+        OperationArg::Write => Some(ClientOperation::Write),
+        OperationArg::Cas => Some(ClientOperation::Cas),
+        OperationArg::Append => Some(ClientOperation::Append),
     });
     let prefix = format!("{}/", args.system);
     Ok(Exploration {
@@ -171,7 +173,7 @@ fn exploration(args: &ExploreArgs) -> Result<Exploration, Trouble> {
     })
 }
 
-fn line(seen: &Seen, took: Duration) -> String {
+fn line(seen: &ExploreProgress, took: Duration) -> String {
     format!(
         "{} states, {} steps, depth {}, in {:.1} s: {:.0} states a second, {:.0} bytes a state",
         seen.states,
@@ -183,7 +185,7 @@ fn line(seen: &Seen, took: Duration) -> String {
     )
 }
 
-fn tell(out: &mut impl Write, walked: &Walked, took: Duration) -> std::io::Result<()> {
+fn tell(out: &mut impl Write, walked: &ExploreResult, took: Duration) -> std::io::Result<()> {
     let seen = &walked.seen;
     writeln!(out, "{}", line(seen, took))?;
     writeln!(
@@ -221,7 +223,7 @@ fn tell(out: &mut impl Write, walked: &Walked, took: Duration) -> std::io::Resul
     Ok(())
 }
 
-fn json(exploration: &Exploration, walked: &Walked, took: Duration) -> serde_json::Value {
+fn json(exploration: &Exploration, walked: &ExploreResult, took: Duration) -> serde_json::Value {
     serde_json::json!({
         "exploration": exploration,
         "states": walked.seen.states,

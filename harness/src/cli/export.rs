@@ -29,7 +29,7 @@ pub struct ExportArgs {
 }
 
 /// Writes a run into a zip, or as a trace, and prints where it is.
-pub fn export(args: &ExportArgs) -> Outcome {
+pub fn export_command(args: &ExportArgs) -> Outcome {
     let folder = find(&args.store, &args.run)?;
     let path = args.output.clone().unwrap_or_else(|| match args.trace {
         true => folder.archive_name().with_extension("trace.json"),

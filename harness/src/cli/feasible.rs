@@ -89,7 +89,10 @@ pub fn direct_network(description: &Description, nodes: u16) -> Result<Box<dyn N
 ///
 /// # Errors
 /// If this machine does not allow it.
-pub fn network(record: &TestRecord, description: &Description) -> io::Result<(Box<dyn Net>, Option<String>)> {
+pub fn choose_network(
+    record: &TestRecord,
+    description: &Description,
+) -> io::Result<(Box<dyn Net>, Option<String>)> {
     if description.is_remote() {
         let mut hosts = connect(description, record.nodes)?;
         if breaks_links(&record.plan) {
@@ -101,16 +104,16 @@ pub fn network(record: &TestRecord, description: &Description) -> io::Result<(Bo
         .description
         .as_ref()
         .and_then(|description| description.network.as_deref());
-    match chosen.and_then(Kind::named) {
+    match chosen.and_then(Kind::find_by_name) {
         Some(kind) => Ok((net::start(kind, record.nodes, record.seed)?, None)),
-        None if breaks_links(&record.plan) => net::best(record.nodes, record.seed),
+        None if breaks_links(&record.plan) => net::best_available(record.nodes, record.seed),
         None => Ok((net::start(Kind::Loopback, record.nodes, record.seed)?, None)),
     }
 }
 
 /// What was tried already: some takes a while, and several sorts of faults need it.
 #[derive(Default)]
-struct Tried {
+struct ProbeCache {
     /// Whether the nodes are on other hosts.
     remote: bool,
     net: Option<Box<dyn Net>>,
@@ -118,13 +121,13 @@ struct Tried {
     disks: Option<Result<(), String>>,
 }
 
-impl Tried {
+impl ProbeCache {
     /// Asks other hosts what they allow, if the faults depend on it.
     fn on_hosts(targets: &[Target], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
         let wants = |kind| nemesis.parts().iter().any(|part| part.kind() == kind);
-        let mut tried = Tried {
+        let mut tried = ProbeCache {
             remote: true,
-            ..Tried::default()
+            ..ProbeCache::default()
         };
         if wants(kinds::CLOCK) || wants(kinds::DISK) {
             let hosts = Hosts::connect(targets, folder)?;
@@ -141,7 +144,7 @@ impl Tried {
         if self.net.is_none() {
             let started = match network.kind() {
                 Some(kind) => net::start(kind, 1, 0),
-                None => net::best(1, 0).map(|(net, _)| net),
+                None => net::best_available(1, 0).map(|(net, _)| net),
             };
             match started {
                 Ok(net) => self.net = Some(net),
@@ -196,7 +199,7 @@ impl Tried {
 ///
 /// # Errors
 /// If nothing is left of what was asked for by a name, with the reason.
-pub fn impossible(
+pub fn unsupported_faults(
     nemesis: &Nemesis,
     network: NetworkArg,
     description: &Description,
@@ -206,9 +209,9 @@ pub fn impossible(
         .targets(nodes)
         .map_err(|problem| Trouble::Usage(problem.to_string()))?;
     let mut tried = if description.is_remote() {
-        Tried::on_hosts(&targets, &description.folder, nemesis)?
+        ProbeCache::on_hosts(&targets, &description.folder, nemesis)?
     } else {
-        Tried::default()
+        ProbeCache::default()
     };
     let mut cannot = BTreeMap::new();
     for part in nemesis.parts() {

@@ -11,12 +11,12 @@ use perjury_systems::registry;
 use perjury_workloads::MENU;
 
 use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
-use super::executed::{ExecutedTest, drive};
+use super::executed::{ExecutedTest, drive_to_end};
 use super::feasible::{self, NetworkArg};
-use super::interrupt::Armed;
+use super::interrupt::InterruptGuard;
 use super::{Outcome, Trouble};
-use crate::foreign::description::{Description, OPERATIONS, PROMISES, needed};
-use crate::foreign::doubt::doubt;
+use crate::foreign::description::{Description, OPERATIONS, PROMISES, required_keys};
+use crate::foreign::doubt::doubt_failures;
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::systems;
 use crate::remote::LEASE;
@@ -46,7 +46,7 @@ pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Descript
 }
 
 /// The same, of a test that was recorded.
-pub fn recorded(record: &TestRecord) -> Result<Option<Description>, Trouble> {
+pub fn recorded_description(record: &TestRecord) -> Result<Option<Description>, Trouble> {
     let Some(DescriptionRecord {
         file, folder, text, ..
     }) = &record.description
@@ -89,9 +89,9 @@ pub fn check(args: &TestArgs, description: &Description) -> Result<(), Trouble> 
 }
 
 /// Whether a description gives the operations of a workload.
-fn serves(description: &Description, workload: &str) -> bool {
+fn serves_workload(description: &Description, workload: &str) -> bool {
     let operations = &description.clients.operations;
-    let asked = needed(workload);
+    let asked = required_keys(workload);
     !asked.is_empty()
         && (description.clients.driver.is_some() || asked.iter().all(|key| operations.contains_key(*key)))
 }
@@ -99,14 +99,14 @@ fn serves(description: &Description, workload: &str) -> bool {
 /// Whether a workload judges no more than is promised: some know nothing less than linearizability.
 fn is_fair(workload: &str, promise: Promise) -> bool {
     let strict = ["txn-append", "cas", "append"].contains(&workload);
-    perjury_workloads::judges(workload, promise) && (promise == Promise::Linearizable || !strict)
+    perjury_workloads::can_judge(workload, promise) && (promise == Promise::Linearizable || !strict)
 }
 
 /// The workload that is asked for, or the strictest one that the description gives the operations of.
 ///
 /// # Errors
 /// If something is missing, with the line to add.
-pub fn workload<'a>(
+pub fn choose_workload<'a>(
     description: &Description,
     given: Option<&'a str>,
     promise: Promise,
@@ -127,7 +127,7 @@ pub fn workload<'a>(
         ];
         let fit = usual
             .into_iter()
-            .find(|name| serves(description, name) && is_fair(name, promise));
+            .find(|name| serves_workload(description, name) && is_fair(name, promise));
         return fit.ok_or_else(|| {
             Trouble::Usage(format!(
                 "{} gives the operations of no workload: the simplest one, register, needs read and write",
@@ -135,19 +135,19 @@ pub fn workload<'a>(
             ))
         });
     };
-    if serves(description, name) && !is_fair(name, promise) {
+    if serves_workload(description, name) && !is_fair(name, promise) {
         return Err(Trouble::Usage(format!(
             "the workload {name} checks more than was promised or expected of {}, so a correct system would fail: use \
              --workload register, or --expect linearizable",
             description.file
         )));
     }
-    if serves(description, name) || !MENU.iter().any(|entry| entry.name == name) {
+    if serves_workload(description, name) || !MENU.iter().any(|entry| entry.name == name) {
         return Ok(name);
     }
     let lines: Vec<String> = OPERATIONS
         .iter()
-        .filter(|asked| needed(name).contains(&asked.key))
+        .filter(|asked| required_keys(name).contains(&asked.key))
         .filter(|asked| !description.clients.operations.contains_key(asked.key))
         .map(|asked| format!("\n  {:7} = {}", asked.key, asked.example))
         .collect();
@@ -164,7 +164,7 @@ pub fn workload<'a>(
 }
 
 /// What is to be run.
-pub fn config(description: Description, record: &TestRecord) -> ForeignConfig {
+pub fn build_config(description: Description, record: &TestRecord) -> ForeignConfig {
     ForeignConfig {
         description,
         nodes: record.nodes,
@@ -188,7 +188,7 @@ pub fn run(
     let (file, system) = (config.description.file.clone(), config.description.name.clone());
     let plural = if config.nodes == 1 { "" } else { "s" };
     say!("starting {system}, {} node{plural}", config.nodes);
-    let (net, why) = match feasible::network(record, &config.description) {
+    let (net, why) = match feasible::choose_network(record, &config.description) {
         Ok(network) => network,
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
@@ -202,7 +202,7 @@ pub fn run(
     }
     let started = ForeignCluster::start(config, net).and_then(|mut cluster| {
         let leaks = if feasible::breaks_links(&record.plan) {
-            cluster.leaks()
+            cluster.leaking_connections()
         } else {
             Vec::new()
         };
@@ -220,12 +220,16 @@ pub fn run(
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let (mut finished, _) = drive(
+    let (mut finished, _) = drive_to_end(
         runner,
         move || interrupter.interrupt(),
         |step| cluster.run(step, listener),
     )?;
-    let wrong = if claims { doubt(&mut finished.history) } else { 0 };
+    let wrong = if claims {
+        doubt_failures(&mut finished.history)
+    } else {
+        0
+    };
     if wrong > 0 {
         let were = if wrong == 1 { "change was" } else { "changes were" };
         finished.trouble.push(format!(
@@ -290,9 +294,9 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     cluster.bring_up().map_err(failed)?;
     let interrupter = cluster.interrupter();
-    let _armed = Armed::new(move || interrupter.interrupt())?;
+    let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let mut out = std::io::stdout().lock();
-    for (node, ports) in cluster.addresses() {
+    for (node, ports) in cluster.client_addresses() {
         let ports: Vec<String> = ports
             .iter()
             .map(|(name, address)| format!("{name}={address}"))
@@ -323,7 +327,7 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
 }
 
 /// A system that comes as a description, for `list` and `doctor`.
-pub struct Described {
+pub struct DescribedSystem {
     /// What it is called.
     pub name: &'static str,
     /// What it promises.
@@ -337,17 +341,17 @@ pub struct Described {
 }
 
 /// The systems that come as descriptions.
-pub fn described() -> Vec<Described> {
+pub fn described_systems() -> Vec<DescribedSystem> {
     let of = |name| {
         let description = systems::find(name, &BTreeMap::new())?.ok()?;
         let workloads: Vec<&str> = MENU
             .iter()
             .map(|entry| entry.name)
-            .filter(|workload| serves(&description, workload))
+            .filter(|workload| serves_workload(&description, workload))
             .collect();
         let promised = |(_, promise): &&(&str, Promise)| *promise == description.promise.unwrap_or_default();
         let install = description.install.clone().unwrap_or_default();
-        Some(Described {
+        Some(DescribedSystem {
             name,
             promise: PROMISES.iter().find(promised)?.0,
             workloads: workloads.join(","),

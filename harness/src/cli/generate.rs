@@ -52,7 +52,7 @@ pub struct GenerateArgs {
 /// Makes a history and prints it, or writes it into a file.
 pub fn generate(args: &GenerateArgs) -> Outcome {
     let load = load(&args.model)?;
-    let format: FileFormat = parsed(&args.format)?;
+    let format: FileFormat = parse_name(&args.format)?;
     let plant = args.plant.as_deref().map(|name| plant(name, load)).transpose()?;
     if args.values.is_some() && !load.draws_values() {
         let problem = format!(
@@ -124,7 +124,7 @@ fn trouble(path: &Path, error: &std::io::Error) -> Trouble {
     Trouble::Usage(format!("{}: cannot write it: {error}", path.display()))
 }
 
-fn parsed<T: std::str::FromStr>(name: &str) -> Result<T, Trouble>
+fn parse_name<T: std::str::FromStr>(name: &str) -> Result<T, Trouble>
 where
     T::Err: std::fmt::Display,
 {
@@ -133,7 +133,7 @@ where
 }
 
 fn load(model: &str) -> Result<Load, Trouble> {
-    let model: ModelName = parsed(model)?;
+    let model: ModelName = parse_name(model)?;
     let load = Load::ALL.into_iter().find(|load| load.model() == model);
     load.ok_or_else(|| {
         let names: Vec<&str> = Load::ALL.iter().map(|load| load.model().name()).collect();
@@ -145,7 +145,7 @@ fn load(model: &str) -> Result<Load, Trouble> {
 }
 
 fn plant(name: &str, load: Load) -> Result<Plant, Trouble> {
-    let plant: Plant = parsed(name)?;
+    let plant: Plant = parse_name(name)?;
     if plant.fits(load) {
         return Ok(plant);
     }

@@ -15,40 +15,40 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// While it lives, Ctrl-C calls what it was made with. A second one ends this process at once, and the guard takes
 /// the nodes away. One may live within another.
-pub struct Armed {
+pub struct InterruptGuard {
     outer: Option<Interrupt>,
 }
 
-impl Armed {
+impl InterruptGuard {
     /// Lets Ctrl-C call `interrupt`, from a thread of its own.
     pub fn new(interrupt: impl Fn() + Send + 'static) -> Result<Self, Trouble> {
         static INSTALLED: Once = Once::new();
         let mut installed = Ok(());
         INSTALLED.call_once(|| installed = ctrlc::set_handler(on_interrupt));
         installed.map_err(|error| Trouble::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
-        let outer = running().replace(Box::new(interrupt));
-        Ok(Armed { outer })
+        let outer = current_handler().replace(Box::new(interrupt));
+        Ok(InterruptGuard { outer })
     }
 }
 
-impl Drop for Armed {
+impl Drop for InterruptGuard {
     fn drop(&mut self) {
-        *running() = self.outer.take();
+        *current_handler() = self.outer.take();
     }
 }
 
 /// Whether Ctrl-C was pressed.
-pub fn interrupted() -> bool {
+pub fn is_interrupted() -> bool {
     INTERRUPTED.load(Ordering::SeqCst)
 }
 
-fn running() -> MutexGuard<'static, Option<Interrupt>> {
+fn current_handler() -> MutexGuard<'static, Option<Interrupt>> {
     RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn on_interrupt() {
     let first = !INTERRUPTED.swap(true, Ordering::SeqCst);
-    match &*running() {
+    match &*current_handler() {
         Some(interrupt) if first => interrupt(),
         _ => std::process::exit(i32::from(exit::INTERRUPTED)),
     }

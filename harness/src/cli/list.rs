@@ -5,7 +5,7 @@ use std::io::Write;
 use perjury_checker::formats::FileFormat;
 use perjury_checker::models::ModelName;
 use perjury_checker::transactions::TransactionModel;
-use perjury_generals::planted::{PLANTED, Planted};
+use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_results::{RunState, Store};
 use perjury_runner::exit;
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -20,7 +20,7 @@ use perjury_systems::skeleton::settings::Setting;
 pub struct ListArgs {
     /// What to list.
     #[arg(value_enum)]
-    pub what: Listed,
+    pub what: ListSubject,
     /// The store, for `list runs`.
     #[command(flatten)]
     pub store: StoreArg,
@@ -31,7 +31,7 @@ pub struct ListArgs {
 
 /// What can be listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Listed {
+pub enum ListSubject {
     /// Bundled systems.
     Systems,
     /// Settings of the bundled systems.
@@ -52,25 +52,25 @@ pub enum Listed {
 
 /// One thing of a list: a name, and columns of text about it.
 #[derive(Debug)]
-struct Row {
+struct ListRow {
     name: String,
     columns: Vec<(&'static str, String)>,
 }
 
-impl Row {
+impl ListRow {
     fn new(name: &str, columns: &[(&'static str, &str)]) -> Self {
         let columns = columns
             .iter()
             .map(|(column, text)| (*column, (*text).to_owned()))
             .collect();
-        Row {
+        ListRow {
             name: name.to_owned(),
             columns,
         }
     }
 }
 
-impl Serialize for Row {
+impl Serialize for ListRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.columns.len() + 1))?;
         map.serialize_entry("name", &self.name)?;
@@ -82,26 +82,26 @@ impl Serialize for Row {
 }
 
 /// Prints a list.
-pub fn list(args: &ListArgs) -> Outcome {
+pub fn list_command(args: &ListArgs) -> Outcome {
     let rows = match args.what {
-        Listed::Systems => systems(),
-        Listed::Settings => settings(),
-        Listed::Workloads => perjury_workloads::MENU
+        ListSubject::Systems => systems(),
+        ListSubject::Settings => settings(),
+        ListSubject::Workloads => perjury_workloads::MENU
             .iter()
             .chain(perjury_workloads::maelstrom::MENU)
             .map(|entry| {
-                Row::new(
+                ListRow::new(
                     entry.name,
                     &[("models", &entry.models.join(",")), ("about", entry.about)],
                 )
             })
             .collect(),
-        Listed::Nemeses => perjury_nemesis::menu::MENU
+        ListSubject::Nemeses => perjury_nemesis::catalogue::MENU
             .iter()
-            .map(|entry| Row::new(entry.name, &[("about", entry.about)]))
+            .map(|entry| ListRow::new(entry.name, &[("about", entry.about)]))
             .collect(),
-        Listed::Mutants => mutants(),
-        Listed::Models => ModelName::ALL
+        ListSubject::Mutants => mutants(),
+        ListSubject::Models => ModelName::ALL
             .iter()
             .map(|model| (model.name(), model.describe()))
             .chain(
@@ -109,13 +109,13 @@ pub fn list(args: &ListArgs) -> Outcome {
                     .iter()
                     .map(|model| (model.name(), model.describe())),
             )
-            .map(|(name, about)| Row::new(name, &[("about", about)]))
+            .map(|(name, about)| ListRow::new(name, &[("about", about)]))
             .collect(),
-        Listed::Formats => FileFormat::ALL
+        ListSubject::Formats => FileFormat::ALL
             .iter()
-            .map(|format| Row::new(format.name(), &[("about", format.describe())]))
+            .map(|format| ListRow::new(format.name(), &[("about", format.describe())]))
             .collect(),
-        Listed::Runs => runs(args)?,
+        ListSubject::Runs => runs(args)?,
     };
     let mut out = std::io::stdout().lock();
     if args.json {
@@ -126,13 +126,13 @@ pub fn list(args: &ListArgs) -> Outcome {
                 serde_json::to_string(row).map_err(std::io::Error::from)?
             )?;
         }
-    } else if args.what == Listed::Mutants {
-        paragraphs(&mut out, &rows)?;
+    } else if args.what == ListSubject::Mutants {
+        render_paragraphs(&mut out, &rows)?;
     } else {
-        table(&mut out, &rows)?;
+        render_table(&mut out, &rows)?;
     }
-    if args.what == Listed::Systems && !args.json {
-        for system in foreign::described() {
+    if args.what == ListSubject::Systems && !args.json {
+        for system in foreign::described_systems() {
             if let Some(how) = system.missing {
                 say!("{} is not installed here: {how}", system.name);
             }
@@ -141,7 +141,7 @@ pub fn list(args: &ListArgs) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn systems() -> Vec<Row> {
+fn systems() -> Vec<ListRow> {
     let memory =
         "a single node that answers from memory: what the control node can do when the system costs nothing";
     let bundled = SYSTEMS.iter().map(|system| {
@@ -151,7 +151,7 @@ fn systems() -> Vec<Row> {
             ("mutants", &system.mutants.len().to_string()),
             ("about", system.about),
         ];
-        Row::new(system.name, &columns)
+        ListRow::new(system.name, &columns)
     });
     let columns = [
         ("promise", "linearizable"),
@@ -160,31 +160,31 @@ fn systems() -> Vec<Row> {
         ("about", memory),
     ];
     let generals = generals::PROTOCOLS.iter().map(|protocol| {
-        let of = |planted: &&Planted| planted.info.name.starts_with(protocol.name);
+        let of = |planted: &&PlantedBug| planted.info.name.starts_with(protocol.name);
         let columns = [
             ("promise", protocol.promise),
             ("workloads", "order"),
             ("mutants", &PLANTED.iter().filter(of).count().to_string()),
             ("about", protocol.about),
         ];
-        Row::new(protocol.name, &columns)
+        ListRow::new(protocol.name, &columns)
     });
     bundled
         .chain(generals)
-        .chain([Row::new("memory", &columns)])
-        .chain(foreign::described().iter().map(|system| {
+        .chain([ListRow::new("memory", &columns)])
+        .chain(foreign::described_systems().iter().map(|system| {
             let columns = [
                 ("promise", system.promise),
                 ("workloads", &*system.workloads),
                 ("mutants", "0"),
                 ("about", &*system.about),
             ];
-            Row::new(system.name, &columns)
+            ListRow::new(system.name, &columns)
         }))
         .collect()
 }
 
-fn settings() -> Vec<Row> {
+fn settings() -> Vec<ListRow> {
     let of = |system: &'static str, settings: &'static [Setting]| {
         let row = move |setting: &Setting| {
             let columns = [
@@ -193,7 +193,7 @@ fn settings() -> Vec<Row> {
                 ("values", setting.values),
                 ("about", setting.help),
             ];
-            Row::new(setting.name, &columns)
+            ListRow::new(setting.name, &columns)
         };
         settings.iter().map(row).collect::<Vec<_>>()
     };
@@ -204,7 +204,7 @@ fn settings() -> Vec<Row> {
     bundled.chain(generals).collect()
 }
 
-fn mutants() -> Vec<Row> {
+fn mutants() -> Vec<ListRow> {
     let row = |mutant: &perjury_systems::replica::MutantInfo| {
         let difficulty = format!("{:?}", mutant.difficulty).to_lowercase();
         let unmask = format!("--workload {} --nemesis {}", mutant.workload, mutant.nemesis);
@@ -217,7 +217,7 @@ fn mutants() -> Vec<Row> {
             ("settings", &mutant.settings.join(", ")),
             ("finding", mutant.finding),
         ];
-        Row::new(mutant.name, &columns)
+        ListRow::new(mutant.name, &columns)
     };
     SYSTEMS
         .iter()
@@ -227,7 +227,7 @@ fn mutants() -> Vec<Row> {
         .collect()
 }
 
-fn runs(args: &ListArgs) -> Result<Vec<Row>, super::Trouble> {
+fn runs(args: &ListArgs) -> Result<Vec<ListRow>, super::Trouble> {
     let mut rows = Vec::new();
     for run in Store::at(&args.store.dir).list()? {
         let state = match &run.state {
@@ -251,13 +251,13 @@ fn runs(args: &ListArgs) -> Result<Vec<Row>, super::Trouble> {
             ("seed", &seed),
             ("folder", &folder),
         ];
-        rows.push(Row::new(&run.id, &columns));
+        rows.push(ListRow::new(&run.id, &columns));
     }
     Ok(rows)
 }
 
 /// Columns as wide as their widest cell; the last one takes what it needs.
-fn table(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
+fn render_table(out: &mut impl Write, rows: &[ListRow]) -> std::io::Result<()> {
     let cells: Vec<Vec<&str>> = rows
         .iter()
         .map(|row| {
@@ -290,7 +290,7 @@ fn table(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
 }
 
 /// A name, and a line for each column: for what does not fit into a table.
-fn paragraphs(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
+fn render_paragraphs(out: &mut impl Write, rows: &[ListRow]) -> std::io::Result<()> {
     for row in rows {
         writeln!(out, "{}", row.name)?;
         for (column, text) in &row.columns {

@@ -10,7 +10,7 @@ use perjury_workloads::maelstrom::MENU;
 
 use super::Trouble;
 use super::args::{Environment, TargetArg, TestArgs};
-use super::executed::{ExecutedTest, drive};
+use super::executed::{ExecutedTest, drive_to_end};
 use super::foreign::folder_name as of_file;
 use crate::maelstrom::dialect::Dialect;
 use crate::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
@@ -63,7 +63,7 @@ pub fn apply_settings(record: &TestRecord, options: &mut perjury_workloads::Opti
 ///
 /// # Errors
 /// If another one was asked for by name.
-pub fn possible(nemesis: &Nemesis) -> Result<BTreeSet<&'static str>, Trouble> {
+pub fn supported_faults(nemesis: &Nemesis) -> Result<BTreeSet<&'static str>, Trouble> {
     let parts = nemesis.parts();
     match parts.iter().find(|part| !FAULTS.contains(&part.kind())) {
         Some(part) if !nemesis.takes_what_there_is() => Err(Trouble::Usage(format!(
@@ -86,7 +86,7 @@ pub fn folder_name(program: &str) -> String {
 ///
 /// # Errors
 /// If there is no such program.
-pub fn config(record: &TestRecord) -> Result<MaelstromConfig, Trouble> {
+pub fn build_config(record: &TestRecord) -> Result<MaelstromConfig, Trouble> {
     let usage = |problem: String| Trouble::Usage(problem);
     let mut command = shlex::split(&record.system)
         .filter(|words| !words.is_empty())
@@ -126,7 +126,7 @@ pub fn run(
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let (finished, summary) = drive(
+    let (finished, summary) = drive_to_end(
         runner,
         move || interrupter.interrupt(),
         |step| cluster.run(step, listener),

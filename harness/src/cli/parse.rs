@@ -27,7 +27,7 @@ pub fn permille(text: &str) -> Result<u64, String> {
 }
 
 /// The options of a command, as if only these words had been given.
-pub fn options<T: clap::Args>(words: &str) -> Result<T, Trouble> {
+pub fn parse_options<T: clap::Args>(words: &str) -> Result<T, Trouble> {
     T::augment_args(clap::Command::new("perjury").no_binary_name(true))
         .try_get_matches_from(words.split_whitespace())
         .and_then(|matches| T::from_arg_matches(&matches))

@@ -20,7 +20,7 @@ pub struct PlayArgs {
 }
 
 /// Plays a schedule and says what came of it; without one, lists those that there are.
-pub fn play(args: &PlayArgs) -> Outcome {
+pub fn play_command(args: &PlayArgs) -> Outcome {
     let mut out = std::io::stdout().lock();
     let Some(name) = &args.schedule else {
         for (name, text) in SCHEDULES {

@@ -55,7 +55,7 @@ pub fn is_judged(system: &str, workload: &str, settings: &BTreeMap<String, Strin
 /// What a run is judged by, and why, if that is not always linearizability; a warning if it is less than registers usually
 /// promise.
 pub fn describe_promise(record: &TestRecord, cluster: &Cluster) -> Option<String> {
-    let promise = perjury_simulator::promised(&record.system, cluster);
+    let promise = perjury_simulator::promise_for(&record.system, cluster);
     if promise == Promise::Sequential {
         let what =
             "checked for sequential consistency: reads may be stale, but no client sees the store go back";

@@ -24,7 +24,7 @@ pub fn program(command: &str) -> String {
 }
 
 /// A word for a POSIX shell.
-pub fn quoted(word: &str) -> String {
+pub fn shell_quote(word: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./=,:+%@".contains(letter);
     if !word.is_empty() && word.chars().all(plain) {
         return word.to_owned();
@@ -39,13 +39,13 @@ pub fn duration_arg(duration: std::time::Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::quoted;
+    use super::shell_quote;
 
     #[test]
     fn a_word_survives_the_shell() {
-        assert_eq!(quoted("partition,kill"), "partition,kill");
-        assert_eq!(quoted("my plan.json"), "'my plan.json'");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
-        assert_eq!(quoted(""), "''");
+        assert_eq!(shell_quote("partition,kill"), "partition,kill");
+        assert_eq!(shell_quote("my plan.json"), "'my plan.json'");
+        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote(""), "''");
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_results::{Timestamp, run_id};
-use perjury_simulator::{Case, Comparison, Expected};
+use perjury_simulator::{Case, Comparison, ExpectedOutcome};
 
 use super::args::DrawArgs;
 use super::execute::PreparedTest;
@@ -53,7 +53,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
     match run_file::find(&args.store, &args.run)? {
         RunSource::Run(folder) => {
             let mut record = folder.test()?;
-            older(&record.version);
+            version_warning(&record.version);
             record.started_at = Timestamp::now();
             record.id = run_id(record.seed, record.started_at);
             record.version = env!("CARGO_PKG_VERSION").to_owned();
@@ -63,30 +63,30 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             run_once(&record, PreparedTest::new(&record)?, &how).map(|(code, ..)| code)
         }
         RunSource::Case(case, path) => {
-            let command = run_file::replays(&path);
+            let command = run_file::replay_command(&path);
             replay_case(*case, command, &how)
         }
         RunSource::Seed(seed) => {
-            let swarm = hunt::swarm(&args.drawn)?;
+            let swarm = hunt::build_swarm(&args.drawn)?;
             let setup = swarm
-                .setup(seed)
+                .draw_setup(seed)
                 .map_err(|error| Trouble::Usage(error.to_string()))?;
             perjury_simulator::validate(&setup).map_err(|error| Trouble::Usage(error.to_string()))?;
             let mut case = run_file::new(setup, !args.drawn.black_box);
-            case.expected = args.hash.clone().map(|hash| Expected {
+            case.expected = args.hash.clone().map(|hash| ExpectedOutcome {
                 property: None,
                 hash,
                 events: None,
                 steps: String::new(),
             });
-            let command = hunt::again(&args.drawn, seed, args.hash.as_deref());
+            let command = hunt::rerun_command(&args.drawn, seed, args.hash.as_deref());
             replay_case(case, command, &how)
         }
     }
 }
 
 /// What another version may do otherwise.
-fn older(version: &str) {
+fn version_warning(version: &str) {
     let now = env!("CARGO_PKG_VERSION");
     if version != now {
         say!("this run was made by version {version}, and this is {now}: a seed may draw another run");
@@ -94,7 +94,7 @@ fn older(version: &str) {
 }
 
 fn replay_case(case: Case, command: String, how: &RunContext<'_>) -> Outcome {
-    older(&case.version);
+    version_warning(&case.version);
     let record = test_record::from_setup(&case.setup, "replay", "sim", command);
     let (code, _, compared) = run_once(&record, PreparedTest::Simulation(Box::new(case)), how)?;
     match compared {

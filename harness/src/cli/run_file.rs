@@ -53,7 +53,7 @@ pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, Trouble> {
 }
 
 /// The same, where only a run in simulation will do.
-pub fn simulated(store: &StoreArg, name: &str) -> Result<(Case, PathBuf), Trouble> {
+pub fn find_simulated(store: &StoreArg, name: &str) -> Result<(Case, PathBuf), Trouble> {
     match find(store, name)? {
         RunSource::Case(case, path) => Ok((*case, path)),
         RunSource::Run(folder) if folder.test().is_ok_and(|test| test.environment == "sim") => {
@@ -129,10 +129,10 @@ pub fn predicted_visibility(setup: &Setup) -> Vec<Visibility> {
 }
 
 /// The command that replays what is at a path.
-pub fn replays(path: &Path) -> String {
+pub fn replay_command(path: &Path) -> String {
     format!(
         "{} {}",
         repeat::program("replay"),
-        repeat::quoted(&path.display().to_string())
+        repeat::shell_quote(&path.display().to_string())
     )
 }

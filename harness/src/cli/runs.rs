@@ -74,7 +74,7 @@ pub fn find(store: &StoreArg, run: &str) -> Result<RunFolder, Trouble> {
 }
 
 /// Whether colour is welcome: on a terminal, unless `NO_COLOR` says otherwise.
-pub fn colourful(out: &impl IsTerminal) -> bool {
+pub fn is_colourful(out: &impl IsTerminal) -> bool {
     out.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
@@ -89,32 +89,34 @@ pub fn summary_json(folder: &RunFolder) -> Result<String, Trouble> {
 }
 
 /// Prints the verdict of a run that has just ended, and passes it on to the CI job.
-pub fn announce(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), Trouble> {
-    super::ci::tell(evidence);
+pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), Trouble> {
+    super::ci::publish_run(evidence);
     let mut out = std::io::stdout().lock();
     if json {
         writeln!(out, "{}", summary_json(folder)?)?;
     } else {
-        out.write_all(console::summary(evidence, Some(folder), colourful(&out)).as_bytes())?;
+        out.write_all(console::render_summary(evidence, Some(folder), is_colourful(&out)).as_bytes())?;
     }
     Ok(())
 }
 
 /// Prints a run's verdict.
-pub fn show(args: &RunArg) -> Outcome {
+pub fn show_command(args: &RunArg) -> Outcome {
     let folder = find(&args.store, &args.run)?;
     let mut out = std::io::stdout().lock();
     if args.json {
         let json = summary_json(&folder)?;
         writeln!(out, "{json}")?;
     } else {
-        out.write_all(console::summary(&folder.evidence()?, Some(&folder), colourful(&out)).as_bytes())?;
+        out.write_all(
+            console::render_summary(&folder.evidence()?, Some(&folder), is_colourful(&out)).as_bytes(),
+        )?;
     }
     Ok(exit::VALID)
 }
 
 /// Writes a run's report anew.
-pub fn report(args: &ReportArgs) -> Outcome {
+pub fn report_command(args: &ReportArgs) -> Outcome {
     let folder = find(&args.store, &args.run)?;
     folder.write_reports(&folder.evidence()?)?;
     let page = folder.report();
@@ -143,7 +145,7 @@ pub fn open(page: &OsStr) -> Result<(), Trouble> {
 }
 
 /// Deletes old runs.
-pub fn prune(args: &PruneArgs) -> Outcome {
+pub fn prune_command(args: &PruneArgs) -> Outcome {
     let store = Store::at(&args.store.dir);
     let rule = Prune {
         keep: Some(args.keep),

@@ -210,7 +210,7 @@ fn read_matrix(path: &std::path::Path) -> Result<String, Refusal> {
             format!("{}: cannot read it: {error}", path.display()),
         )
     })?;
-    Ok(report::store::matrix(&lines)?)
+    Ok(report::store::render_matrix(&lines)?)
 }
 
 async fn matrix(State(shown): State<Arc<Shown>>) -> Answer {

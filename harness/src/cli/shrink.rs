@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder, SCHEMA};
 use perjury_runner::exit;
-use perjury_simulator::{Case, Effort, Estimate, Expected, Likelihood, Size};
+use perjury_simulator::{Case, Effort, Estimate, ExpectedOutcome, Likelihood, Size};
 
-use super::interrupt::{Armed, interrupted};
+use super::interrupt::{InterruptGuard, is_interrupted};
 use super::store::StoreArg;
 use super::{Outcome, Trouble, run_file};
 
@@ -79,8 +79,8 @@ fn usage(error: impl std::fmt::Display) -> Trouble {
 /// Makes a failing run small, writes it to a file, and tells what happens in it. Exits 0 if it is small, 2 if the run
 /// does not fail.
 pub fn shrink(args: &ShrinkArgs) -> Outcome {
-    let (case, path) = run_file::simulated(&args.store, &args.run)?;
-    let _armed = Armed::new(|| say!("interrupted: keeping the smallest run found so far"))?;
+    let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: keeping the smallest run found so far"))?;
     let effort = Effort {
         noises: args.noises,
         ..Effort::default()
@@ -90,7 +90,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         &case.setup,
         case.invariants,
         effort,
-        &interrupted,
+        &is_interrupted,
         &mut |runs, size| {
             if told.elapsed() >= TELL_EVERY {
                 told = Instant::now();
@@ -112,8 +112,8 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         story: story.iter().map(ToString::to_string).collect(),
         ..run_file::new(shrunk.setup, case.invariants)
     };
-    let outcome = perjury_simulator::run(&small.setup, &small.wanted()).map_err(usage)?;
-    small.expected = Some(Expected::of(&outcome));
+    let outcome = perjury_simulator::run(&small.setup, &small.run_options()).map_err(usage)?;
+    small.expected = Some(ExpectedOutcome::of(&outcome));
     let output = args
         .output
         .clone()
@@ -147,21 +147,21 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
             writeln!(out, "{sentence}")?;
         }
         writeln!(out, "written to {}", output.display())?;
-        writeln!(out, "again: {}", run_file::replays(&output))?;
+        writeln!(out, "again: {}", run_file::replay_command(&output))?;
     }
     Ok(exit::VALID)
 }
 
 /// Shows how probable a failure had become over time. Exits 0, or 2 if the run does not fail.
-pub fn likelihood(args: &LikelihoodArgs) -> Outcome {
-    let (case, path) = run_file::simulated(&args.store, &args.run)?;
-    let _armed = Armed::new(|| say!("interrupted: the result so far follows"))?;
+pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
+    let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
     let estimate = Estimate {
         moments: args.moments,
         branches: args.branches,
     };
-    let found =
-        perjury_simulator::likelihood(&case.setup, case.invariants, estimate, &interrupted).map_err(usage)?;
+    let found = perjury_simulator::likelihood(&case.setup, case.invariants, estimate, &is_interrupted)
+        .map_err(usage)?;
     let Some(found) = found else {
         say!("{}: this run has no violation", path.display());
         return Ok(exit::UNKNOWN);

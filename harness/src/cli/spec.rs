@@ -8,13 +8,13 @@ use perjury_checker::quorum::Promise;
 use perjury_nemesis::{Class, Nemesis, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Options;
-use perjury_simulator::{Case, Setup, Work};
+use perjury_simulator::{Case, Setup, WorkloadSpec};
 use perjury_systems::registry::{self, SYSTEMS, System};
 use perjury_systems::replica::Cluster;
 
 use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
 use super::feasible::NetworkArg;
-use super::repeat::{self, program, quoted};
+use super::repeat::{self, program, shell_quote};
 use super::{Trouble, expect, feasible, foreign, maelstrom, quorums, run_file, test_record};
 use crate::foreign::description::Description;
 
@@ -22,7 +22,7 @@ use crate::foreign::description::Description;
 ///
 /// # Errors
 /// If there is no such system, with those that there are.
-pub fn bundled(name: &str) -> Result<Vec<&'static System>, Trouble> {
+pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, Trouble> {
     let meant: Vec<_> = SYSTEMS
         .iter()
         .filter(|system| name == ALL_SYSTEMS || name == system.name)
@@ -66,15 +66,15 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
             args.system
         )));
     }
-    let (mutant, settings) = planted(system, args.mutant.as_deref(), &args.settings)?;
+    let (mutant, settings) = resolve_mutant(system, args.mutant.as_deref(), &args.settings)?;
     let expected = args.expect.map(Promise::from);
     let workload = match &description {
         Some(description) => {
             let promise = expected.or(description.promise).unwrap_or_default();
-            foreign::workload(description, args.workload.as_deref(), promise)?
+            foreign::choose_workload(description, args.workload.as_deref(), promise)?
         }
         None if program.is_some() => maelstrom::check(args, &settings)?,
-        None => workload(system, args.workload.as_deref(), &settings, expected)?,
+        None => choose_workload(system, args.workload.as_deref(), &settings, expected)?,
     };
     expect::is_judged(workload, expected)?;
     quorums::is_judged(system, workload, &settings)?;
@@ -85,11 +85,12 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
         None => {
             let mut options = perjury_nemesis::Options::new(nodes, args.time_limit.as_millis() as u64);
             if let Some(description) = &description {
-                options.cannot = feasible::impossible(&nemesis, args.network, description, nodes)?;
+                options.unsupported_parts =
+                    feasible::unsupported_faults(&nemesis, args.network, description, nodes)?;
             } else if program.is_some() {
-                options.can = maelstrom::possible(&nemesis)?;
+                options.supported_kinds = maelstrom::supported_faults(&nemesis)?;
             } else {
-                limit(&mut options, args, &settings)?;
+                limit_faults(&mut options, args, &settings)?;
             }
             options.interval_ms = args.interval.map(|interval| interval.as_millis() as u64);
             options.targets = args.target.map(class).into_iter().collect::<BTreeSet<_>>();
@@ -132,18 +133,18 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
         ..Options::default()
     };
     let setup = Setup {
-        workload: Work {
+        workload: WorkloadSpec {
             keys: args.keys.map(|keys| keys as usize),
             values: args.values,
             txn_length: args.txn.txn_length,
             reads: args.txn.reads.map(|share| (share / 10) as u32),
-            ..Work::named(workload)
+            ..WorkloadSpec::named(workload)
         },
         settings,
         plan,
         ..Setup::new(system, workload, options)
     };
-    let command = command(args, nodes, workload, seed);
+    let command = rerun_command(args, nodes, workload, seed);
     let mut record = TestRecord {
         nemesis,
         mutant,
@@ -159,7 +160,7 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
 }
 
 /// The run that `--plan` names, if it is a whole run and not only a plan of faults.
-pub fn case(args: &TestArgs) -> Result<Option<Case>, Trouble> {
+pub fn read_planned_case(args: &TestArgs) -> Result<Option<Case>, Trouble> {
     let Some(file) = &args.plan else { return Ok(None) };
     let text = std::fs::read_to_string(file)
         .map_err(|error| Trouble::Usage(format!("{}: {error}", file.display())))?;
@@ -175,7 +176,7 @@ pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
     };
     let mut line = program("test");
     if let Some(file) = &args.plan {
-        line += &format!(" --plan {}", quoted(&file.display().to_string()));
+        line += &format!(" --plan {}", shell_quote(&file.display().to_string()));
     }
     if args.env != Environment::Process {
         line += &format!(" --env {}", environment_name(args.env));
@@ -189,8 +190,8 @@ pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
 }
 
 /// The options that were given though the run that `--plan` names says the same for itself.
-pub fn overruled(args: &TestArgs) -> Vec<&'static str> {
-    let Ok(usual) = super::parse::options::<TestArgs>("") else {
+pub fn overruled_options(args: &TestArgs) -> Vec<&'static str> {
+    let Ok(usual) = super::parse::parse_options::<TestArgs>("") else {
         return Vec::new();
     };
     [
@@ -212,7 +213,7 @@ pub fn overruled(args: &TestArgs) -> Vec<&'static str> {
 }
 
 /// The planted bug, and the settings: the bug's own, which unmask it, where the user gave no other.
-pub fn planted(
+pub fn resolve_mutant(
     system: &str,
     mutant: Option<&str>,
     given: &[(String, String)],
@@ -222,13 +223,13 @@ pub fn planted(
         return Ok((None, given));
     };
     let name = mutant_of(system, name, |of| format!("add --system {of}"))?;
-    let info = registry::mutant(&name).ok_or_else(|| {
+    let info = registry::find_mutant(&name).ok_or_else(|| {
         Trouble::Usage(format!(
             "there is no planted bug {name}; `perjury list mutants` has them"
         ))
     })?;
     let mut settings: BTreeMap<String, String> = info
-        .given()
+        .unmasking_settings()
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect();
     settings.extend(given);
@@ -240,13 +241,13 @@ pub fn planted(
 /// # Errors
 /// If the system does not serve this workload, with those that it serves; or if the workload asks more of the system than
 /// it promises.
-pub fn workload<'a>(
+pub fn choose_workload<'a>(
     system: &str,
     given: Option<&'a str>,
     settings: &BTreeMap<String, String>,
     expected: Option<Promise>,
 ) -> Result<&'a str, Trouble> {
-    let Some(known) = registry::system(system) else {
+    let Some(known) = registry::find_system(system) else {
         return Ok(given.unwrap_or(ANY_WORKLOAD));
     };
     // No promise depends on the size of the cluster.
@@ -257,8 +258,8 @@ pub fn workload<'a>(
         mutant: None,
         traitors: BTreeMap::new(),
     };
-    let promise = expected.unwrap_or_else(|| perjury_simulator::promised(system, &cluster));
-    let judges = |name: &str| perjury_workloads::judges(name, promise);
+    let promise = expected.unwrap_or_else(|| perjury_simulator::promise_for(system, &cluster));
+    let judges = |name: &str| perjury_workloads::can_judge(name, promise);
     match given {
         None => {
             let mut fit = known.workloads.iter().filter(|name| judges(name));
@@ -315,17 +316,19 @@ fn checked_name(name: &str) -> Result<String, Trouble> {
 }
 
 /// Leaves out the faults that a bundled system cannot have.
-fn limit(
+fn limit_faults(
     options: &mut perjury_nemesis::Options,
     args: &TestArgs,
     settings: &BTreeMap<String, String>,
 ) -> Result<(), Trouble> {
-    match registry::system(&args.system) {
+    match registry::find_system(&args.system) {
         Some(system) => {
             if let Some(limit) = (system.drift_limit_ppm)(settings) {
                 options.drift_limit_ppm = limit;
             }
-            options.can.retain(|kind| !system.cannot.contains(kind));
+            options
+                .supported_kinds
+                .retain(|kind| !system.unsupported_faults.contains(kind));
             if system.leaderless && args.target == Some(TargetArg::Leader) {
                 return Err(Trouble::Usage(format!(
                     "{} has no leader: choose another --target",
@@ -335,7 +338,7 @@ fn limit(
         }
         // The one that answers from memory.
         None => {
-            options.can.remove(perjury_nemesis::kinds::MEMBERSHIP);
+            options.supported_kinds.remove(perjury_nemesis::kinds::MEMBERSHIP);
         }
     }
     Ok(())
@@ -377,11 +380,11 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan, Trouble> {
 }
 
 /// The command that runs the test again, for a shell. Options with their usual values are left out.
-fn command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
+fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
     let mut line = program("test");
     let mut add = |name: &str, value: &dyn std::fmt::Display| {
         // Writing to a string does not fail.
-        let _ = write!(line, " --{name} {}", quoted(&value.to_string()));
+        let _ = write!(line, " --{name} {}", shell_quote(&value.to_string()));
     };
     match &args.maelstrom {
         Some(program) => add("maelstrom", program),

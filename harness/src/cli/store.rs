@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::repeat::quoted;
+use super::repeat::shell_quote;
 
 /// The folder of runs.
 #[derive(Clone, Debug, Args)]
@@ -27,7 +27,7 @@ impl StoreArg {
     pub fn as_given(&self) -> String {
         match self.dir.to_str() {
             Some(USUAL_STORE) => String::new(),
-            _ => format!(" --store {}", quoted(&self.dir.display().to_string())),
+            _ => format!(" --store {}", shell_quote(&self.dir.display().to_string())),
         }
     }
 }

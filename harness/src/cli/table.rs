@@ -7,7 +7,7 @@ use perjury_results::report;
 use super::Trouble;
 
 /// A row of a table in Markdown.
-pub(super) fn markdown(cells: &[String]) -> String {
+pub(super) fn markdown_row(cells: &[String]) -> String {
     format!("| {} |", cells.join(" | "))
 }
 

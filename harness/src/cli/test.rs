@@ -9,7 +9,7 @@ use perjury_simulator::Comparison;
 
 use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
 use super::execute::PreparedTest;
-use super::runs::announce;
+use super::runs::print_verdict;
 use super::store::StoreArg;
 use super::{Outcome, Trouble, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
 
@@ -27,7 +27,7 @@ pub struct RunContext<'a> {
 const MAX_MAELSTROM_NODES: u16 = 50;
 
 /// Runs a test as often as it was asked for, of one system or of each.
-pub fn test(args: &TestArgs) -> Outcome {
+pub fn test_command(args: &TestArgs) -> Outcome {
     let most = match args.maelstrom {
         Some(_) => MAX_MAELSTROM_NODES,
         None if args.system == "gossip" && args.env == super::args::Environment::Sim => u16::MAX,
@@ -40,8 +40,8 @@ pub fn test(args: &TestArgs) -> Outcome {
     }
     let mut args = args.clone();
     args.settings = args.quorums.settings().chain(args.settings).collect();
-    if let Some(protocol) = generals::protocol(&args.system) {
-        generals::test(&args, protocol)
+    if let Some(protocol) = generals::find_protocol(&args.system) {
+        generals::test_command(&args, protocol)
     } else if args.system == ALL_SYSTEMS {
         test_all(&args)
     } else {
@@ -65,7 +65,7 @@ fn test_all(args: &TestArgs) -> Outcome {
     }
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     let mut codes = Vec::new();
-    for system in spec::bundled(&args.system)? {
+    for system in spec::bundled_systems(&args.system)? {
         let one = TestArgs {
             system: system.name.to_owned(),
             seed: Some(seed),
@@ -98,13 +98,13 @@ fn test_one(args: &TestArgs) -> Outcome {
     };
     for run in 0..args.runs {
         let seed = first.wrapping_add(u64::from(run));
-        let case = spec::case(args)?;
+        let case = spec::read_planned_case(args)?;
         let record = match &case {
             Some(case) => spec::record_of(args, case)?,
             None => spec::record(args, seed)?,
         };
         if run == 0 && case.is_some() {
-            let overruled = spec::overruled(args);
+            let overruled = spec::overruled_options(args);
             if !overruled.is_empty() {
                 say!(
                     "ignored, since the file given to --plan sets them: {}",
@@ -140,7 +140,7 @@ pub fn run_once(
     how: &RunContext<'_>,
 ) -> Result<(u8, RunFolder, Comparison), Trouble> {
     let run = record_run(record, ready, how.store, how.check_limit, how.json)?;
-    announce(&run.folder, &run.evidence, how.json)?;
+    print_verdict(&run.folder, &run.evidence, how.json)?;
     Ok((run.summary.exit_code, run.folder, run.compared))
 }
 
@@ -177,12 +177,12 @@ pub fn record_run(
         .iter()
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
     ran.finished.coverage.missing.extend(missing);
-    full_disk::excuse(&mut ran.finished, &mut ran.more);
+    full_disk::blame_harness(&mut ran.finished, &mut ran.more);
     let took = began.elapsed();
 
     let checking = Instant::now();
     let options = CheckOptions {
-        budget: check::budget(check_limit),
+        budget: check::budget_within(check_limit),
         levels: true,
         ..CheckOptions::default()
     };
@@ -207,7 +207,7 @@ pub fn record_run(
     }
     let keep = || -> Result<(RunFolder, Evidence), Trouble> {
         if let Some(messages) = &ran.messages {
-            writer.messages(messages, &verdict)?;
+            writer.write_messages(messages, &verdict)?;
         }
         if let Some(gossip) = &ran.gossip {
             writer.folder().write_gossip(gossip)?;
@@ -220,7 +220,7 @@ pub fn record_run(
         folder.write_reports(&evidence)?;
         Ok((folder, evidence))
     };
-    let (folder, evidence) = keep().map_err(|trouble| unkept(&summary, trouble))?;
+    let (folder, evidence) = keep().map_err(|trouble| storage_failure(&summary, trouble))?;
     let compared = ran.case.map_or(Comparison::Nothing, |(_, comparison)| comparison);
     Ok(StoredRun {
         folder,
@@ -231,7 +231,7 @@ pub fn record_run(
 }
 
 /// What a run proved stays true if it cannot be written down.
-fn unkept(summary: &Summary, trouble: Trouble) -> Trouble {
+fn storage_failure(summary: &Summary, trouble: Trouble) -> Trouble {
     let (Trouble::Usage(why) | Trouble::Harness(why)) = trouble else {
         return trouble;
     };

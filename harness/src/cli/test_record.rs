@@ -1,10 +1,10 @@
 //! A test is described by a [`Setup`], in every environment. `test.json` stores it as a [`TestRecord`]; these are the two ways between them.
 
 use perjury_nemesis::Node;
-use perjury_nemesis::menu::TRAITORS;
+use perjury_nemesis::catalogue::TRAITORS;
 use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
 use perjury_runner::Options;
-use perjury_simulator::{Setup, Work};
+use perjury_simulator::{Setup, WorkloadSpec};
 use perjury_systems::replica::NodeId;
 
 /// The record of a run that begins now; `command` runs it again.
@@ -73,12 +73,12 @@ pub fn to_setup(record: &TestRecord) -> Setup {
     let mutant = record.mutant.as_deref().and_then(|name| name.split_once('/'));
     let traitors = record.traitors.iter();
     Setup {
-        workload: Work {
+        workload: WorkloadSpec {
             keys: Some(record.keys).filter(|keys| *keys > 0),
             values: record.values.map(|values| values.min(u64::from(u32::MAX)) as u32),
             txn_length: record.txn_length,
             reads: record.reads,
-            ..Work::named(&record.workload)
+            ..WorkloadSpec::named(&record.workload)
         },
         settings: record.settings.clone(),
         mutant: mutant.map(|(_, name)| name.to_owned()),

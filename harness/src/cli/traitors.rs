@@ -25,12 +25,12 @@ pub fn choose(
         };
     }
     let name = args.maelstrom.as_ref().unwrap_or(&args.system);
-    let Some(system) = registry::system(name).filter(|_| args.maelstrom.is_none()) else {
+    let Some(system) = registry::find_system(name).filter(|_| args.maelstrom.is_none()) else {
         return refuse(format!(
             "only nodes of bundled systems can be made to lie, not those of {name}"
         ));
     };
-    let tolerated = (system.bears)(nodes);
+    let tolerated = (system.max_traitors)(nodes);
     let strategies = draw_traitors(nodes, nodes, seed);
     let mut traitors = BTreeMap::new();
     for TraitorArg { node, lie } in &args.traitors {

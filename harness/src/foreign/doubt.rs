@@ -6,7 +6,7 @@ use perjury_checker::history::Key;
 use perjury_checker::{Function, History, Operation, Outcome, Value};
 
 /// Takes every change that is said to have failed for unknown if one of them was read; says how many were.
-pub fn doubt(history: &mut History) -> usize {
+pub fn doubt_failures(history: &mut History) -> usize {
     let mut read = HashSet::new();
     for operation in &history.operations {
         if operation.f == Function::Read && operation.completion.outcome == Outcome::Ok {
@@ -77,7 +77,7 @@ mod tests {
 "#
         );
         let mut history = formats::read(lines.as_bytes(), None).expect("a history").history;
-        let wrong = doubt(&mut history);
+        let wrong = doubt_failures(&mut history);
         let of = |operation: &Operation| operation.completion.outcome;
         (wrong, history.operations.iter().map(of).collect())
     }
@@ -92,7 +92,7 @@ mod tests {
 {"process":0,"type":"ok","f":"read","value":1}
 "#;
         let mut history = formats::read(lines.as_bytes(), None).expect("a history").history;
-        assert_eq!(doubt(&mut history), 0);
+        assert_eq!(doubt_failures(&mut history), 0);
     }
 
     #[test]

@@ -100,10 +100,10 @@ impl<'a> Examination<'a> {
         self.compare_and_set()?;
         self.collections()?;
         if self.has("write") && self.has("read") {
-            self.frozen()?;
-            self.killed()?;
+            self.try_frozen_node()?;
+            self.try_without_majority()?;
         }
-        for leak in self.cluster.leaks() {
+        for leak in self.cluster.leaking_connections() {
             self.mistake(&format!(
                 "{leak}: a partition would not cut that. Tell the others where a node is *reached* ({{{{ raft }}}}), not where it \
                  listens"
@@ -137,7 +137,7 @@ impl<'a> Examination<'a> {
         arguments: [Json; 3],
         limit: Duration,
     ) -> Result<Understood, Trouble> {
-        let response = self.cluster.operate(node, f, key, arguments, limit)?;
+        let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
         self.last.clone_from(&response.raw);
         self.read_last = matches!(f, "read" | "members");
         Ok(match response {
@@ -156,7 +156,7 @@ impl<'a> Examination<'a> {
     }
 
     /// Shows what was sent and answered last, and what was made of it.
-    fn show(&mut self, what: &str, understood: &Understood) -> io::Result<()> {
+    fn show_exchange(&mut self, what: &str, understood: &Understood) -> io::Result<()> {
         let meant = match understood {
             Understood::Done(Json::Null) if self.read_last => "done: there is nothing".to_owned(),
             Understood::Done(Json::Null) => "done".to_owned(),
@@ -196,7 +196,7 @@ impl<'a> Examination<'a> {
         }
         let first = self.nodes[0];
         let nothing = self.read(first, "try-nothing")?;
-        self.show("a read of what nobody wrote", &nothing)?;
+        self.show_exchange("a read of what nobody wrote", &nothing)?;
         match &nothing {
             Understood::Done(Json::Null) => {}
             Understood::Done(Json::Array(list)) if list.is_empty() && !self.has("write") => {}
@@ -220,13 +220,13 @@ impl<'a> Examination<'a> {
             return Ok(());
         }
         let written = self.write(first, "try", 1, LIMIT)?;
-        self.show("a write", &written)?;
+        self.show_exchange("a write", &written)?;
         if !matches!(written, Understood::Done(_)) {
             self.mistake("`write` is not done on a healthy cluster: what does its answer above say?")?;
             return Ok(());
         }
         let read = self.read(first, "try")?;
-        self.show("a read of it at the same node", &read)?;
+        self.show_exchange("a read of it at the same node", &read)?;
         if read != Understood::Done(json!(1)) {
             let hint = match &read {
                 Understood::Done(_) | Understood::Unknown(_) => {
@@ -265,7 +265,7 @@ impl<'a> Examination<'a> {
                 }
             }
         }
-        self.refusals(&refused)?;
+        self.show_refusals(&refused)?;
         match old.first() {
             Some(first) => self.mistake(&format!(
                 "{} of {ROUNDS} rounds read old values: {first}. Reads come from a cache or from a copy that lags. If the system \
@@ -281,12 +281,12 @@ impl<'a> Examination<'a> {
     }
 
     /// Shows what a healthy cluster does not carry out at every node, and what is made of that.
-    fn refusals(&mut self, refused: &BTreeMap<Node, (Vec<Raw>, Understood)>) -> io::Result<()> {
+    fn show_refusals(&mut self, refused: &BTreeMap<Node, (Vec<Raw>, Understood)>) -> io::Result<()> {
         let Some((node, (raw, understood))) = refused.iter().next() else {
             return Ok(());
         };
         self.last.clone_from(raw);
-        self.show(&format!("{node} does not carry out everything"), understood)?;
+        self.show_exchange(&format!("{node} does not carry out everything"), understood)?;
         let names: Vec<String> = refused.keys().map(Node::to_string).collect();
         let names = names.join(", ");
         match understood {
@@ -305,12 +305,12 @@ impl<'a> Examination<'a> {
         let first = self.nodes[0];
         self.write(first, "try-cas", 1, LIMIT)?;
         let won = self.ask(first, "cas", "try-cas", [Json::Null, json!(1), json!(2)], LIMIT)?;
-        self.show("a compare-and-set from 1 to 2, where 1 stands", &won)?;
+        self.show_exchange("a compare-and-set from 1 to 2, where 1 stands", &won)?;
         if !matches!(won, Understood::Done(_)) {
             self.mistake("a compare-and-set that has to succeed does not count as done")?;
         }
         let lost = self.ask(first, "cas", "try-cas", [Json::Null, json!(7), json!(8)], LIMIT)?;
-        self.show("a compare-and-set from 7 to 8, where 7 does not stand", &lost)?;
+        self.show_exchange("a compare-and-set from 7 to 8, where 7 does not stand", &lost)?;
         let stands = self.read(first, "try-cas")?;
         match (&lost, stands) {
             (Understood::Done(_), Understood::Done(value)) if value == json!(8) => self.mistake(
@@ -348,9 +348,9 @@ impl<'a> Examination<'a> {
             let key = format!("try-{change}");
             let one = if change == "increment" { 1 } else { 5 };
             let done = self.ask(first, change, &key, [json!(one), Json::Null, Json::Null], LIMIT)?;
-            self.show(&format!("`{change}`"), &done)?;
+            self.show_exchange(&format!("`{change}`"), &done)?;
             let seen = self.ask(first, read, &key, Default::default(), LIMIT)?;
-            self.show(&format!("`{read}` after it"), &seen)?;
+            self.show_exchange(&format!("`{read}` after it"), &seen)?;
             let expected = if change == "increment" {
                 json!(1)
             } else {
@@ -367,17 +367,17 @@ impl<'a> Examination<'a> {
     }
 
     /// What is made of the silence of a frozen node, at the node itself and at the others, who may have asked it.
-    fn frozen(&mut self) -> Result<(), Trouble> {
+    fn try_frozen_node(&mut self) -> Result<(), Trouble> {
         let mut wrong = 0;
         let ends = BTreeSet::from([self.nodes[0], self.nodes[self.nodes.len() - 1]]);
         for silent in ends.into_iter().rev() {
-            self.cluster.freeze(silent, true)?;
+            self.cluster.freeze_node(silent, true)?;
             let mut refused = Vec::new();
             for node in self.nodes.clone() {
                 let key = format!("try-frozen-{silent}-{node}");
                 let understood = self.write(node, &key, 3, FROZEN_LIMIT)?;
                 if node == silent {
-                    self.show(&format!("a write to {node}, which is frozen"), &understood)?;
+                    self.show_exchange(&format!("a write to {node}, which is frozen"), &understood)?;
                 }
                 match understood {
                     Understood::Done(_) if node == silent => self.mistake(&format!(
@@ -387,9 +387,9 @@ impl<'a> Examination<'a> {
                     _ => {}
                 }
             }
-            self.cluster.freeze(silent, false)?;
+            self.cluster.freeze_node(silent, false)?;
             for (node, key, why) in refused {
-                if self.settled(&key)? == Some(json!(3)) {
+                if self.read_when_serving(&key)? == Some(json!(3)) {
                     wrong += 1;
                     self.mistake(&format!(
                         "{silent} was frozen, and a write to {node} counts as surely not done ({why}). But it is there now that \
@@ -405,7 +405,7 @@ impl<'a> Examination<'a> {
     }
 
     /// What is made of a cluster without a majority.
-    fn killed(&mut self) -> Result<(), Trouble> {
+    fn try_without_majority(&mut self) -> Result<(), Trouble> {
         let left = self.nodes[0];
         let majority = self.nodes.len() / 2 + 1;
         let gone: Vec<Node> = self.nodes.iter().rev().take(majority).copied().collect();
@@ -417,17 +417,17 @@ impl<'a> Examination<'a> {
             self.cluster.kill(*node);
         }
         let refused = self.write(gone[0], "try-killed", 4, LIMIT)?;
-        self.show(&format!("a write to {}, which is dead", gone[0]), &refused)?;
+        self.show_exchange(&format!("a write to {}, which is dead", gone[0]), &refused)?;
         let alone = self.write(left, "try-alone", 5, LIMIT)?;
         let raw = self.last.clone();
         let of = format!("{majority} of {} nodes killed", self.nodes.len());
-        self.show(&format!("a write to {left}, with {of}"), &alone)?;
+        self.show_exchange(&format!("a write to {left}, with {of}"), &alone)?;
         if comparable {
             let arguments = [Json::Null, json!(LAST), json!(LAST + 1)];
             let compared = self.ask(left, "cas", "try", arguments, LIMIT)?;
             if compared == Understood::Not(PRECONDITION.to_owned()) {
-                self.show("a compare-and-set there that has to succeed", &compared)?;
-                let line = self.last.last().and_then(complaint);
+                self.show_exchange("a compare-and-set there that has to succeed", &compared)?;
+                let line = self.last.last().and_then(find_error_field);
                 let line = line.map_or_else(
                     || "ok = \"…\"".to_owned(),
                     |key| format!("ok = \"not json.{key}\""),
@@ -438,15 +438,15 @@ impl<'a> Examination<'a> {
             }
         }
         for node in &gone {
-            self.cluster.revive(*node)?;
+            self.cluster.revive_node(*node)?;
         }
-        let seen = self.settled("try-alone")?;
+        let seen = self.read_when_serving("try-alone")?;
         match (alone, seen) {
             (Understood::Done(_), Some(value)) if value == json!(5) => self.note(&format!(
                 "with {of} a write was acknowledged. It was kept here; a partition shows whether two sides can both do that"
             ))?,
             (Understood::Done(_), Some(_)) => {
-                let line = match raw.last().and_then(complaint) {
+                let line = match raw.last().and_then(find_error_field) {
                     Some(key) => format!("ok = \"not json.{key}\""),
                     None => "ok = \"…\", which is true only of a success".to_owned(),
                 };
@@ -465,7 +465,7 @@ impl<'a> Examination<'a> {
     }
 
     /// What stands at a key once the cluster serves again.
-    fn settled(&mut self, key: &str) -> Result<Option<Json>, Trouble> {
+    fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, Trouble> {
         let patience = self.description.patience.unwrap_or(super::description::PATIENCE);
         let began = std::time::Instant::now();
         while began.elapsed() < patience {
@@ -487,7 +487,7 @@ impl<'a> Examination<'a> {
 }
 
 /// Where an answer that is JSON may tell what is wrong: the first text in it.
-fn complaint(raw: &Raw) -> Option<&String> {
+fn find_error_field(raw: &Raw) -> Option<&String> {
     let Exchange::Answered(reply) = &raw.got else {
         return None;
     };
@@ -497,7 +497,7 @@ fn complaint(raw: &Raw) -> Option<&String> {
 
 fn answer(exchange: &Exchange) -> String {
     match exchange {
-        Exchange::Answered(reply) => reply.line(SHOWN),
+        Exchange::Answered(reply) => reply.summary_line(SHOWN),
         Exchange::NotDone(why) => format!("nothing was sent: {why}"),
         Exchange::Unknown(why) => format!("no answer: {why}"),
     }

@@ -90,14 +90,14 @@ impl Layout {
     }
 
     /// What a process's templates are filled in with.
-    pub fn context(&self, description: &Description, process: &Process) -> Value {
-        let mut context = self.lists(description, process.group, Seen::ByNodes);
+    pub fn build_context(&self, description: &Description, process: &Process) -> Value {
+        let mut context = self.shared_context(description, process.group, Viewpoint::ByNodes);
         let others = self
             .processes
             .iter()
             .filter(|other| other.group == process.group && other.node != process.node);
-        context.insert("others".into(), self.list(others, Seen::ByNodes));
-        context.extend(self.fields(process, Seen::ByNodes));
+        context.insert("others".into(), self.list(others, Viewpoint::ByNodes));
+        context.extend(self.process_fields(process, Viewpoint::ByNodes));
         context.insert("shared".into(), self.shared.display().to_string().into());
         Value::from_pairs(context)
     }
@@ -109,16 +109,21 @@ impl Layout {
             .groups
             .iter()
             .position(|group| asked.is_some_and(|port| group.ports.contains(port)));
-        let mut context = self.lists(description, group.unwrap_or(0), Seen::ByClients);
+        let mut context = self.shared_context(description, group.unwrap_or(0), Viewpoint::ByClients);
         if let Some(process) = self.of(node).next() {
-            context.extend(self.fields(process, Seen::ByClients));
+            context.extend(self.process_fields(process, Viewpoint::ByClients));
         }
         context.insert("name".into(), node.to_string().into());
         Value::from_pairs(context)
     }
 
     /// The settings, every kind of process as a list, and `all`: those of one kind.
-    fn lists(&self, description: &Description, group: usize, seen: Seen) -> BTreeMap<String, Value> {
+    fn shared_context(
+        &self,
+        description: &Description,
+        group: usize,
+        seen: Viewpoint,
+    ) -> BTreeMap<String, Value> {
         let mut lists: BTreeMap<String, Value> = description
             .settings
             .iter()
@@ -134,13 +139,13 @@ impl Layout {
         lists
     }
 
-    fn list<'a>(&self, processes: impl Iterator<Item = &'a Process>, seen: Seen) -> Value {
-        let nodes = processes.map(|process| Value::from_pairs(self.fields(process, seen)));
+    fn list<'a>(&self, processes: impl Iterator<Item = &'a Process>, seen: Viewpoint) -> Value {
+        let nodes = processes.map(|process| Value::from_pairs(self.process_fields(process, seen)));
         Value::from_object(Nodes(nodes.collect()))
     }
 
     /// What a process is called, with all ports of its node.
-    fn fields(&self, process: &Process, seen: Seen) -> BTreeMap<String, Value> {
+    fn process_fields(&self, process: &Process, seen: Viewpoint) -> BTreeMap<String, Value> {
         let mut fields = BTreeMap::from([
             ("name".to_owned(), Value::from(process.name.as_str())),
             ("index".to_owned(), Value::from(process.index)),
@@ -148,8 +153,8 @@ impl Layout {
         ]);
         for (name, address) in self.of(process.node).flat_map(|process| &process.ports) {
             let shown = match seen {
-                Seen::ByNodes => address.announced,
-                Seen::ByClients => address.direct,
+                Viewpoint::ByNodes => address.announced,
+                Viewpoint::ByClients => address.direct,
             };
             let port = Port {
                 shown,
@@ -163,7 +168,7 @@ impl Layout {
 
 /// Who looks at an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Seen {
+enum Viewpoint {
     ByNodes,
     ByClients,
 }
@@ -224,14 +229,14 @@ fn of_each(values: &[Value], name: &str) -> Option<Value> {
     let values: Option<Vec<Value>> = values
         .map(|value| value.filter(|value| !value.is_undefined()))
         .collect();
-    values.map(|values| Value::from_object(Joined(values)))
+    values.map(|values| Value::from_object(CommaList(values)))
 }
 
 /// A list that is written with commas.
 #[derive(Debug)]
-struct Joined(Vec<Value>);
+struct CommaList(Vec<Value>);
 
-impl Object for Joined {
+impl Object for CommaList {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
         ObjectRepr::Seq
     }
@@ -277,7 +282,9 @@ mod tests {
         let gate = layout.processes.iter().find(|process| process.name == "gate2");
         let gate = gate.expect("the second node has one");
         let start = &description.groups[gate.group].start.template;
-        let filled = start.fill(&layout.context(&description, gate)).expect("filled");
+        let filled = start
+            .fill(&layout.build_context(&description, gate))
+            .expect("filled");
         let tcp = layout.processes[1].ports["tcp"].announced;
         assert_eq!(filled, format!("gate {} {tcp}", gate.ports["http"].listen));
     }
@@ -295,7 +302,7 @@ mod tests {
         let second = &layout.processes[1];
         let port = |node: usize, name: &str| layout.processes[node].ports[name].listen;
         let filled = |text: &str| {
-            let context = layout.context(&description, second);
+            let context = layout.build_context(&description, second);
             Template::parse(text).expect("a template").fill(&context)
         };
         for (text, expected) in [

@@ -6,7 +6,7 @@ use std::time::Duration;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, Verdict};
 use perjury_runner::{Fate, Messages};
 
-use super::replies::finding;
+use super::replies::build_finding;
 use super::settings::Goals;
 
 /// Measures a run, and holds it against what was asked.
@@ -29,7 +29,7 @@ pub fn judge(history: &History, messages: &Messages, goals: &Goals) -> Finding {
             "{per_operation:.1} messages for each operation, where at most {most} were asked for"
         ));
     }
-    let latencies = latencies(history);
+    let latencies = stable_latencies(history);
     if let (Some(median), Some(longest)) = (latencies.get(latencies.len() / 2), latencies.last()) {
         told.push(format!(
             "an element is known everywhere after {} ms in the median, {} ms at most",
@@ -61,11 +61,11 @@ pub fn judge(history: &History, messages: &Messages, goals: &Goals) -> Finding {
     if let Some(first) = sentence.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    finding(history, "efficiency", verdict, sentence + ".")
+    build_finding(history, "efficiency", verdict, sentence + ".")
 }
 
 /// For each element that was acknowledged: how long after that some read still lacked it; sorted.
-fn latencies(history: &History) -> Vec<Duration> {
+fn stable_latencies(history: &History) -> Vec<Duration> {
     let succeeded = |f: Function| {
         let fits =
             move |operation: &&Operation| operation.f == f && operation.completion.outcome == Outcome::Ok;
@@ -144,7 +144,7 @@ mod tests {
         ]
         .concat();
         let history = history(&events);
-        assert_eq!(latencies(&history), [0, 20].map(Duration::from_millis));
+        assert_eq!(stable_latencies(&history), [0, 20].map(Duration::from_millis));
         let goals = Goals {
             max_latency: Some(Duration::from_millis(19)),
             ..Goals::default()

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{Crash, Link, Node, Resolved, stream};
+use perjury_nemesis::{Crash, Link, Node, ResolvedFault, stream};
 use perjury_runner::{Answer, Attempt, FaultEffect, Input, Notice, View};
 use serde_json::Value as Json;
 
 use super::dialect::Dialect;
-use super::message::{Body, Message, body, codes, error};
+use super::message::{Body, Message, build_body, codes, error_body};
 use super::names::{find_node, wire_name};
 use super::network::Network;
-use super::nodes::{Nodes, Said};
+use super::nodes::{NodeOutput, Nodes};
 use super::services::Services;
 use super::settings::Settings;
 use crate::bundled::environment::{StartError, Summary};
@@ -52,8 +52,12 @@ pub struct MaelstromConfig {
 
 /// What the loop waits for.
 #[derive(Debug)]
-enum Happened {
-    Said { node: Node, start: u64, said: Said },
+enum LoopEvent {
+    Said {
+        node: Node,
+        start: u64,
+        said: NodeOutput,
+    },
     Interrupted,
 }
 
@@ -71,9 +75,9 @@ pub struct MaelstromCluster {
     delivered: u64,
     network: Network,
     services: Services,
-    faults: BTreeMap<u32, Resolved>,
-    events: Receiver<Happened>,
-    happened: Sender<Happened>,
+    faults: BTreeMap<u32, ResolvedFault>,
+    events: Receiver<LoopEvent>,
+    happened: Sender<LoopEvent>,
 }
 
 impl MaelstromCluster {
@@ -103,7 +107,7 @@ impl MaelstromCluster {
             config,
         };
         for node in cluster.all() {
-            cluster.begin(node).map_err(StartError)?;
+            cluster.start_node(node).map_err(StartError)?;
         }
         Ok(cluster)
     }
@@ -114,16 +118,16 @@ impl MaelstromCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::sending(self.happened.clone(), || Happened::Interrupted)
+        Interrupter::from_sender(self.happened.clone(), || LoopEvent::Interrupted)
     }
 
     /// Starts a node and tells it its name.
-    fn begin(&mut self, node: Node) -> Result<(), String> {
+    fn start_node(&mut self, node: Node) -> Result<(), String> {
         self.ready.remove(&node);
         let happened = self.happened.clone();
         self.nodes.start(node, move |start, said| {
             // It fails only if the run is over.
-            let _ = happened.send(Happened::Said { node, start, said });
+            let _ = happened.send(LoopEvent::Said { node, start, said });
         })?;
         let names: Vec<Json> = (0..self.config.nodes)
             .map(|number| format!("n{number}").into())
@@ -133,16 +137,16 @@ impl MaelstromCluster {
             ("node_id", wire_name(node, self.config.nodes).into()),
             ("node_ids", names.into()),
         ];
-        self.tell(node, HARNESS, body("init", init));
+        self.send_to_node(node, HARNESS, build_body("init", init));
         Ok(())
     }
 
     /// Hands a message to a node's program.
-    fn tell(&mut self, node: Node, src: &str, body: Body) {
+    fn send_to_node(&mut self, node: Node, src: &str, body: Body) {
         self.delivered += 1;
         let dest = wire_name(node, self.config.nodes);
         let (id, src, body) = (self.delivered, Json::from(src), Json::from(body));
-        self.nodes.tell(
+        self.nodes.write_line(
             node,
             format!("{{\"id\":{id},\"src\":{src},\"dest\":\"{dest}\",\"body\":{body}}}\n"),
         );
@@ -156,13 +160,13 @@ impl MaelstromCluster {
             .iter()
             .map(|(place, others)| (name(place), others.iter().map(name).collect::<Json>()));
         let fields = [("msg_id", TOPOLOGY.into()), ("topology", topology.collect())];
-        self.tell(node, HARNESS, body("topology", fields));
+        self.send_to_node(node, HARNESS, build_body("topology", fields));
     }
 
     /// Hands a node the messages that were held for it.
     fn release_held(&mut self, node: Node) {
         for message in self.held.remove(&node).unwrap_or_default() {
-            self.tell(node, &message.src, message.body);
+            self.send_to_node(node, &message.src, message.body);
         }
     }
 
@@ -178,7 +182,7 @@ impl MaelstromCluster {
     }
 
     /// Routes a line that a node wrote.
-    fn route(&mut self, node: Node, line: &str, inbox: &mut Inbox) -> Result<(), String> {
+    fn route_line(&mut self, node: Node, line: &str, inbox: &mut Inbox) -> Result<(), String> {
         let shown = || line.chars().take(200).collect::<String>();
         let message: Message = serde_json::from_str(line.trim_start_matches('\u{feff}')).map_err(|error| {
             format!(
@@ -220,7 +224,7 @@ impl MaelstromCluster {
         if let Some(id) = message.in_reply_to().and_then(|number| number.checked_sub(FIRST))
             && let Some(call) = inbox.take_pending(id)
         {
-            let answer = match self.config.dialect.answer(&call, &message.body) {
+            let answer = match self.config.dialect.conclude_answer(&call, &message.body) {
                 // Trying another node would hide the refusal.
                 Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
                     Answer::Failed {
@@ -241,13 +245,16 @@ impl MaelstromCluster {
             let from_peer = find_node(&message.src, self.config.nodes).is_some();
             match self.held.get_mut(&node) {
                 Some(held) if from_peer => held.push(message),
-                _ => self.tell(node, &message.src, message.body),
+                _ => self.send_to_node(node, &message.src, message.body),
             }
             return;
         }
         let Message { src, dest, body } = message;
-        let nobody = || error(codes::NODE_NOT_FOUND, &format!("there is nobody called {dest}"));
-        let mut answer = self.services.answer(&dest, &src, &body).unwrap_or_else(nobody);
+        let nobody = || error_body(codes::NODE_NOT_FOUND, &format!("there is nobody called {dest}"));
+        let mut answer = self
+            .services
+            .answer_request(&dest, &src, &body)
+            .unwrap_or_else(nobody);
         let Some(number) = body.get("msg_id") else { return };
         answer.insert("in_reply_to".to_owned(), number.clone());
         self.network.send(
@@ -286,13 +293,13 @@ impl Environment for MaelstromCluster {
                 },
             );
         }
-        let mut request = self.config.dialect.request(&call);
+        let mut request = self.config.dialect.build_request(&call);
         request.insert("msg_id".to_owned(), (id + FIRST).into());
-        self.tell(node, &format!("c{}", client + 1), request);
+        self.send_to_node(node, &format!("c{}", client + 1), request);
         inbox.await_answer(id, call, Duration::from_millis(timeout_ms));
     }
 
-    fn inject_fault(&mut self, id: u32, fault: Resolved, inbox: &mut Inbox) {
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, inbox: &mut Inbox) {
         let result = self.inject(id, &fault);
         self.faults.insert(id, fault);
         inbox.push(Input::Injected { id, result });
@@ -306,12 +313,12 @@ impl Environment for MaelstromCluster {
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
         match self.events.recv_timeout(wait) {
             Err(_) => return false,
-            Ok(Happened::Interrupted) => inbox.push(Input::Interrupt),
-            Ok(Happened::Said { node, start, .. }) if !self.nodes.is_current(node, start) => {}
-            Ok(Happened::Said { node, said, .. }) => {
+            Ok(LoopEvent::Interrupted) => inbox.push(Input::Interrupt),
+            Ok(LoopEvent::Said { node, start, .. }) if !self.nodes.is_current(node, start) => {}
+            Ok(LoopEvent::Said { node, said, .. }) => {
                 let result = match said {
-                    Said::Line(line) => self.route(node, &line, inbox),
-                    Said::Ended => Err(self.nodes.obituary(node)),
+                    NodeOutput::Line(line) => self.route_line(node, &line, inbox),
+                    NodeOutput::Ended => Err(self.nodes.describe_exit(node)),
                 };
                 if let Err(reason) = result {
                     self.nodes.kill(node);
@@ -324,14 +331,14 @@ impl Environment for MaelstromCluster {
     }
 
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
-        while let Some(message) = self.network.arrived(inbox.now_ns()) {
+        while let Some(message) = self.network.pop_arrived(inbox.now_ns()) {
             if is_client(&message.dest) {
                 self.answer_client(&message, inbox);
             } else {
                 self.deliver(message, inbox.now_ns());
             }
         }
-        self.network.next().map(|at_ns| inbox.instant(at_ns))
+        self.network.next().map(|at_ns| inbox.instant_at(at_ns))
     }
 
     fn current_view(&mut self) -> View {
@@ -348,7 +355,7 @@ fn is_client(name: &str) -> bool {
 }
 
 /// What is known of a fault's effect.
-fn bite(bit: bool, evidence: String) -> FaultEffect {
+fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
         links: Vec::new(),
@@ -361,29 +368,29 @@ fn list(nodes: &BTreeSet<Node>) -> String {
 }
 
 impl MaelstromCluster {
-    fn inject(&mut self, id: u32, fault: &Resolved) -> Result<FaultEffect, String> {
+    fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
         let mistreat = |network: &mut Network, links: &BTreeSet<Link>, how| {
-            network.mistreat(id, links.clone(), how);
-            Ok(bite(false, format!("{} links", links.len())))
+            network.mistreat_links(id, links.clone(), how);
+            Ok(fault_effect(false, format!("{} links", links.len())))
         };
         match fault {
-            Resolved::Kill {
+            ResolvedFault::Kill {
                 nodes,
                 crash: Crash::Kill,
             } => {
                 let killed = nodes.iter().filter(|node| self.nodes.kill(**node)).count();
                 self.ready.retain(|node| !nodes.contains(node));
-                Ok(bite(killed > 0, format!("killed {}", list(nodes))))
+                Ok(fault_effect(killed > 0, format!("killed {}", list(nodes))))
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 let frozen = nodes
                     .iter()
-                    .filter(|node| self.nodes.freeze(**node, true))
+                    .filter(|node| self.nodes.freeze_node(**node, true))
                     .count();
-                Ok(bite(frozen > 0, format!("froze {}", list(nodes))))
+                Ok(fault_effect(frozen > 0, format!("froze {}", list(nodes))))
             }
-            Resolved::Cut { links } => mistreat(&mut self.network, links, LinkFault::Cut),
-            Resolved::Packets { links, packets } => {
+            ResolvedFault::Cut { links } => mistreat(&mut self.network, links, LinkFault::Cut),
+            ResolvedFault::Packets { links, packets } => {
                 mistreat(&mut self.network, links, LinkFault::Packets(*packets))
             }
             _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
@@ -395,27 +402,27 @@ impl MaelstromCluster {
             return Ok(FaultEffect::default());
         };
         match fault {
-            Resolved::Kill { nodes, .. } => {
+            ResolvedFault::Kill { nodes, .. } => {
                 for node in &nodes {
                     if !self.nodes.up().contains(node) {
                         self.held.insert(*node, Vec::new());
-                        self.begin(*node)?;
+                        self.start_node(*node)?;
                     }
                 }
-                Ok(bite(true, format!("started {} again", list(&nodes))))
+                Ok(fault_effect(true, format!("started {} again", list(&nodes))))
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 let thawed = nodes
                     .iter()
-                    .filter(|node| self.nodes.freeze(**node, false))
+                    .filter(|node| self.nodes.freeze_node(**node, false))
                     .count();
-                Ok(bite(thawed > 0, format!("froze {}", list(&nodes))))
+                Ok(fault_effect(thawed > 0, format!("froze {}", list(&nodes))))
             }
             _ => {
                 let links = self.network.heal(id);
                 if self.network.is_unused() {
                     // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
-                    return Ok(bite(true, "nodes send each other no messages".to_owned()));
+                    return Ok(fault_effect(true, "nodes send each other no messages".to_owned()));
                 }
                 let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();

@@ -47,7 +47,7 @@ pub mod codes {
 }
 
 /// The name of an error after which surely nothing was done; none for all others, which tell nothing.
-pub fn definite(code: i64) -> Option<&'static str> {
+pub fn definite_error(code: i64) -> Option<&'static str> {
     Some(match code {
         codes::NODE_NOT_FOUND => "node-not-found",
         codes::NOT_SUPPORTED => "not-supported",
@@ -63,7 +63,7 @@ pub fn definite(code: i64) -> Option<&'static str> {
 }
 
 /// A body of this type with these fields.
-pub fn body<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Body {
+pub fn build_body<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Body {
     let mut body = Body::new();
     body.insert("type".to_owned(), kind.into());
     body.extend(fields.map(|(name, value)| (name.to_owned(), value)));
@@ -71,6 +71,6 @@ pub fn body<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Body {
 }
 
 /// An answer that says what went wrong.
-pub fn error(code: i64, text: &str) -> Body {
-    body("error", [("code", code.into()), ("text", text.into())])
+pub fn error_body(code: i64, text: &str) -> Body {
+    build_body("error", [("code", code.into()), ("text", text.into())])
 }

@@ -71,7 +71,7 @@ pub struct Network {
     latency: Latency,
     under_way: BinaryHeap<Reverse<UnderWay>>,
     number: u64,
-    mistreated: BTreeMap<u32, Mistreated>,
+    mistreated: BTreeMap<u32, ImpairedLinks>,
     messages: Messages,
     rng: ChaCha8Rng,
 }
@@ -104,7 +104,7 @@ impl Ord for UnderWay {
 }
 
 #[derive(Debug)]
-struct Mistreated {
+struct ImpairedLinks {
     how: LinkFault,
     links: BTreeSet<Link>,
     hits: BTreeMap<Link, u64>,
@@ -123,9 +123,9 @@ impl Network {
     }
 
     /// Begins to do this to these links.
-    pub fn mistreat(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
+    pub fn mistreat_links(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
         let hits = BTreeMap::new();
-        self.mistreated.insert(fault, Mistreated { how, links, hits });
+        self.mistreated.insert(fault, ImpairedLinks { how, links, hits });
     }
 
     /// Ends it, and says how many messages it hit on each link.
@@ -156,7 +156,7 @@ impl Network {
             }
             let happens = match mistreated.how {
                 LinkFault::Cut => Some((Fate::Dropped, 0)),
-                LinkFault::Packets(packets) => drawn(packets, &mut self.rng),
+                LinkFault::Packets(packets) => draw_fate(packets, &mut self.rng),
             };
             let Some((what, nanos)) = happens else { continue };
             *mistreated.hits.entry(link).or_default() += 1;
@@ -169,7 +169,7 @@ impl Network {
             }
         }
         let kind = message.body.get("type").and_then(|kind| kind.as_str());
-        let kind = self.messages.kind(kind.unwrap_or("?"));
+        let kind = self.messages.intern_kind(kind.unwrap_or("?"));
         let arrived = (fate != Fate::Dropped).then_some(arrives + delay);
         let mut passed = |arrived, fate| {
             let (from, to) = (link.from, link.to);
@@ -210,7 +210,7 @@ impl Network {
     }
 
     /// A message that has arrived.
-    pub fn arrived(&mut self, now: u64) -> Option<Message> {
+    pub fn pop_arrived(&mut self, now: u64) -> Option<Message> {
         if self.next()? > now {
             return None;
         }
@@ -224,7 +224,7 @@ impl Network {
 }
 
 /// What becomes of one message, and after how much longer it, or its copy, arrives.
-fn drawn(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
+fn draw_fate(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
     let mut percent = |share: u8| rng.random_range(0..100) < share;
     if percent(packets.loss_percent) {
         return Some((Fate::Dropped, 0));
@@ -255,13 +255,13 @@ mod tests {
     use rand_chacha::rand_core::SeedableRng;
 
     use super::*;
-    use crate::maelstrom::message::body;
+    use crate::maelstrom::message::build_body;
 
     fn message(number: u64) -> Message {
         Message {
             src: "n1".to_owned(),
             dest: "n2".to_owned(),
-            body: body("tell", [("number", number.into())]),
+            body: build_body("tell", [("number", number.into())]),
         }
     }
 
@@ -279,28 +279,28 @@ mod tests {
         let mut network = Network::new(latency, ChaCha8Rng::seed_from_u64(1));
         network.send(0, message(1), Some(LINK));
         network.send(0, message(2), Some(LINK));
-        assert_eq!(network.arrived(99), None);
+        assert_eq!(network.pop_arrived(99), None);
         assert_eq!(network.next(), Some(100));
-        assert_eq!(network.arrived(100), Some(message(1)));
-        assert_eq!(network.arrived(100), Some(message(2)));
+        assert_eq!(network.pop_arrived(100), Some(message(1)));
+        assert_eq!(network.pop_arrived(100), Some(message(2)));
         assert_eq!(network.next(), None);
     }
 
     #[test]
     fn a_cut_link_drops_what_is_sent_and_counts_it() {
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(1));
-        network.mistreat(7, BTreeSet::from([LINK]), LinkFault::Cut);
+        network.mistreat_links(7, BTreeSet::from([LINK]), LinkFault::Cut);
         network.send(0, message(1), Some(LINK));
         let back = Link {
             from: LINK.to,
             to: LINK.from,
         };
         network.send(0, message(2), Some(back));
-        assert_eq!(network.arrived(0), Some(message(2)));
-        assert_eq!(network.arrived(u64::MAX), None);
+        assert_eq!(network.pop_arrived(0), Some(message(2)));
+        assert_eq!(network.pop_arrived(u64::MAX), None);
         assert_eq!(network.heal(7), [(LINK, 1)]);
         network.send(1, message(3), Some(LINK));
-        assert_eq!(network.arrived(1), Some(message(3)));
+        assert_eq!(network.pop_arrived(1), Some(message(3)));
         let counts = &network.into_messages().counts;
         assert_eq!(counts[0], [2, 1, 0, 0]);
     }
@@ -314,12 +314,12 @@ mod tests {
             reorder_percent: 20,
         };
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(5));
-        network.mistreat(1, BTreeSet::from([LINK]), LinkFault::Packets(packets));
+        network.mistreat_links(1, BTreeSet::from([LINK]), LinkFault::Packets(packets));
         for number in 0..1_000 {
             network.send(number, message(number), Some(LINK));
         }
         let mut arrived = 0;
-        while network.arrived(u64::MAX).is_some() {
+        while network.pop_arrived(u64::MAX).is_some() {
             arrived += 1;
         }
         let [delivered, dropped, delayed, doubled] = network.into_messages().counts[0];

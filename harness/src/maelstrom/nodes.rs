@@ -25,7 +25,7 @@ pub const DATA: &str = "PERJURY_DATA";
 
 /// What a node does.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Said {
+pub enum NodeOutput {
     /// It wrote a line.
     Line(String),
     /// It writes no more.
@@ -37,12 +37,12 @@ pub struct Nodes {
     command: Vec<String>,
     logs: PathBuf,
     data: PathBuf,
-    running: Vec<Option<Running>>,
+    running: Vec<Option<NodeProcess>>,
     starts: Vec<u64>,
     guard: Guard,
 }
 
-struct Running {
+struct NodeProcess {
     process: Child,
     input: Sender<String>,
 }
@@ -71,7 +71,11 @@ impl Nodes {
 
     /// Starts a node's program. `hear` is called with all that it says and the number of this start, on a thread of its
     /// own.
-    pub fn start(&mut self, node: Node, hear: impl Fn(u64, Said) + Send + 'static) -> Result<(), String> {
+    pub fn start(
+        &mut self,
+        node: Node,
+        hear: impl Fn(u64, NodeOutput) + Send + 'static,
+    ) -> Result<(), String> {
         let cannot = |error: std::io::Error| format!("cannot start {}: {error}", self.command[0]);
         let log = OpenOptions::new()
             .create(true)
@@ -102,9 +106,12 @@ impl Nodes {
                 .map_while(Result::ok)
                 .filter(|line| !line.trim_ascii().is_empty())
             {
-                hear(start, Said::Line(String::from_utf8_lossy(&line).into_owned()));
+                hear(
+                    start,
+                    NodeOutput::Line(String::from_utf8_lossy(&line).into_owned()),
+                );
             }
-            hear(start, Said::Ended);
+            hear(start, NodeOutput::Ended);
         });
         // A node that does not read, being frozen or busy, must not hold up the others.
         let (input, lines) = mpsc::channel::<String>();
@@ -119,16 +126,16 @@ impl Nodes {
                 }
             }
         });
-        self.running[place] = Some(Running { process, input });
+        self.running[place] = Some(NodeProcess { process, input });
         Ok(())
     }
 
-    fn get(&mut self, node: Node) -> Option<&mut Running> {
+    fn get(&mut self, node: Node) -> Option<&mut NodeProcess> {
         self.running.get_mut(usize::from(node.0) - 1)?.as_mut()
     }
 
     /// Gives a node a line to read; one that does not run reads nothing.
-    pub fn tell(&mut self, node: Node, line: String) {
+    pub fn write_line(&mut self, node: Node, line: String) {
         if let Some(running) = self.get(node) {
             // It fails only if the node has ended.
             let _ = running.input.send(line);
@@ -154,7 +161,7 @@ impl Nodes {
     }
 
     /// Freezes a node with all that it started, or lets it go on; says whether it runs.
-    pub fn freeze(&mut self, node: Node, frozen: bool) -> bool {
+    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> bool {
         let Some(running) = self.get(node) else {
             return false;
         };
@@ -164,8 +171,9 @@ impl Nodes {
 
     /// The nodes that run.
     pub fn up(&self) -> Vec<Node> {
-        let runs =
-            |(place, running): (usize, &Option<Running>)| running.as_ref().map(|_| Node(place as u16 + 1));
+        let runs = |(place, running): (usize, &Option<NodeProcess>)| {
+            running.as_ref().map(|_| Node(place as u16 + 1))
+        };
         self.running.iter().enumerate().filter_map(runs).collect()
     }
 
@@ -176,7 +184,7 @@ impl Nodes {
     }
 
     /// How a node came to its end that nobody asked to, with what it wrote last.
-    pub fn obituary(&mut self, node: Node) -> String {
+    pub fn describe_exit(&mut self, node: Node) -> String {
         let status = self
             .get(node)
             .and_then(|running| command::wait_or_kill(&mut running.process, EXIT_LIMIT));

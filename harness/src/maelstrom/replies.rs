@@ -4,7 +4,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Finding, History, Operation, Outcome, Verdict, Witness};
 
 use super::dialect::MALFORMED;
-use super::message::{codes, definite};
+use super::message::{codes, definite_error};
 
 /// Reports the first malformed reply. Its content could not be judged, so the run cannot be valid.
 pub fn check_protocol(history: &History) -> Option<Finding> {
@@ -14,13 +14,16 @@ pub fn check_protocol(history: &History) -> Option<Finding> {
             "The reply to {} could not be read: {problem}.",
             describe(operation)
         );
-        Some(finding(history, "protocol", Verdict::Unknown, sentence))
+        Some(build_finding(history, "protocol", Verdict::Unknown, sentence))
     })
 }
 
 /// Checks that at least this share of operations was served. A comparison that differs is served too.
 pub fn check_availability(history: &History, least: f64) -> Finding {
-    let answers = [Some(PRECONDITION_FAILED), definite(codes::KEY_DOES_NOT_EXIST)];
+    let answers = [
+        Some(PRECONDITION_FAILED),
+        definite_error(codes::KEY_DOES_NOT_EXIST),
+    ];
     let is_unserved = |operation: &&Operation| {
         let error = operation.completion.error.as_deref();
         // The runner ends open operations as unanswered when it is interrupted.
@@ -32,7 +35,7 @@ pub fn check_availability(history: &History, least: f64) -> Finding {
     let total = history.operations.len();
     let served = total - unserved.len();
     let sentence = format!("{served} of {total} operations were served; a share of {least} was asked for.");
-    let mut finding = finding(history, "availability", Verdict::Valid, sentence);
+    let mut finding = build_finding(history, "availability", Verdict::Valid, sentence);
     if let Some(&first) = unserved
         .first()
         .filter(|_| (served as f64 / total as f64) < least)
@@ -59,7 +62,12 @@ fn describe(operation: &Operation) -> String {
 }
 
 /// A finding that was reached by counting, without a witness.
-pub(super) fn finding(history: &History, property: &str, verdict: Verdict, sentence: String) -> Finding {
+pub(super) fn build_finding(
+    history: &History,
+    property: &str,
+    verdict: Verdict,
+    sentence: String,
+) -> Finding {
     Finding::new(property, verdict, sentence, "counted")
         .with_evidence(history.operations.len() as u64, Vec::new())
 }

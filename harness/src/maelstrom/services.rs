@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use super::message::{Body, body, codes, error};
+use super::message::{Body, build_body, codes, error_body};
 
 /// Values by the JSON of their keys.
 type Store = BTreeMap<String, Value>;
@@ -51,20 +51,20 @@ impl Services {
     }
 
     /// What a service answers; none if there is none of this name.
-    pub fn answer(&mut self, service: &str, from: &str, asked: &Body) -> Option<Body> {
+    pub fn answer_request(&mut self, service: &str, from: &str, asked: &Body) -> Option<Body> {
         let kind = asked.get("type").and_then(Value::as_str).unwrap_or_default();
         Some(match service {
             "lin-kv" => match kind {
                 "read" => read(self.linearizable.get(&key(asked))),
-                _ => change(&mut self.linearizable, asked).0,
+                _ => apply_change(&mut self.linearizable, asked).0,
             },
             "seq-kv" => self.sequential.answer(kind, from, asked, &mut self.rng),
             "lww-kv" => self.last_writer_wins(kind, asked),
             "lin-tso" if kind == "ts" => {
                 self.timestamp += 1;
-                body("ts_ok", [("ts", self.timestamp.into())])
+                build_body("ts_ok", [("ts", self.timestamp.into())])
             }
-            "lin-tso" => unsupported(kind),
+            "lin-tso" => unsupported_error(kind),
             _ => return None,
         })
     }
@@ -93,7 +93,7 @@ impl Services {
             .map(|(_, value)| (key.clone(), value.clone()))
             .into_iter()
             .collect();
-        let (answer, changed) = change(&mut store, asked);
+        let (answer, changed) = apply_change(&mut store, asked);
         if changed && let Some(value) = store.remove(&key) {
             self.clock += 1;
             replica.insert(key, (self.clock, value));
@@ -106,7 +106,7 @@ impl Sequential {
     fn answer(&mut self, kind: &str, from: &str, asked: &Body, rng: &mut ChaCha8Rng) -> Body {
         let seen = self.seen.entry(from.to_owned()).or_default();
         if kind != "read" {
-            let (answer, changed) = change(&mut self.now, asked);
+            let (answer, changed) = apply_change(&mut self.now, asked);
             if changed {
                 self.changes += 1;
                 let key = key(asked);
@@ -130,41 +130,41 @@ fn key(asked: &Body) -> String {
 
 fn read(value: Option<&Value>) -> Body {
     match value {
-        Some(value) => body("read_ok", [("value", value.clone())]),
-        None => error(codes::KEY_DOES_NOT_EXIST, "key does not exist"),
+        Some(value) => build_body("read_ok", [("value", value.clone())]),
+        None => error_body(codes::KEY_DOES_NOT_EXIST, "key does not exist"),
     }
 }
 
 /// Carries out a write or a compare-and-set, and says whether it changed anything.
-fn change(store: &mut Store, asked: &Body) -> (Body, bool) {
+fn apply_change(store: &mut Store, asked: &Body) -> (Body, bool) {
     let kind = asked.get("type").and_then(Value::as_str).unwrap_or_default();
     let field = |name: &str| asked.get(name).cloned().unwrap_or_default();
     let key = key(asked);
     match kind {
         "write" => {
             store.insert(key, field("value"));
-            (body("write_ok", []), true)
+            (build_body("write_ok", []), true)
         }
         "cas" => {
             let create = asked.get("create_if_not_exists") == Some(&Value::Bool(true));
             match store.get(&key) {
-                None if !create => (error(codes::KEY_DOES_NOT_EXIST, "key does not exist"), false),
+                None if !create => (error_body(codes::KEY_DOES_NOT_EXIST, "key does not exist"), false),
                 Some(value) if *value != field("from") => {
                     let text = format!("expected {}, but had {value}", field("from"));
-                    (error(codes::PRECONDITION_FAILED, &text), false)
+                    (error_body(codes::PRECONDITION_FAILED, &text), false)
                 }
                 _ => {
                     store.insert(key, field("to"));
-                    (body("cas_ok", []), true)
+                    (build_body("cas_ok", []), true)
                 }
             }
         }
-        _ => (unsupported(kind), false),
+        _ => (unsupported_error(kind), false),
     }
 }
 
-fn unsupported(kind: &str) -> Body {
-    error(
+fn unsupported_error(kind: &str) -> Body {
+    error_body(
         codes::NOT_SUPPORTED,
         &format!("this service does not know {kind:?}"),
     )
@@ -179,7 +179,7 @@ mod tests {
 
     fn ask(services: &mut Services, service: &str, from: &str, asked: Value) -> Value {
         let asked = asked.as_object().expect("a body").clone();
-        let mut answer = services.answer(service, from, &asked).expect("a service");
+        let mut answer = services.answer_request(service, from, &asked).expect("a service");
         // Its words are for people.
         answer.remove("text");
         answer.into()
@@ -234,6 +234,6 @@ mod tests {
             ask(&mut services, "lin-tso", "n2", json!({"type": "ts"}))["ts"],
             2
         );
-        assert_eq!(services.answer("n9", "n1", &Body::new()), None);
+        assert_eq!(services.answer_request("n9", "n1", &Body::new()), None);
     }
 }

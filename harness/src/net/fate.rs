@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::LinkFault;
-use super::faults::Active;
+use super::faults::ActiveFault;
 
 /// A packet that others overtake is held back for this long when the fault itself has no delay.
 const OVERTAKEN_AFTER: Duration = Duration::from_millis(5);
@@ -36,12 +36,12 @@ fn bump(count: &AtomicU64) {
 
 /// Draws a packet's fate and counts what is done to it. Every fault draws the same number of times for every
 /// packet, so that the fate of one packet does not shift the fates of all that follow.
-pub(crate) fn fate(faults: &[Active], rng: &mut ChaCha8Rng) -> Fate {
+pub(crate) fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> Fate {
     let mut fate = Fate {
         copies: 1,
         ..Fate::default()
     };
-    for Active { how, counts, .. } in faults {
+    for ActiveFault { how, counts, .. } in faults {
         match how {
             LinkFault::Cut => {
                 bump(&counts.dropped);
@@ -52,7 +52,7 @@ pub(crate) fn fate(faults: &[Active], rng: &mut ChaCha8Rng) -> Fate {
                 let lost = percent(rng, packets.loss_percent);
                 let doubled = percent(rng, packets.duplicate_percent);
                 let overtaken = percent(rng, packets.reorder_percent);
-                let delay = delay(packets, rng.random());
+                let delay = draw_delay(packets, rng.random());
                 if lost {
                     bump(&counts.dropped);
                     fate.dropped = true;
@@ -77,7 +77,7 @@ pub(crate) fn fate(faults: &[Active], rng: &mut ChaCha8Rng) -> Fate {
 }
 
 /// A heavy-tailed delay around the mean, for a uniform number in [0, 1).
-fn delay(packets: &Packets, uniform: f64) -> Duration {
+fn draw_delay(packets: &Packets, uniform: f64) -> Duration {
     if packets.delay_ms == 0 {
         return Duration::ZERO;
     }
@@ -95,8 +95,8 @@ mod tests {
 
     use super::*;
 
-    fn active(how: LinkFault) -> Active {
-        Active {
+    fn active(how: LinkFault) -> ActiveFault {
+        ActiveFault {
             id: 1,
             how,
             counts: Arc::default(),
@@ -112,7 +112,7 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let drawn = 200_000;
         let sum: f64 = (0..drawn)
-            .map(|_| delay(&packets, rng.random()).as_secs_f64())
+            .map(|_| draw_delay(&packets, rng.random()).as_secs_f64())
             .sum();
         let mean_ms = sum / f64::from(drawn) * 1e3;
         assert!((mean_ms - 40.0).abs() < 2.0, "{mean_ms} ms");
@@ -129,7 +129,9 @@ mod tests {
             };
             let faults = [active(LinkFault::Packets(packets))];
             let mut rng = ChaCha8Rng::seed_from_u64(7);
-            (0..1000).map(|_| fate(&faults, &mut rng)).collect::<Vec<_>>()
+            (0..1000)
+                .map(|_| draw_fate(&faults, &mut rng))
+                .collect::<Vec<_>>()
         };
         for (without, with) in fates(0).into_iter().zip(fates(30)) {
             assert!(with.dropped || with == without);
@@ -146,7 +148,7 @@ mod tests {
         };
         let faults = [active(LinkFault::Cut), active(LinkFault::Packets(packets))];
         let mut rng = ChaCha8Rng::seed_from_u64(7);
-        assert!((0..10).all(|_| fate(&faults, &mut rng).dropped));
+        assert!((0..10).all(|_| draw_fate(&faults, &mut rng).dropped));
         assert!(
             faults
                 .iter()

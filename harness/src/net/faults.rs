@@ -50,14 +50,14 @@ impl Counts {
 
 /// A fault that is active on a link.
 #[derive(Clone, Debug)]
-pub(crate) struct Active {
+pub(crate) struct ActiveFault {
     pub id: u32,
     pub how: LinkFault,
     pub counts: Arc<Counts>,
 }
 
 /// Something was stopped by these faults: counts it for those that cut.
-pub(crate) fn count_stopped(faults: &[Active]) {
+pub(crate) fn count_stopped(faults: &[ActiveFault]) {
     for fault in faults.iter().filter(|fault| fault.how == LinkFault::Cut) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);
     }
@@ -68,13 +68,13 @@ pub(crate) fn count_stopped(faults: &[Active]) {
 pub(crate) struct Faults {
     /// Whether there is any: what a packet pays on a link without.
     any: AtomicBool,
-    active: Mutex<Vec<Active>>,
+    active: Mutex<Vec<ActiveFault>>,
 }
 
 impl Faults {
     pub fn add(&self, id: u32, how: LinkFault) {
         let mut active = self.lock();
-        active.push(Active {
+        active.push(ActiveFault {
             id,
             how,
             counts: Arc::default(),
@@ -91,14 +91,14 @@ impl Faults {
     }
 
     /// What a fault has done so far.
-    pub fn hits(&self, id: u32) -> Option<Hits> {
+    pub fn count_hits(&self, id: u32) -> Option<Hits> {
         let active = self.lock();
         let fault = active.iter().find(|active| active.id == id)?;
         Some(fault.counts.hits())
     }
 
     /// The active faults; empty, without a lock, if there is none.
-    pub fn active(&self) -> Vec<Active> {
+    pub fn active(&self) -> Vec<ActiveFault> {
         if self.any.load(Ordering::Acquire) {
             self.lock().clone()
         } else {
@@ -106,7 +106,7 @@ impl Faults {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Active>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<ActiveFault>> {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -131,13 +131,13 @@ impl Links {
     }
 
     /// The active faults of a link.
-    pub fn active(&self, from: Node, to: Node) -> Vec<Active> {
+    pub fn active_on(&self, from: Node, to: Node) -> Vec<ActiveFault> {
         let faults = self.0.get(&Link { from, to });
         faults.map(Faults::active).unwrap_or_default()
     }
 
     /// See [`Net::mistreat`](super::Net::mistreat).
-    pub fn mistreat(&self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
+    pub fn impair_link(&self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         let faults = self.0.get(&link);
         let faults = faults.ok_or_else(|| format!("there is no link from {} to {}", link.from, link.to))?;
         faults.add(fault, how);
@@ -151,8 +151,8 @@ impl Links {
     }
 
     /// See [`Net::hits`](super::Net::hits).
-    pub fn hits(&self, fault: u32, link: Link) -> u64 {
-        let hits = self.0.get(&link).and_then(|faults| faults.hits(fault));
+    pub fn count_hits(&self, fault: u32, link: Link) -> u64 {
+        let hits = self.0.get(&link).and_then(|faults| faults.count_hits(fault));
         hits.unwrap_or_default().total()
     }
 }

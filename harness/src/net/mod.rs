@@ -131,7 +131,7 @@ impl Kind {
     }
 
     /// The one of this name.
-    pub fn named(name: &str) -> Option<Kind> {
+    pub fn find_by_name(name: &str) -> Option<Kind> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }
@@ -159,7 +159,7 @@ pub fn start(kind: Kind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
 ///
 /// # Errors
 /// If links between nodes cannot be broken here at all.
-pub fn best(nodes: u16, seed: u64) -> io::Result<(Box<dyn Net>, Option<String>)> {
+pub fn best_available(nodes: u16, seed: u64) -> io::Result<(Box<dyn Net>, Option<String>)> {
     match start(Kind::Namespaces, nodes, seed) {
         Ok(net) => Ok((net, None)),
         Err(why) => {

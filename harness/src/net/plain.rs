@@ -27,7 +27,7 @@ impl Net for Plain {
         let address = match self.ports.get(&key) {
             Some(address) => *address,
             None => {
-                let address = self.free()?;
+                let address = self.free_port()?;
                 self.ports.insert(key, address);
                 address
             }
@@ -69,9 +69,10 @@ impl Net for Plain {
 
 impl Plain {
     /// A port that nobody listens on, and that was not given away before.
-    fn free(&mut self) -> io::Result<SocketAddrV4> {
+    fn free_port(&mut self) -> io::Result<SocketAddrV4> {
         let at = |port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
-        let port = ports::free(|port| !self.taken.contains(&port) && TcpListener::bind(at(port)).is_ok())?;
+        let port =
+            ports::free_port(|port| !self.taken.contains(&port) && TcpListener::bind(at(port)).is_ok())?;
         self.taken.insert(port);
         Ok(at(port))
     }

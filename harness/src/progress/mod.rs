@@ -61,8 +61,8 @@ impl Progress {
     }
 
     /// Takes the next notice.
-    pub fn notice(&mut self, notice: &Notice) {
-        let told = self.tally.take(notice);
+    pub fn on_notice(&mut self, notice: &Notice) {
+        let told = self.tally.count_notice(notice);
         match &self.show {
             Show::Quiet => return,
             Show::Live(bar) => {

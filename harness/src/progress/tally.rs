@@ -48,7 +48,7 @@ impl Default for Tally {
 
 impl Tally {
     /// Takes a notice; what a person should be told at once comes back as a line.
-    pub fn take(&mut self, notice: &Notice) -> Option<String> {
+    pub fn count_notice(&mut self, notice: &Notice) -> Option<String> {
         match notice {
             Notice::Event(event) => {
                 self.event(event);
@@ -61,13 +61,13 @@ impl Tally {
                     self.main_began = Some(*at);
                     self.begin_window();
                 }
-                Some(self.stamped(phase_sentence(*phase)?))
+                Some(self.with_timestamp(phase_sentence(*phase)?))
             }
             Notice::Fault(record) => {
                 let at = record.healed_at.or(record.injected_at).unwrap_or(self.now);
                 self.now = self.now.max(at);
                 if let Some(error) = &record.error {
-                    return Some(self.stamped(&format!("{}: {error}", record.in_words())));
+                    return Some(self.with_timestamp(&format!("{}: {error}", record.in_words())));
                 }
                 if record.healed_at.is_some() {
                     self.active.remove(&record.id);
@@ -77,11 +77,11 @@ impl Tally {
                     } else {
                         format!(" ({evidence})")
                     };
-                    return Some(self.stamped(&format!("healed: {}{seen}", record.in_words())));
+                    return Some(self.with_timestamp(&format!("healed: {}{seen}", record.in_words())));
                 }
                 record.injected_at?;
                 let known = self.active.insert(record.id, record.in_words()).is_some();
-                (!known).then(|| self.stamped(&record.in_words()))
+                (!known).then(|| self.with_timestamp(&record.in_words()))
             }
             Notice::View { at, view } => {
                 self.now = self.now.max(*at);
@@ -89,24 +89,24 @@ impl Tally {
                 self.view = view.clone();
                 match view.leader {
                     Some((node, term)) if led != view.leader => {
-                        Some(self.stamped(&format!("{node} leads in term {term}")))
+                        Some(self.with_timestamp(&format!("{node} leads in term {term}")))
                     }
                     _ => None,
                 }
             }
             // A simulated cluster may have thousands; the summary covers them all.
             Notice::Recovered { node, .. } if node.0 > crate::bundled::environment::MAX_NODES => None,
-            Notice::Recovered { node, after } => Some(self.stamped(&format!(
+            Notice::Recovered { node, after } => Some(self.with_timestamp(&format!(
                 "{node} serves requests again, {:.1} s after healing",
                 seconds(*after)
             ))),
             Notice::NodeDied { node, reason, at } => {
                 self.now = self.now.max(*at);
-                Some(self.stamped(&format!("{node} crashed: {reason}")))
+                Some(self.with_timestamp(&format!("{node} crashed: {reason}")))
             }
             Notice::Trouble { problem, at } => {
                 self.now = self.now.max(*at);
-                Some(self.stamped(&format!("harness error: {problem}")))
+                Some(self.with_timestamp(&format!("harness error: {problem}")))
             }
         }
     }
@@ -194,7 +194,7 @@ impl Tally {
         [operations, format!("up: {}; {leads}", up.join(" ")), faults]
     }
 
-    fn stamped(&self, line: &str) -> String {
+    fn with_timestamp(&self, line: &str) -> String {
         format!("{:>7.2} s  {line}", seconds(self.now))
     }
 }

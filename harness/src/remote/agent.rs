@@ -144,7 +144,7 @@ impl Agent {
         match request {
             Request::Describe => return Ok(json!([self.folder.to_string_lossy(), own_addresses()])),
             Request::Listen(address) => {
-                let port = ports::free(is_free)?;
+                let port = ports::free_port(is_free)?;
                 let refused = |error| io::Error::other(format!("cannot listen at {address} ({error})"));
                 self.listener = Some(TcpListener::bind((address, port)).map_err(refused)?);
                 return Ok(port.into());
@@ -187,7 +187,7 @@ impl Agent {
             Request::StartProxies { node, nodes, seed } => {
                 self.proxies = Some((node, Proxies::start_outgoing(node, nodes, seed)?))
             }
-            Request::Forward { node, target } => return Ok(json!(self.proxies()?.forward(node, target)?)),
+            Request::Forward { node, target } => return Ok(json!(self.proxies()?.add_proxy(node, target)?)),
             Request::Mistreat { fault, link, how } => self
                 .proxies()?
                 .mistreat(fault, link, how)

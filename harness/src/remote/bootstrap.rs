@@ -36,7 +36,7 @@ pub enum Launcher {
 
 impl Launcher {
     /// The command that runs a shell script, which must have no single quotes.
-    fn wrap(&self, script: &str) -> Vec<String> {
+    fn wrap_script(&self, script: &str) -> Vec<String> {
         match self {
             Launcher::Ssh(ssh, destination) => {
                 let rest = [
@@ -78,7 +78,7 @@ fn complete_exec(words: &mut Vec<String>) {
 }
 
 /// The shell stays as the agent's parent, to remove the copy.
-fn script(bytes: u64) -> String {
+fn agent_script(bytes: u64) -> String {
     [
         &format!(r#"[ "$(perjury {AGENT} --version 2>/dev/null </dev/null)" = "{GREETING}" ] && exec perjury {AGENT}"#),
         r#"d=$(mktemp -d "${TMPDIR:-/tmp}/perjury-agent-XXXXXX") || exit"#,
@@ -100,7 +100,7 @@ impl Drop for Transport {
 }
 
 /// An agent that has greeted.
-pub struct Started {
+pub struct StartedAgent {
     pub input: ChildStdin,
     pub lines: Receiver<String>,
     /// The standard error of the transport and the agent.
@@ -109,9 +109,9 @@ pub struct Started {
 }
 
 /// Starts an agent, with `folder` as the launcher's working directory.
-pub fn start(launcher: &Launcher, folder: &Path) -> io::Result<Started> {
+pub fn start(launcher: &Launcher, folder: &Path) -> io::Result<StartedAgent> {
     let program = File::open(spawn::this_program(None)?.get_program())?;
-    let words = launcher.wrap(&script(program.metadata()?.len()));
+    let words = launcher.wrap_script(&agent_script(program.metadata()?.len()));
     let errors = tempfile::tempfile()?;
     let mut command = Command::new(&words[0]);
     command
@@ -133,7 +133,7 @@ pub fn start(launcher: &Launcher, folder: &Path) -> io::Result<Started> {
     let (sender, lines) = mpsc::channel();
     std::thread::spawn(move || read_lines(output).try_for_each(|line| sender.send(line)));
     match shake_hands(input, &lines, program) {
-        Ok(input) => Ok(Started {
+        Ok(input) => Ok(StartedAgent {
             input,
             lines,
             errors,
@@ -216,7 +216,10 @@ mod tests {
             ("ip netns exec docker", "ip netns exec docker"),
         ] {
             let launcher = Launcher::Exec(given.split(' ').map(str::to_owned).collect());
-            assert_eq!(launcher.wrap("x").join(" "), format!("{completed} sh -c x"));
+            assert_eq!(
+                launcher.wrap_script("x").join(" "),
+                format!("{completed} sh -c x")
+            );
         }
     }
 }

@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::bootstrap::{self, Launcher, Started, Transport};
+use super::bootstrap::{self, Launcher, StartedAgent, Transport};
 use super::protocol::{CHUNK, Control, Event, LEASE, Request, spawn_writer};
 use crate::host::command::OnExit;
 use crate::host::keeper::{OnReport, Order};
@@ -71,7 +71,7 @@ impl Receivers {
 }
 
 /// Delivers events until the connection is lost, and returns why.
-fn dispatch(lines: &Receiver<String>, receivers: &Mutex<Receivers>) -> String {
+fn dispatch_events(lines: &Receiver<String>, receivers: &Mutex<Receivers>) -> String {
     loop {
         match lines.recv_timeout(LEASE) {
             Ok(line) if line.is_empty() => {}
@@ -88,7 +88,7 @@ fn dispatch(lines: &Receiver<String>, receivers: &Mutex<Receivers>) -> String {
 impl Connection {
     /// Starts an agent and connects to it.
     pub fn open(name: &str, launcher: &Launcher, folder: &Path) -> io::Result<Self> {
-        let Started {
+        let StartedAgent {
             input,
             lines,
             errors,
@@ -106,7 +106,7 @@ impl Connection {
         };
         let (receivers, name) = (Arc::clone(&connection.receivers), name.to_owned());
         std::thread::spawn(move || {
-            let why = bootstrap::with_errors(&dispatch(&lines, &receivers), &errors);
+            let why = bootstrap::with_errors(&dispatch_events(&lines, &receivers), &errors);
             let mut receivers = lock(&receivers);
             if let Some(on_loss) = receivers.on_loss.take() {
                 on_loss(format!("{name}: {why}"));

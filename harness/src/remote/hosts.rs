@@ -199,7 +199,8 @@ impl Net for Hosts {
                     .iter()
                     .all(|host| host.call(&Request::IsFree(port)).unwrap_or(true))
             };
-            let port = ports::free(|port| self.ports.values().all(|taken| *taken != port) && is_free(port))?;
+            let port =
+                ports::free_port(|port| self.ports.values().all(|taken| *taken != port) && is_free(port))?;
             self.ports.insert(name.to_owned(), port);
         }
         let target = SocketAddrV4::new(self.addresses[usize::from(node.0) - 1], self.ports[name]);

@@ -12,7 +12,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use perjury::foreign::description::Description;
 use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury::net::Plain;
-use perjury_nemesis::{ClockFault, Crash, Node, Resolved};
+use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 
 fn main() -> ExitCode {
@@ -234,8 +234,8 @@ fn driver_lacking() -> Result<(), Failed> {
     expect(found, 255, &["register also needs write: try --workload set"])
 }
 
-fn clock_jump() -> Resolved {
-    Resolved::Clock {
+fn clock_jump() -> ResolvedFault {
+    ResolvedFault::Clock {
         nodes: [Node(1)].into(),
         bend: ClockFault::Jump { offset_ms: 5_000 },
     }
@@ -255,7 +255,7 @@ fn healed_at_once() -> Result<(), Failed> {
 
 fn overlapping() -> Result<(), Failed> {
     let inject = |id, fault| Action::Inject { id, fault };
-    let kill = Resolved::Kill {
+    let kill = ResolvedFault::Kill {
         nodes: [Node(1)].into(),
         crash: Crash::Kill,
     };

@@ -403,7 +403,7 @@ fn a_crash_forgets_what_was_not_fsynced() {
 
 /// Starts three nodes, one with a daemon, one frozen; says their processes' numbers, and waits to be killed.
 pub fn control() -> ExitCode {
-    let (net, _) = perjury::net::best(NODES, 1).expect("this is Linux");
+    let (net, _) = perjury::net::best_available(NODES, 1).expect("this is Linux");
     let mut stage = Stage::new(net);
     let at = stage.net.address(Node(1), "daemon").expect("an address");
     stage.ask(1, &format!("detach {}", at.listen));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use perjury::{ClusterConfig, ProcessEnvironment, Summary};
 use perjury_checker::{Function, Value};
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{Action, Answer, Attempt, Input, Notice, Phase};
 use perjury_workloads::Call;
 
@@ -35,7 +35,7 @@ pub struct Tally {
 /// Something to do at a time.
 #[derive(Clone, Debug)]
 pub enum Todo {
-    Inject(u32, Resolved),
+    Inject(u32, ResolvedFault),
     Heal(u32),
     /// Flip a bit in the first record of every log of n2 below this folder.
     Damage(PathBuf),

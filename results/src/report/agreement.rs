@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
 use askama::Template;
-use perjury_generals::{Order, Told};
+use perjury_generals::{Order, ReportedMessage};
 use perjury_nemesis::Node;
 
 use super::page::{chips, policy_of};
@@ -12,7 +12,7 @@ use super::picture::px;
 use super::tables::{self, Judgement};
 use crate::agreement::AgreementRecord;
 use crate::evidence::Evidence;
-use crate::headline::{self, Standing};
+use crate::headline::{self, Badge};
 use crate::words;
 
 const STYLE: &str = concat!(
@@ -64,12 +64,12 @@ struct Round {
     number: usize,
     drawing: Option<Drawing>,
     heads: Vec<String>,
-    rows: Vec<Row>,
+    rows: Vec<MessageRow>,
     more: usize,
 }
 
 /// What one general says of one order, to each of the others.
-struct Row {
+struct MessageRow {
     speaker: String,
     cells: Vec<Cell>,
 }
@@ -107,7 +107,7 @@ struct Arrow {
 /// # Errors
 /// If the template cannot be rendered, which is a mistake in this program.
 pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result<String, askama::Error> {
-    let standing = Standing::of(evidence);
+    let standing = Badge::of(evidence);
     let word = headline::word(evidence);
     let test = &evidence.test;
     let story = evidence
@@ -115,7 +115,11 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
         .as_ref()
         .and_then(|verdict| verdict.violation()?.witnesses.first())
         .map_or_else(Vec::new, |witness| {
-            witness.story.iter().map(|line| words::tame(line, 600)).collect()
+            witness
+                .story
+                .iter()
+                .map(|line| words::sanitize(line, 600))
+                .collect()
         });
     let page = Page {
         policy: policy_of(STYLE, SCRIPT, "'none'"),
@@ -123,8 +127,8 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
         script: SCRIPT,
         title: format!(
             "{word}: {} ({})",
-            words::tame(&test.name, 80),
-            words::tame(&test.id, 20)
+            words::sanitize(&test.name, 80),
+            words::sanitize(&test.id, 20)
         ),
         standing: standing.class(),
         mark: standing.mark(),
@@ -136,8 +140,8 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
             .into_iter()
             .filter(|(name, _)| !matches!(*name, "operations" | "lasted" | "environment"))
             .collect(),
-        command: words::tame(&test.command, 8_000),
-        judgements: tables::judgements(evidence)
+        command: words::sanitize(&test.command, 8_000),
+        judgements: tables::judgement_rows(evidence)
             .into_iter()
             .filter(|judgement| !OF_MACHINES.contains(&judgement.name.as_str()))
             .collect(),
@@ -149,10 +153,10 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
             .tried
             .strategies
             .iter()
-            .map(|(name, times)| (words::tame(name, 60), words::count(*times)))
+            .map(|(name, times)| (words::sanitize(name, 60), words::count(*times)))
             .collect(),
-        tried: format!("{}.", agreement.tried.told()),
-        facts: tables::facts(evidence),
+        tried: format!("{}.", agreement.tried.describe()),
+        facts: tables::setup_rows(evidence),
     };
     page.render()
 }
@@ -169,21 +173,21 @@ fn decisions(agreement: &AgreementRecord) -> Vec<(String, String, bool)> {
 }
 
 fn rounds(agreement: &AgreementRecord, generals: u16) -> Vec<Round> {
-    let mut by_round: BTreeMap<usize, Vec<&Told>> = BTreeMap::new();
+    let mut by_round: BTreeMap<usize, Vec<&ReportedMessage>> = BTreeMap::new();
     for told in &agreement.told {
         by_round.entry(told.round).or_default().push(told);
     }
     let nodes: Vec<Node> = (1..=generals).map(Node).collect();
-    let round = |(number, told): (usize, Vec<&Told>)| {
-        let mut said: BTreeMap<(Node, &[Node]), Vec<&Told>> = BTreeMap::new();
+    let round = |(number, told): (usize, Vec<&ReportedMessage>)| {
+        let mut said: BTreeMap<(Node, &[Node]), Vec<&ReportedMessage>> = BTreeMap::new();
         for one in &told {
             said.entry((one.from, &one.through[..])).or_default().push(one);
         }
-        let rows: Vec<Row> = said
+        let rows: Vec<MessageRow> = said
             .into_iter()
-            .map(|((from, through), told)| Row {
+            .map(|((from, through), told)| MessageRow {
                 speaker: speaker(from, through),
-                cells: nodes.iter().map(|to| cell(*to, &told)).collect(),
+                cells: nodes.iter().map(|to| render_cell(*to, &told)).collect(),
             })
             .collect();
         Round {
@@ -206,8 +210,8 @@ fn speaker(from: Node, through: &[Node]) -> String {
 }
 
 /// What was said to one general; several orders where a traitor said both.
-fn cell(to: Node, told: &[&Told]) -> Cell {
-    let heard: Vec<&&Told> = told.iter().filter(|one| one.to == to).collect();
+fn render_cell(to: Node, told: &[&ReportedMessage]) -> Cell {
+    let heard: Vec<&&ReportedMessage> = told.iter().filter(|one| one.to == to).collect();
     let words: Vec<String> = heard
         .iter()
         .map(|one| {
@@ -221,7 +225,7 @@ fn cell(to: Node, told: &[&Told]) -> Cell {
     }
 }
 
-fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&Told]) -> Option<Drawing> {
+fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) -> Option<Drawing> {
     let mut pairs: Vec<(Node, Node)> = told.iter().map(|one| (one.from, one.to)).collect();
     pairs.sort_unstable();
     pairs.dedup();
@@ -250,7 +254,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&Told]) -> Option<D
             },
         }
     });
-    let arrow = |one: &&Told| {
+    let arrow = |one: &&ReportedMessage| {
         let ((x1, y1), (x2, y2)) = (place(one.from), place(one.to));
         let length = (x2 - x1).hypot(y2 - y1);
         let (dx, dy) = ((x2 - x1) / length, (y2 - y1) / length);
@@ -276,7 +280,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&Told]) -> Option<D
             title: format!(
                 "{}: {}",
                 speaker(one.from, &one.through),
-                cell(one.to, &[one]).text
+                render_cell(one.to, &[one]).text
             ),
         }
     };

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{Operation, Outcome, Verdict};
-use perjury_nemesis::{Link, Node, Resolved};
+use perjury_nemesis::{Link, Node, ResolvedFault};
 use perjury_runner::FaultRecord;
 
 use super::charts::quantile;
@@ -38,7 +38,7 @@ pub(crate) struct Availability {
 
 impl Availability {
     pub(crate) fn of(evidence: &Evidence) -> Self {
-        let (heals, more_heals) = heals(evidence);
+        let (heals, more_heals) = heal_rows(evidence);
         let sides = Sides::of(evidence);
         let (word, sentence) = sides
             .as_ref()
@@ -50,19 +50,19 @@ impl Availability {
             sides: sides.map(|sides| sides.table()).unwrap_or_default(),
             heals,
             more_heals,
-            kinds: kinds(evidence),
+            kinds: kinds_rows(evidence),
         }
     }
 }
 
 /// The node that an operation's outcome is due to: who answered, or else who was asked.
-fn node(operation: &Operation) -> Option<&str> {
+fn answering_node(operation: &Operation) -> Option<&str> {
     operation.completion.node.as_deref().or(operation.node.as_deref())
 }
 
 /// The nodes that are on the larger side of a cut; none if there is no side with more than half of all.
-fn majority(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
-    let Resolved::Cut { links } = &fault.fault else {
+fn majority_side(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
+    let ResolvedFault::Cut { links } = &fault.fault else {
         return None;
     };
     let cut = |from, to| links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from });
@@ -86,7 +86,7 @@ fn majority(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
 }
 
 /// `3 of 4`.
-fn counted(ok: u64, asked: u64) -> String {
+fn format_fraction(ok: u64, asked: u64) -> String {
     format!("{} of {}", words::count(ok), words::count(asked))
 }
 
@@ -102,7 +102,7 @@ struct Answers {
 }
 
 impl Answers {
-    fn asked(&self) -> u64 {
+    fn request_count(&self) -> u64 {
         self.ok + self.refused + self.unknown
     }
 
@@ -110,8 +110,8 @@ impl Answers {
         let completion = &operation.completion;
         match completion.outcome {
             // A comparison that differed is an answer, too.
-            Outcome::Ok => self.succeeded(operation),
-            Outcome::Fail if operation.precondition_failed() => self.succeeded(operation),
+            Outcome::Ok => self.add_success(operation),
+            Outcome::Fail if operation.precondition_failed() => self.add_success(operation),
             Outcome::Fail => self.refused += 1,
             Outcome::Info => self.unknown += 1,
         }
@@ -120,11 +120,11 @@ impl Answers {
             .as_deref()
             .filter(|_| !operation.precondition_failed())
         {
-            *self.errors.entry(words::tame(error, 40)).or_default() += 1;
+            *self.errors.entry(words::sanitize(error, 40)).or_default() += 1;
         }
     }
 
-    fn succeeded(&mut self, operation: &Operation) {
+    fn add_success(&mut self, operation: &Operation) {
         self.ok += 1;
         if let Some(at) = operation.completion.at {
             self.latencies
@@ -163,7 +163,7 @@ impl Sides {
     fn of(evidence: &Evidence) -> Option<Self> {
         let mut sides = Sides::default();
         for fault in &evidence.faults {
-            let (Some(from), Some(majority)) = (fault.injected_at, majority(fault, evidence.test.nodes))
+            let (Some(from), Some(majority)) = (fault.injected_at, majority_side(fault, evidence.test.nodes))
             else {
                 continue;
             };
@@ -181,7 +181,7 @@ impl Sides {
                 .iter()
                 .take_while(|operation| operation.invoked.time <= to)
             {
-                let (Some(node), Some(at)) = (node(operation), operation.completion.at) else {
+                let (Some(node), Some(at)) = (answering_node(operation), operation.completion.at) else {
                     continue;
                 };
                 // What was answered after healing says nothing of the partition.
@@ -195,7 +195,7 @@ impl Sides {
                 }
                 sides
                     .answers
-                    .entry((words::tame(operation.f.name(), 40), larger))
+                    .entry((words::sanitize(operation.f.name(), 40), larger))
                     .or_default()
                     .add(operation);
             }
@@ -207,7 +207,7 @@ impl Sides {
     fn total(&self, larger: bool) -> (u64, u64) {
         let of_side = self.answers.iter().filter(|((_, side), _)| *side == larger);
         of_side.fold((0, 0), |(ok, asked), (_, answers)| {
-            (ok + answers.ok, asked + answers.asked())
+            (ok + answers.ok, asked + answers.request_count())
         })
     }
 
@@ -220,7 +220,7 @@ impl Sides {
                 0 => "no request was sent".to_owned(),
                 _ => format!(
                     "{} requests to the larger side succeeded, and none was sent to nodes that were cut off",
-                    counted(majority_ok, majority)
+                    format_fraction(majority_ok, majority)
                 ),
             };
             return (
@@ -230,8 +230,8 @@ impl Sides {
         }
         let seen = format!(
             "During {partitions}, {} requests to the larger side succeeded, and {} to nodes that were cut off from it",
-            counted(majority_ok, majority),
-            counted(minority_ok, minority),
+            format_fraction(majority_ok, majority),
+            format_fraction(minority_ok, minority),
         );
         let broken = evidence
             .verdict
@@ -280,7 +280,7 @@ impl Sides {
                 let errors = answers.errors();
                 vec![
                     format!("{function}, {}", if larger { "larger side" } else { "cut off" }),
-                    words::count(answers.asked()),
+                    words::count(answers.request_count()),
                     words::count(answers.ok),
                     words::count(answers.refused),
                     words::count(answers.unknown),
@@ -308,7 +308,7 @@ impl Sides {
 
 /// For each fault that was healed: how long nothing at all succeeded while it was active, and how soon after it
 /// there was a success, anywhere and by each node that it hit.
-fn heals(evidence: &Evidence) -> (Table, usize) {
+fn heal_rows(evidence: &Evidence) -> (Table, usize) {
     let mut successes: Vec<(u64, Option<&str>)> = evidence
         .history
         .operations
@@ -383,7 +383,7 @@ fn heals(evidence: &Evidence) -> (Table, usize) {
 }
 
 /// Latency of what succeeded, by kind of operation.
-fn kinds(evidence: &Evidence) -> Table {
+fn kinds_rows(evidence: &Evidence) -> Table {
     let mut kinds: BTreeMap<&str, Answers> = BTreeMap::new();
     for operation in &evidence.history.operations {
         kinds.entry(operation.f.name()).or_default().add(operation);
@@ -396,7 +396,7 @@ fn kinds(evidence: &Evidence) -> Table {
             let quantiles = [0.5, 0.95, 0.99, 1.0]
                 .map(|q| quantile(&answers.latencies, q).map_or_else(|| "–".to_owned(), words::duration));
             let counts = [answers.ok, answers.refused, answers.unknown].map(words::count);
-            std::iter::once(words::tame(kind, 40))
+            std::iter::once(words::sanitize(kind, 40))
                 .chain(counts)
                 .chain(quantiles)
                 .collect()

@@ -85,7 +85,7 @@ pub(crate) struct Throughput {
 
 /// A row of the table behind the pictures.
 #[derive(Debug)]
-pub(crate) struct Row {
+pub(crate) struct ChartRow {
     pub time: String,
     /// From when to when, in microseconds, for the selection of a span.
     pub span: String,
@@ -104,7 +104,7 @@ pub(crate) struct Charts {
     pub throughput: Throughput,
     pub nodes: Vec<NodeRow>,
     pub nodes_bottom: f64,
-    pub rows: Vec<Row>,
+    pub rows: Vec<ChartRow>,
 }
 
 impl Charts {
@@ -150,15 +150,15 @@ fn frame(evidence: &Evidence, end: u64) -> Frame {
         .filter_map(|fault| {
             let x = x_of(fault.injected_at?, end);
             let width = (x_of(fault.healed_at.unwrap_or(end), end) - x).max(2.0);
-            let label = words::tame(&fault.description, 60);
+            let label = words::sanitize(&fault.description, 60);
             Some(Band {
                 x: px(x),
                 width: px(width),
-                kind: words::tame(&fault.kind, 20),
+                kind: words::sanitize(&fault.kind, 20),
                 title: format!(
                     "{} – {}: {label}",
-                    moment(fault.injected_at),
-                    moment(fault.healed_at)
+                    format_moment(fault.injected_at),
+                    format_moment(fault.healed_at)
                 ),
                 label: if width > label.chars().count() as f64 * 6.4 + 8.0 {
                     label
@@ -169,7 +169,7 @@ fn frame(evidence: &Evidence, end: u64) -> Frame {
         })
         .collect();
     let seconds = end as f64 / 1e9;
-    let step = nice(seconds / 10.0);
+    let step = round_step(seconds / 10.0);
     let digits = if step >= 1.0 {
         0
     } else {
@@ -186,12 +186,12 @@ fn frame(evidence: &Evidence, end: u64) -> Frame {
 }
 
 /// A moment of a fault, or that it never came.
-pub(crate) fn moment(at: Option<u64>) -> String {
+pub(crate) fn format_moment(at: Option<u64>) -> String {
     at.map_or_else(|| "never".to_owned(), words::moment)
 }
 
 /// The next of 1, 2, 5, 10, … above a step.
-fn nice(step: f64) -> f64 {
+fn round_step(step: f64) -> f64 {
     let power = 10_f64.powf(step.max(1e-9).log10().floor());
     [1.0, 2.0, 5.0, 10.0]
         .into_iter()
@@ -296,7 +296,7 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
     }
     let kinds = grids
         .into_iter()
-        .map(|(kind, grid)| (words::tame(kind, 40), cells(&grid, columns)))
+        .map(|(kind, grid)| (words::sanitize(kind, 40), render_cells(&grid, columns)))
         .collect();
     let mut drawn: Vec<Line> = QUANTILES
         .into_iter()
@@ -306,7 +306,7 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
                 .latencies
                 .iter()
                 .map(|sorted| quantile(sorted, q).map(y_of));
-            let (path, last) = polyline(points);
+            let (path, last) = render_polyline(points);
             Line {
                 class,
                 path,
@@ -315,13 +315,13 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
             }
         })
         .collect();
-    spread(&mut drawn, BOTTOM);
+    spread_labels(&mut drawn, BOTTOM);
     let ticks = (low as i32..=high as i32)
         .map(|power| {
             let latency = 10_f64.powi(power);
             Tick {
                 at: px(y_of(latency as u64)),
-                label: decade(power),
+                label: decade_label(power),
             }
         })
         .collect();
@@ -334,7 +334,7 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
 }
 
 /// A scatter as paths, one a class: squares for what succeeded, crosses and triangles for what did not.
-fn cells(grid: &[[u32; 3]], columns: usize) -> Vec<Cells> {
+fn render_cells(grid: &[[u32; 3]], columns: usize) -> Vec<Cells> {
     let names = ["ok few", "ok some", "ok many", "fail", "info"];
     let mut paths: [String; 5] = Default::default();
     for (place, counts) in grid.iter().enumerate() {
@@ -367,7 +367,7 @@ fn cells(grid: &[[u32; 3]], columns: usize) -> Vec<Cells> {
 }
 
 /// `1 ms`, `10 ms`, … for a power of ten of nanoseconds.
-fn decade(power: i32) -> String {
+fn decade_label(power: i32) -> String {
     let unit = ["ns", "µs", "ms"];
     match usize::try_from(power.max(0)).unwrap_or(0) {
         small @ 0..9 => format!("{} {}", 10_u32.pow(small as u32 % 3), unit[small / 3]),
@@ -376,7 +376,7 @@ fn decade(power: i32) -> String {
 }
 
 /// A line through the middles of the stretches, broken where there is nothing; and where it ends.
-fn polyline(points: impl Iterator<Item = Option<f64>>) -> (String, f64) {
+fn render_polyline(points: impl Iterator<Item = Option<f64>>) -> (String, f64) {
     let width = (RIGHT - LEFT) / BUCKETS as f64;
     let mut path = String::new();
     let mut drawing = false;
@@ -399,7 +399,7 @@ fn polyline(points: impl Iterator<Item = Option<f64>>) -> (String, f64) {
 }
 
 /// Moves the names at the lines' ends apart.
-fn spread(lines: &mut [Line], bottom: f64) {
+fn spread_labels(lines: &mut [Line], bottom: f64) {
     lines.sort_by(|a, b| b.label_y.total_cmp(&a.label_y));
     let mut limit = bottom;
     for line in lines {
@@ -412,7 +412,7 @@ fn throughput(series: &Series, end: u64) -> Throughput {
     const BOTTOM: f64 = 186.0;
     let seconds = end as f64 / 1e9 / BUCKETS as f64;
     let most = series.counts.iter().flatten().copied().max().unwrap_or(0).max(1) as f64 / seconds;
-    let step = nice(most / 4.0);
+    let step = round_step(most / 4.0);
     let top = (most / step).ceil() * step;
     let y_of = |rate: f64| BOTTOM - (BOTTOM - TOP) * (rate / top);
     let mut lines: Vec<Line> = [("ok", 0), ("fail", 1), ("info", 2)]
@@ -423,7 +423,7 @@ fn throughput(series: &Series, end: u64) -> Throughput {
                 .counts
                 .iter()
                 .map(|counts| Some(y_of(counts[class] as f64 / seconds)));
-            let (path, last) = polyline(points);
+            let (path, last) = render_polyline(points);
             Line {
                 class: name,
                 path,
@@ -432,7 +432,7 @@ fn throughput(series: &Series, end: u64) -> Throughput {
             }
         })
         .collect();
-    spread(&mut lines, BOTTOM);
+    spread_labels(&mut lines, BOTTOM);
     let ticks = (0..=(top / step).round() as usize)
         .map(|tick| {
             let rate = tick as f64 * step;
@@ -454,7 +454,7 @@ fn throughput(series: &Series, end: u64) -> Throughput {
     }
 }
 
-fn rows(evidence: &Evidence, series: &Series, end: u64) -> Vec<Row> {
+fn rows(evidence: &Evidence, series: &Series, end: u64) -> Vec<ChartRow> {
     let each = BUCKETS / ROWS;
     let length = end as f64 / ROWS as f64;
     (0..ROWS)
@@ -476,11 +476,11 @@ fn rows(evidence: &Evidence, series: &Series, end: u64) -> Vec<Row> {
             let (from, to) = ((row as f64 * length) as u64, ((row + 1) as f64 * length) as u64);
             let mut kinds: Vec<_> = evidence
                 .faults_during(from, to)
-                .map(|fault| words::tame(&fault.kind, 20))
+                .map(|fault| words::sanitize(&fault.kind, 20))
                 .collect();
             kinds.sort();
             kinds.dedup();
-            Row {
+            ChartRow {
                 span: format!("{} {}", from / 1_000, to / 1_000),
                 time: format!("{:.1} – {:.1} s", from as f64 / 1e9, to as f64 / 1e9),
                 rates: [rate(0), rate(1), rate(2)],

@@ -41,7 +41,7 @@ pub(crate) struct Shape {
 }
 
 /// How many nodes an update reached, and how long that took.
-fn reach(spread: &SpreadRecord) -> (u16, u64) {
+fn describe_reach(spread: &SpreadRecord) -> (u16, u64) {
     let ends = spread.reached.first().zip(spread.reached.last());
     ends.map_or((0, 0), |(first, last)| (last.1, last.0.saturating_sub(first.0)))
 }
@@ -65,7 +65,7 @@ impl Gossip {
         let x_at = |at: u64| px(x_of(at.min(end), end));
         let mut complete = Vec::new();
         for spread in &record.spreads {
-            let (count, took) = reach(spread);
+            let (count, took) = describe_reach(spread);
             let began = spread.reached.first().map_or(0, |(at, _)| *at);
             let mut path = format!("M{} {SPREAD_BOTTOM}", x_at(began));
             path.extend(
@@ -79,7 +79,7 @@ impl Gossip {
             } else {
                 complete.push(took);
             }
-            let (key, took) = (words::tame(&spread.key, 60), words::duration(took));
+            let (key, took) = (words::sanitize(&spread.key, 60), words::duration(took));
             self.spreads.push(Shape {
                 class: if count < nodes { "spread partial" } else { "spread" },
                 path,

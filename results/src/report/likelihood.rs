@@ -52,7 +52,7 @@ impl Curve {
             })
             .collect();
         let points: Vec<String> = dots.iter().map(|dot| format!("{} {}", dot.x, dot.y)).collect();
-        let decisive = decisive(record).map(|(from, to)| {
+        let decisive = decisive_moments(record).map(|(from, to)| {
             let (from, to) = (x_of(from.at, end), x_of(to.at, end));
             (px(from), px((to - from).max(NARROWEST)))
         });
@@ -65,7 +65,7 @@ impl Curve {
                 decisive
                     .happened
                     .iter()
-                    .map(|line| words::tame(line, 400))
+                    .map(|line| words::sanitize(line, 400))
                     .collect()
             }),
             ticks: [0, 50, 100]
@@ -80,7 +80,7 @@ impl Curve {
 }
 
 /// The moments around what decided it, if their places are there.
-fn decisive(record: &LikelihoodRecord) -> Option<(&MomentRecord, &MomentRecord)> {
+fn decisive_moments(record: &LikelihoodRecord) -> Option<(&MomentRecord, &MomentRecord)> {
     let decisive = record.decisive.as_ref()?;
     Some((
         record.moments.get(decisive.from)?,
@@ -93,8 +93,8 @@ fn percent(moment: &MomentRecord) -> String {
 }
 
 fn sentence(record: &LikelihoodRecord) -> String {
-    let property = words::tame(&record.property, 80);
-    match (decisive(record), record.moments.first()) {
+    let property = words::sanitize(&record.property, 80);
+    match (decisive_moments(record), record.moments.first()) {
         (Some((from, to)), _) => format!(
             "Had all that came later been left to chance, {property} would have broken in {} of the branches at {}, and in {} at \
              {}: what decided it lies in between.",

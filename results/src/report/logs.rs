@@ -1,6 +1,6 @@
 //! The nodes' own words, merged into one table on the control node's time.
 
-use perjury_nemesis::{ClockFault, Resolved};
+use perjury_nemesis::{ClockFault, ResolvedFault};
 use perjury_runner::Notice;
 
 use crate::evidence::Evidence;
@@ -40,7 +40,7 @@ impl Logs {
         let each = LINES / evidence.logs.len().max(1);
         let mut logs = Logs::default();
         for log in &evidence.logs {
-            let node = words::tame(&log.node, 40);
+            let node = words::sanitize(&log.node, 40);
             let skipped = log.lines.len().saturating_sub(each);
             let died = evidence.notices.iter().any(
                 |notice| matches!(notice, Notice::NodeDied { node, .. } if node.to_string() == log.node),
@@ -60,13 +60,13 @@ impl Logs {
                 )),
             }
             let lines = &log.lines[skipped..];
-            for (line, at) in lines.iter().zip(times(lines, started)) {
+            for (line, at) in lines.iter().zip(line_times(lines, started)) {
                 logs.rows.push(LogRow {
                     at: at.map(|at| at / 1_000),
                     when: at.map_or_else(|| "–".to_owned(), words::moment),
                     node: node.clone(),
-                    skew: at.map(|at| skew(evidence, &log.node, at)).unwrap_or_default(),
-                    line: words::tame(line, LINE),
+                    skew: at.map(|at| skew_at(evidence, &log.node, at)).unwrap_or_default(),
+                    line: words::sanitize(line, LINE),
                 });
             }
         }
@@ -76,7 +76,7 @@ impl Logs {
     }
 
     /// Whether any node's clock was off when it wrote a line.
-    pub(crate) fn skewed(&self) -> bool {
+    pub(crate) fn is_skewed(&self) -> bool {
         self.rows.iter().any(|row| !row.skew.is_empty())
     }
 
@@ -102,11 +102,11 @@ impl Logs {
 }
 
 /// How far the clock of a node was off at a time, by the faults that bent it then: `+1500 ms`, `+12.5 ms, 5.0 % fast`.
-fn skew(evidence: &Evidence, node: &str, at: u64) -> String {
+fn skew_at(evidence: &Evidence, node: &str, at: u64) -> String {
     let bends = evidence
         .faults_during(at, at)
         .filter_map(|fault| match &fault.fault {
-            Resolved::Clock { nodes, bend } if nodes.iter().any(|bent| bent.to_string() == node) => {
+            ResolvedFault::Clock { nodes, bend } if nodes.iter().any(|bent| bent.to_string() == node) => {
                 Some((bend, at.saturating_sub(fault.injected_at?)))
             }
             _ => None,
@@ -128,7 +128,7 @@ fn skew(evidence: &Evidence, node: &str, at: u64) -> String {
 
 /// When each line was written, in nanoseconds since the start. One that does not say so was written with the
 /// next that does, or else with the last.
-fn times(lines: &[String], started: i128) -> Vec<Option<u64>> {
+fn line_times(lines: &[String], started: i128) -> Vec<Option<u64>> {
     let mut latest = 0_i128;
     let mut times: Vec<Option<u64>> = lines
         .iter()
@@ -186,7 +186,7 @@ mod tests {
     fn at(lines: &[&str]) -> Vec<Option<u64>> {
         let lines: Vec<String> = lines.iter().map(|line| (*line).to_owned()).collect();
         let started: jiff::Timestamp = "2026-11-21T23:59:58Z".parse().expect("a time");
-        times(&lines, started.as_nanosecond())
+        line_times(&lines, started.as_nanosecond())
             .into_iter()
             .map(|at| Some(at? / 1_000_000))
             .collect()

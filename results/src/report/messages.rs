@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::tables::Table;
 use crate::evidence::Evidence;
-use crate::messages::{Traffic, around, centres};
+use crate::messages::{Traffic, choose_around, focus_times};
 use crate::words;
 
 /// Messages on the page at most; at some 25 bytes each this is 250 KB.
@@ -33,7 +33,11 @@ impl Diagram {
     pub(crate) fn of(evidence: &Evidence) -> Option<Self> {
         let traffic = evidence.messages.as_ref()?;
         let mut diagram = Diagram {
-            kinds: traffic.kinds.iter().map(|kind| words::tame(kind, 40)).collect(),
+            kinds: traffic
+                .kinds
+                .iter()
+                .map(|kind| words::sanitize(kind, 40))
+                .collect(),
             exact: Vec::new(),
             t: Vec::new(),
             d: Vec::new(),
@@ -43,7 +47,7 @@ impl Diagram {
             f: Vec::new(),
         };
         let times = traffic.messages.iter().map(|message| message.at);
-        let ranges = around(times, &centres(evidence.verdict.as_ref()), MOST);
+        let ranges = choose_around(times, &focus_times(evidence.verdict.as_ref()), MOST);
         let all_here = traffic.messages.len() <= MOST && traffic.windows.is_empty();
         for range in ranges {
             let chosen = &traffic.messages[range];
@@ -75,20 +79,22 @@ impl Diagram {
                 "{} of {} messages are here one by one: those of {}.",
                 words::count(self.t.len() as u64),
                 words::count(traffic.total()),
-                words::listed(&spans)
+                words::join_with_and(&spans)
             )
         })
     }
 }
 
 /// How many messages of each kind met each fate.
-pub(crate) fn counts(traffic: &Traffic) -> Table {
+pub(crate) fn counts_rows(traffic: &Traffic) -> Table {
     let seen = traffic.kinds.iter().zip(&traffic.counts);
     let rows = seen
         .filter(|(_, counts)| counts.iter().any(|count| *count > 0))
         .map(|(kind, counts)| {
             let numbers = counts.iter().map(|count| words::count(*count));
-            std::iter::once(words::tame(kind, 40)).chain(numbers).collect()
+            std::iter::once(words::sanitize(kind, 40))
+                .chain(numbers)
+                .collect()
         })
         .collect();
     Table {

@@ -22,4 +22,4 @@ mod tables;
 mod timeline;
 
 pub use page::render;
-pub(crate) use tables::judgements;
+pub(crate) use tables::judgement_rows;

@@ -46,7 +46,7 @@ pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
             NodeRow {
                 y: TOP + ROW * f64::from(number - 1),
                 up: up(evidence, node, end),
-                led: led(evidence, node, end),
+                led: leadership_spans(evidence, node, end),
                 hit: evidence
                     .faults
                     .iter()
@@ -54,7 +54,7 @@ pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
                     .filter(|(_, nodes)| nodes.contains(&node))
                     .filter_map(|(fault, _)| hit(fault, end))
                     .collect(),
-                answered: answered(evidence, &name, end, TOP + ROW * f64::from(number - 1) + 20.0),
+                answered: success_spans(evidence, &name, end, TOP + ROW * f64::from(number - 1) + 20.0),
                 name,
             }
         })
@@ -63,15 +63,15 @@ pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
 
 fn up(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
     evidence
-        .stretches(end, |view| view.up.contains(&node).then_some(()))
+        .stretches_of(end, |view| view.up.contains(&node).then_some(()))
         .into_iter()
         .map(|(from, to, ())| span(from, to, end, String::new(), "up"))
         .collect()
 }
 
-fn led(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
+fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
     evidence
-        .stretches(end, |view| {
+        .stretches_of(end, |view| {
             view.leader
                 .filter(|(leader, _)| *leader == node)
                 .map(|(_, term)| term)
@@ -93,12 +93,12 @@ fn led(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
 
 fn hit(fault: &FaultRecord, end: u64) -> Option<Span> {
     let from = fault.injected_at?;
-    let class = format!("hit {}", words::tame(&fault.kind, 20));
+    let class = format!("hit {}", words::sanitize(&fault.kind, 20));
     Some(span(
         from,
         fault.healed_at.unwrap_or(end),
         end,
-        words::tame(&fault.description, 80),
+        words::sanitize(&fault.description, 80),
         &class,
     ))
 }
@@ -114,7 +114,7 @@ fn span(from: u64, to: u64, end: u64, label: String, class: &str) -> Span {
 }
 
 /// When a node answered clients with a success: darker for more.
-fn answered(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<Cells> {
+fn success_spans(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<Cells> {
     const COLUMNS: usize = 340;
     let mut counts = vec![0_u32; COLUMNS];
     for operation in &evidence.history.operations {

@@ -21,7 +21,7 @@ use super::story::{self, Piece, Sentence};
 use super::tables::{self, FaultRow, Judgement, Table};
 use super::timeline::Timeline;
 use crate::evidence::Evidence;
-use crate::headline::{self, Standing};
+use crate::headline::{self, Badge};
 use crate::words;
 
 pub(super) const STYLE: &str = include_str!("../../assets/report.css");
@@ -93,13 +93,13 @@ struct Case {
     story: Vec<Sentence>,
     untold: usize,
     ring: Option<Ring>,
-    pictures: Vec<Drawn>,
+    pictures: Vec<DrawnOrder>,
     rows: Vec<OperationRow>,
     more_rows: usize,
 }
 
 /// An order that was tried, drawn and in words.
-struct Drawn {
+struct DrawnOrder {
     picture: Option<Picture>,
     steps: Vec<(usize, String, String)>,
     stuck: Vec<(usize, String)>,
@@ -127,10 +127,10 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
     if let Some(agreement) = &evidence.agreement {
         return super::agreement::render(evidence, agreement);
     }
-    let standing = Standing::of(evidence);
+    let standing = Badge::of(evidence);
     let verdict = evidence.verdict.as_ref();
     let timeline = Timeline::of(evidence);
-    let (faults, more_faults) = tables::faults(evidence);
+    let (faults, more_faults) = tables::fault_rows(evidence);
     let witnesses: Vec<_> = verdict
         .iter()
         .flat_map(|verdict| &verdict.findings)
@@ -142,20 +142,20 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
     let logs = Logs::of(evidence);
     let proofs = Proofs::of(evidence);
     let page = Page {
-        policy: policy(SCRIPT, "'none'"),
+        policy: security_policy(SCRIPT, "'none'"),
         style: STYLE,
         script: SCRIPT,
         data: json_in_html(&timeline),
         title: format!(
             "{word}: {} ({})",
-            words::tame(&evidence.test.name, 80),
-            words::tame(&evidence.test.id, 20)
+            words::sanitize(&evidence.test.name, 80),
+            words::sanitize(&evidence.test.id, 20)
         ),
         standing: standing.class(),
         mark: standing.mark(),
         word: word.to_owned(),
         sentence,
-        circumstances: headline::circumstances(evidence),
+        circumstances: headline::describe_circumstances(evidence),
         run: &evidence.test,
         started: evidence
             .test
@@ -163,12 +163,12 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
             .strftime("%Y-%m-%d %H:%M UTC")
             .to_string(),
         chips: chips(evidence),
-        command: words::tame(&evidence.test.command, 8_000),
-        judgements: tables::judgements(evidence),
+        command: words::sanitize(&evidence.test.command, 8_000),
+        judgements: tables::judgement_rows(evidence),
         history_problem: evidence
             .history_problem
             .as_deref()
-            .map(|problem| words::tame(problem, 500)),
+            .map(|problem| words::sanitize(problem, 500)),
         more_cases: witnesses.len().saturating_sub(WITNESSES),
         cases: witnesses
             .into_iter()
@@ -188,7 +188,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         message_counts: evidence
             .messages
             .as_ref()
-            .map(messages::counts)
+            .map(messages::counts_rows)
             .unwrap_or_default(),
         messages_left_out: evidence
             .messages
@@ -199,23 +199,23 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         charts: Charts::of(evidence),
         availability: Availability::of(evidence),
         quorums: Quorums::of(evidence),
-        functions: verdict.map(tables::functions).unwrap_or_default(),
-        kinds: verdict.map(tables::kinds).unwrap_or_default(),
-        recovery: verdict.map(tables::recovery).unwrap_or_default(),
+        functions: verdict.map(tables::function_rows).unwrap_or_default(),
+        kinds: verdict.map(tables::fault_kind_rows).unwrap_or_default(),
+        recovery: verdict.map(tables::recovery_rows).unwrap_or_default(),
         missing: verdict
             .map(|verdict| {
                 verdict
                     .coverage
                     .missing
                     .iter()
-                    .map(|missing| words::tame(missing, 400))
+                    .map(|missing| words::sanitize(missing, 400))
                     .collect()
             })
             .unwrap_or_default(),
         faults,
         more_faults,
-        phases: tables::phases(evidence),
-        facts: tables::facts(evidence),
+        phases: tables::phase_rows(evidence),
+        facts: tables::setup_rows(evidence),
         logs,
         left: super::charts::LEFT,
         right: super::charts::RIGHT,
@@ -224,7 +224,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
 }
 
 /// Nothing may be fetched, forms go only where `forms` says, and of scripts and styles only those that this program wrote may run.
-pub(super) fn policy(script: &str, forms: &str) -> String {
+pub(super) fn security_policy(script: &str, forms: &str) -> String {
     policy_of(STYLE, script, forms)
 }
 
@@ -286,7 +286,7 @@ pub(super) fn chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
         chips.retain(|(name, _)| ["system", "operations"].contains(name));
     }
     for (_, value) in &mut chips {
-        *value = words::tame(value, 100);
+        *value = words::sanitize(value, 100);
     }
     chips
 }
@@ -302,14 +302,14 @@ fn case(
     let argument = proof.map_or_else(|| story::argument(evidence, witness), story::explain_anomaly);
     let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
-    let (story, untold) = story::tell(evidence, logs, witness, members);
+    let (story, untold) = story::chronicle(evidence, logs, witness, members);
     let small = witness.operations.len() <= DRAWN;
-    let mut pictures: Vec<Drawn> = witness
+    let mut pictures: Vec<DrawnOrder> = witness
         .orders
         .iter()
         .filter(|order| crate::witness::says_something(order, witness))
         .take(3)
-        .map(|order| Drawn {
+        .map(|order| DrawnOrder {
             picture: small.then(|| Picture::draw(evidence, witness, Some(order))),
             steps: order
                 .steps
@@ -317,8 +317,8 @@ fn case(
                 .map(|step| {
                     (
                         step.operation,
-                        named(witness, step.operation),
-                        words::cut(&step.state, 80),
+                        operation_label(witness, step.operation),
+                        words::truncate(&step.state, 80),
                     )
                 })
                 .collect(),
@@ -326,7 +326,7 @@ fn case(
                 .stuck
                 .iter()
                 .take(20)
-                .map(|stuck| (stuck.operation, words::tame(&stuck.reason, 400)))
+                .map(|stuck| (stuck.operation, words::sanitize(&stuck.reason, 400)))
                 .collect(),
         })
         .collect();
@@ -337,7 +337,7 @@ fn case(
                 interval.label.clone_from(&member.label);
             }
         }
-        pictures.push(Drawn {
+        pictures.push(DrawnOrder {
             picture: Some(picture),
             steps: Vec::new(),
             stuck: Vec::new(),
@@ -345,13 +345,13 @@ fn case(
     }
     Case {
         number,
-        property: words::tame(&finding.property, 60),
+        property: words::sanitize(&finding.property, 60),
         key: witness
             .key
             .as_deref()
-            .map(|key| words::tame(key, 60))
+            .map(|key| words::sanitize(key, 60))
             .unwrap_or_default(),
-        sentence: words::tame(&finding.sentence, 1_000),
+        sentence: words::sanitize(&finding.sentence, 1_000),
         argument,
         story,
         untold,
@@ -367,7 +367,7 @@ fn case(
     }
 }
 
-fn named(witness: &Witness, id: usize) -> String {
+fn operation_label(witness: &Witness, id: usize) -> String {
     let Some(operation) = witness.operations.iter().find(|operation| operation.id == id) else {
         return format!("#{id}");
     };
@@ -375,7 +375,7 @@ fn named(witness: &Witness, id: usize) -> String {
         "client {}: {} {}",
         operation.process,
         words::call(operation, 40),
-        words::result(operation, 40, words::alike(&witness.operations))
+        words::result(operation, 40, words::common_prefix_length(&witness.operations))
     )
 }
 
@@ -388,17 +388,17 @@ fn row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRo
         .as_deref()
         .filter(|_| !operation.precondition_failed())
     {
-        result.push_str(&format!(" ({})", words::tame(error, 100)));
+        result.push_str(&format!(" ({})", words::sanitize(error, 100)));
     }
     OperationRow {
         id: operation.id,
         client: operation.process,
-        node: node.map_or_else(|| "–".to_owned(), |node| words::tame(node, 40)),
+        node: node.map_or_else(|| "–".to_owned(), |node| words::sanitize(node, 40)),
         call: words::call(operation, 120),
         key: operation
             .key
             .as_deref()
-            .map_or_else(|| "–".to_owned(), |key| words::tame(key, 60)),
+            .map_or_else(|| "–".to_owned(), |key| words::sanitize(key, 60)),
         result,
         outcome: words::outcome(operation.completion.outcome),
         invoked: words::moment(operation.invoked.time),

@@ -6,7 +6,7 @@ use perjury_checker::{Operation, Witness};
 
 use super::scale::Scale;
 use crate::evidence::Evidence;
-use crate::witness::{focus, returned, says_something, span};
+use crate::witness::{focus_time, return_moment, says_something, time_span};
 use crate::words;
 
 const GUTTER: f64 = 92.0;
@@ -106,7 +106,7 @@ pub(crate) fn px(x: f64) -> f64 {
 impl Picture {
     pub(crate) fn draw(evidence: &Evidence, witness: &Witness, order: Option<&Order>) -> Self {
         let order = order.filter(|order| says_something(order, witness));
-        let alike = words::alike(&witness.operations);
+        let alike = words::common_prefix_length(&witness.operations);
         let scale = Scale::lay_out(
             witness.operations.iter(),
             |operation| label_width(operation, alike),
@@ -140,10 +140,10 @@ impl Picture {
             })
             .collect();
         let points = order
-            .map(|order| points(order, witness, &scale, lane_y))
+            .map(|order| linearization_points(order, witness, &scale, lane_y))
             .unwrap_or_default();
         let states = order
-            .map(|order| states(order, &points, &scale))
+            .map(|order| state_segments(order, &points, &scale))
             .unwrap_or_default();
         let states_y = lanes_bottom + 8.0;
         let axis_y = states_y + if states.is_empty() { 0.0 } else { 34.0 };
@@ -202,31 +202,36 @@ fn interval(
     scale: &Scale,
     y: f64,
 ) -> Interval {
-    let x = scale.event(operation.invoked);
-    let end = returned(operation).map_or(scale.right, |moment| scale.event(moment));
+    let x = scale.x_of_event(operation.invoked);
+    let end = return_moment(operation).map_or(scale.right, |moment| scale.x_of_event(moment));
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let took = match operation.completion.at {
         Some(at) => words::duration(at.time.saturating_sub(operation.invoked.time)),
         None => "never answered".to_owned(),
     };
-    let node = node.map_or_else(String::new, |node| format!("{} · ", words::tame(node, 16)));
+    let node = node.map_or_else(String::new, |node| format!("{} · ", words::sanitize(node, 16)));
     Interval {
         id: operation.id,
         x: px(x),
         y: px(y),
         width: px((end - x).max(4.0)),
-        label: label(operation, words::alike(&witness.operations)),
+        label: label(operation, words::common_prefix_length(&witness.operations)),
         under: format!("#{} · {node}{took}", operation.id),
         outcome: words::outcome(operation.completion.outcome),
         culprit: witness.culprit == Some(operation.id),
         stuck: order.is_some_and(|order| order.stuck.iter().any(|stuck| stuck.operation == operation.id)),
-        title: super::story::did(operation, words::alike(&witness.operations)),
+        title: super::story::describe_operation(operation, words::common_prefix_length(&witness.operations)),
     }
 }
 
 /// The places where a legal order lets its operations take effect: each within its interval, each after the one
 /// before, as early as there is room.
-fn points(order: &Order, witness: &Witness, scale: &Scale, lane_y: impl Fn(u64) -> f64) -> Vec<Point> {
+fn linearization_points(
+    order: &Order,
+    witness: &Witness,
+    scale: &Scale,
+    lane_y: impl Fn(u64) -> f64,
+) -> Vec<Point> {
     let placed: Vec<&Operation> = order
         .steps
         .iter()
@@ -240,7 +245,8 @@ fn points(order: &Order, witness: &Witness, scale: &Scale, lane_y: impl Fn(u64) 
     let mut latest = vec![0.0; placed.len()];
     let mut limit = scale.right - 10.0;
     for (place, operation) in placed.iter().enumerate().rev() {
-        let end = returned(operation).map_or(scale.right - 10.0, |moment| scale.event(moment) - 5.0);
+        let end =
+            return_moment(operation).map_or(scale.right - 10.0, |moment| scale.x_of_event(moment) - 5.0);
         limit = end.min(limit - 4.0);
         latest[place] = limit;
     }
@@ -249,7 +255,7 @@ fn points(order: &Order, witness: &Witness, scale: &Scale, lane_y: impl Fn(u64) 
         .iter()
         .enumerate()
         .map(|(place, operation)| {
-            at = (scale.event(operation.invoked) + 10.0)
+            at = (scale.x_of_event(operation.invoked) + 10.0)
                 .max(at + 22.0)
                 .min(latest[place].max(at + 3.0));
             Point {
@@ -262,7 +268,7 @@ fn points(order: &Order, witness: &Witness, scale: &Scale, lane_y: impl Fn(u64) 
 }
 
 /// The state between the points of an order, and where the order ends.
-fn states(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
+fn state_segments(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
     let mut states: Vec<Segment> = Vec::new();
     for (position, (step, point)) in order.steps.iter().zip(points).enumerate() {
         let end = points
@@ -272,7 +278,7 @@ fn states(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
         states.push(Segment {
             x: point.x,
             width: px(end - point.x),
-            label: words::cut(&step.state, letters.min(24)),
+            label: words::truncate(&step.state, letters.min(24)),
             stuck: false,
         });
     }
@@ -293,8 +299,8 @@ fn states(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment> {
 }
 
 fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, usize) {
-    let (from, to) = span(witness, evidence.verdict.as_ref());
-    let focus = focus(witness, evidence.verdict.as_ref());
+    let (from, to) = time_span(witness, evidence.verdict.as_ref());
+    let focus = focus_time(witness, evidence.verdict.as_ref());
     let mut active: Vec<_> = evidence.faults_during(from, to).collect();
     let all = active.len();
     // Those nearest to the lie are the ones that matter.
@@ -313,15 +319,17 @@ fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, u
         .iter()
         .enumerate()
         .map(|(row, fault)| {
-            let x = scale.time(fault.injected_at.unwrap_or(0));
-            let end = fault.healed_at.map_or(scale.right, |healed| scale.time(healed));
+            let x = scale.x_of_time(fault.injected_at.unwrap_or(0));
+            let end = fault
+                .healed_at
+                .map_or(scale.right, |healed| scale.x_of_time(healed));
             let width = (end - x).max(3.0);
             Band {
                 x: px(x),
                 width: px(width),
                 y: px(4.0 + ROW * row as f64),
                 label: words::fault(fault, 60),
-                kind: words::tame(&fault.kind, 20),
+                kind: words::sanitize(&fault.kind, 20),
                 from_before: fault.injected_at.is_some_and(|at| at < from),
                 beyond: fault.healed_at.is_none_or(|at| at > to),
             }
@@ -357,7 +365,7 @@ fn leaders(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
     let mut current = None;
     let mut start = None;
     for (at, view) in evidence.views() {
-        let x = scale.time(at);
+        let x = scale.x_of_time(at);
         if start.is_some() && view.leader == current {
             continue;
         }

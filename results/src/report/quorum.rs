@@ -38,7 +38,7 @@ pub(crate) struct Quorums {
 #[derive(Debug)]
 pub(crate) struct Pair {
     pub replicas: Vec<(f64, String)>,
-    pub rows: Vec<Row>,
+    pub rows: Vec<QuorumRow>,
     pub width: f64,
     pub height: f64,
     pub table: Table,
@@ -48,7 +48,7 @@ pub(crate) struct Pair {
 
 /// One operation of the pair.
 #[derive(Debug)]
-pub(crate) struct Row {
+pub(crate) struct QuorumRow {
     pub y: f64,
     pub label: String,
     pub dots: Vec<Dot>,
@@ -85,8 +85,8 @@ impl Quorums {
             sentence: measured.sentence(),
             pair,
             behind: behind(&measured),
-            curve: curve(&measured, &measured.visibility),
-            predicted: curve(&measured, predicted),
+            curve: render_curve(&measured, &measured.visibility),
+            predicted: render_curve(&measured, predicted),
             ticks: ticks(&measured),
             visibility: visibility(&measured, predicted),
         }
@@ -119,7 +119,10 @@ fn behind(measured: &Staleness) -> Table {
 }
 
 /// The points of a curve at which anything was measured.
-fn shown<'a>(measured: &'a Staleness, curve: &'a [Visibility]) -> impl Iterator<Item = &'a Visibility> {
+fn measured_points<'a>(
+    measured: &'a Staleness,
+    curve: &'a [Visibility],
+) -> impl Iterator<Item = &'a Visibility> {
     let any = measured.visibility.iter().filter(|point| point.reads > 0);
     any.filter_map(|point| curve.iter().find(|of| of.after_ns == point.after_ns))
 }
@@ -129,7 +132,7 @@ fn visibility(measured: &Staleness, predicted: &[Visibility]) -> Table {
     if !predicted.is_empty() {
         heads.push("predicted for reads just then");
     }
-    let rows = shown(measured, &measured.visibility).map(|point| {
+    let rows = measured_points(measured, &measured.visibility).map(|point| {
         let mut row = vec![
             words::duration(point.after_ns),
             point.reads.to_string(),
@@ -146,8 +149,8 @@ fn visibility(measured: &Staleness, predicted: &[Visibility]) -> Table {
 }
 
 /// Each point of the grid has the same width.
-fn curve(measured: &Staleness, curve: &[Visibility]) -> String {
-    let points: Vec<&Visibility> = shown(measured, curve).collect();
+fn render_curve(measured: &Staleness, curve: &[Visibility]) -> String {
+    let points: Vec<&Visibility> = measured_points(measured, curve).collect();
     let width = 100.0 / points.len().saturating_sub(1).max(1) as f64;
     let at = |(place, point): (usize, &&Visibility)| {
         format!("{:.1},{:.1}", place as f64 * width, 100.0 - 100.0 * point.share())
@@ -156,7 +159,7 @@ fn curve(measured: &Staleness, curve: &[Visibility]) -> String {
 }
 
 fn ticks(measured: &Staleness) -> Vec<(f64, String)> {
-    let points: Vec<_> = shown(measured, &measured.visibility).collect();
+    let points: Vec<_> = measured_points(measured, &measured.visibility).collect();
     let width = 100.0 / points.len().saturating_sub(1).max(1) as f64;
     let each = points.len().div_ceil(6).max(1);
     let ticks = points.iter().enumerate().step_by(each);
@@ -225,7 +228,7 @@ impl Pair {
                 }
             });
             let dots = dots.collect();
-            rows.push(Row {
+            rows.push(QuorumRow {
                 y: GRID.1 + STEP * (place as f64 + 0.5),
                 label: label(operation),
                 dots,
@@ -266,7 +269,7 @@ fn stood_in(quorum: &Quorum) -> String {
         return "stood in".to_owned();
     }
     let named: Vec<String> = represented.iter().map(|node| format!("n{node}")).collect();
-    format!("stood in for {}", words::listed(&named))
+    format!("stood in for {}", words::join_with_and(&named))
 }
 
 /// `#12 write 7 to k0`.
@@ -277,5 +280,5 @@ fn label(operation: &Operation) -> String {
         _ => &operation.argument,
     };
     let text = format!("#{} {} {key}: {value}", operation.invoked.index, operation.f);
-    words::tame(&text, 40)
+    words::sanitize(&text, 40)
 }

@@ -77,7 +77,7 @@ impl Proofs {
                 continue;
             };
             for proof in analyse(&transactions).evidence(level) {
-                let proof = named(proof, evidence);
+                let proof = with_client_names(proof, evidence);
                 let mut members: Vec<usize> = proof.members.iter().map(|member| member.operation).collect();
                 members.sort_unstable();
                 proofs
@@ -110,8 +110,8 @@ impl Proofs {
 }
 
 /// The same with the names that people find again.
-fn named(mut proof: Proof, evidence: &Evidence) -> Proof {
-    let client = |text: &mut String| *text = names::clients(text, &evidence.test);
+fn with_client_names(mut proof: Proof, evidence: &Evidence) -> Proof {
+    let client = |text: &mut String| *text = names::rename_processes(text, &evidence.test);
     for member in &mut proof.members {
         if let Some(operation) = evidence.history.operations.get(member.operation) {
             member.operation = operation.invoked.index as usize;
@@ -134,7 +134,7 @@ pub(super) fn draw(proof: &Proof) -> Ring {
         let steps = member.steps.iter().take(STEPS);
         let lines: Vec<(f64, String)> = steps
             .enumerate()
-            .map(|(line, step)| (y + 38.0 + LINE * line as f64, words::tame(step, LETTERS)))
+            .map(|(line, step)| (y + 38.0 + LINE * line as f64, words::sanitize(step, LETTERS)))
             .collect();
         let height = 30.0 + LINE * lines.len() as f64 + 4.0;
         boxes.push(Member {
@@ -144,12 +144,12 @@ pub(super) fn draw(proof: &Proof) -> Ring {
             width: BOX,
             height,
             label: member.label.clone(),
-            run: words::tame(&member.run, LETTERS + 6),
+            run: words::sanitize(&member.run, LETTERS + 6),
             lines,
         });
         y += height;
         let middle = LEFT + 30.0;
-        let label = words::tame(&proof.legs[place].label, 40);
+        let label = words::sanitize(&proof.legs[place].label, 40);
         if place + 1 < count {
             let path = format!("M{middle} {y} V{}", y + GAP - 3.0);
             arrows.push(Arrow {
@@ -174,7 +174,7 @@ pub(super) fn draw(proof: &Proof) -> Ring {
     }
     let reason = |leg: &Leg| {
         let [from, to] = [leg.from, leg.to].map(|place| &proof.members[place].label);
-        format!("{from} comes before {to}: {}", words::tame(&leg.reason, 400))
+        format!("{from} comes before {to}: {}", words::sanitize(&leg.reason, 400))
     };
     Ring {
         name: proof.title(),
@@ -188,6 +188,6 @@ pub(super) fn draw(proof: &Proof) -> Ring {
             .filter(|_| !proof.is_whole)
             .map(reason)
             .collect(),
-        conclusion: words::sentence(&words::tame(&proof.conclusion, 400)),
+        conclusion: words::capitalize(&words::sanitize(&proof.conclusion, 400)),
     }
 }

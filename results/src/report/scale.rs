@@ -3,7 +3,7 @@
 
 use perjury_checker::{Moment, Operation};
 
-use crate::witness::returned;
+use crate::witness::return_moment;
 
 /// Pixels between neighbouring events at least.
 const GAP: f64 = 18.0;
@@ -33,7 +33,7 @@ impl Scale {
         const AFTER: f64 = 64.0;
         let mut events: Vec<Moment> = operations
             .clone()
-            .flat_map(|operation| [Some(operation.invoked), returned(operation)])
+            .flat_map(|operation| [Some(operation.invoked), return_moment(operation)])
             .flatten()
             .collect();
         events.sort_unstable();
@@ -49,7 +49,7 @@ impl Scale {
             };
             for operation in operations
                 .clone()
-                .filter(|operation| returned(operation) == Some(*event))
+                .filter(|operation| return_moment(operation) == Some(*event))
             {
                 if let Ok(start) = events[..position].binary_search(&operation.invoked) {
                     place = place.max(places[start] + label(operation));
@@ -58,7 +58,7 @@ impl Scale {
             places.push(place);
         }
         let open = operations
-            .filter(|operation| returned(operation).is_none())
+            .filter(|operation| return_moment(operation).is_none())
             .filter_map(|operation| {
                 let start = events.binary_search(&operation.invoked).ok()?;
                 Some(places[start] + label(operation))
@@ -83,15 +83,15 @@ impl Scale {
     }
 
     /// The place of an event of one of the operations.
-    pub(crate) fn event(&self, moment: Moment) -> f64 {
+    pub(crate) fn x_of_event(&self, moment: Moment) -> f64 {
         match self.points.binary_search_by_key(&moment, |(event, _)| *event) {
             Ok(found) => self.points[found].1,
-            Err(_) => self.time(moment.time),
+            Err(_) => self.x_of_time(moment.time),
         }
     }
 
     /// The place of any time: between two events in proportion, in the margins at their ends.
-    pub(crate) fn time(&self, time: u64) -> f64 {
+    pub(crate) fn x_of_time(&self, time: u64) -> f64 {
         let after = self.points.partition_point(|(event, _)| event.time <= time);
         match (
             after.checked_sub(1).map(|before| self.points[before]),

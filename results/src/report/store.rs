@@ -4,12 +4,12 @@ use std::path::Path;
 
 use askama::Template;
 
-use super::page::{STYLE, policy};
-use super::tables::{Table, facts, judgements};
+use super::page::{STYLE, security_policy};
+use super::tables::{Table, judgement_rows, setup_rows};
 use crate::evidence::Evidence;
 use crate::folder::RunState;
 use crate::record::{RunOutcome, VerdictRecord};
-use crate::store::{Listed, Store};
+use crate::store::{ListedRun, Store};
 use crate::{StoreError, headline, words};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");
@@ -27,7 +27,7 @@ struct StorePage {
     script: &'static str,
     root: String,
     has_matrix: bool,
-    rows: Vec<Row>,
+    rows: Vec<RunRow>,
 }
 
 #[derive(Template)]
@@ -43,7 +43,7 @@ struct Sheet {
 
 /// A run.
 #[derive(Default)]
-struct Row {
+struct RunRow {
     id: String,
     class: &'static str,
     mark: &'static str,
@@ -63,7 +63,7 @@ struct Row {
 }
 
 fn own_policy() -> String {
-    policy(SCRIPT, "'self'")
+    security_policy(SCRIPT, "'self'")
 }
 
 fn page(page: impl Template) -> Result<String, StoreError> {
@@ -91,16 +91,16 @@ pub fn store(store: &Store, has_matrix: bool) -> Result<String, StoreError> {
         policy: own_policy(),
         style: STYLE,
         script: SCRIPT,
-        root: words::tame(&store.root().display().to_string(), CELL),
+        root: words::sanitize(&store.root().display().to_string(), CELL),
         has_matrix,
         rows,
     })
 }
 
-fn row(run: &Listed) -> Row {
-    let mut row = Row {
-        id: words::tame(&run.id, 40),
-        ..Row::default()
+fn row(run: &ListedRun) -> RunRow {
+    let mut row = RunRow {
+        id: words::sanitize(&run.id, 40),
+        ..RunRow::default()
     };
     (row.class, row.mark, row.rank, row.word) = match &run.state {
         Ok(state) => {
@@ -113,20 +113,25 @@ fn row(run: &Listed) -> Row {
             };
             (class, mark, rank, state.word().to_owned())
         }
-        Err(error) => ("broken", "!", 1, words::tame(&format!("damaged: {error}"), CELL)),
+        Err(error) => (
+            "broken",
+            "!",
+            1,
+            words::sanitize(&format!("damaged: {error}"), CELL),
+        ),
     };
     match &run.test {
         Ok(test) => {
-            row.name = words::tame(&test.name, CELL);
-            row.system = words::tame(&test.system, CELL);
-            row.workload = words::tame(&test.workload, CELL);
-            row.faults = words::tame(&test.nemesis.join(", "), CELL);
-            row.mutant = words::tame(test.mutant.as_deref().unwrap_or_default(), CELL);
-            row.environment = words::tame(&test.environment, CELL);
+            row.name = words::sanitize(&test.name, CELL);
+            row.system = words::sanitize(&test.system, CELL);
+            row.workload = words::sanitize(&test.workload, CELL);
+            row.faults = words::sanitize(&test.nemesis.join(", "), CELL);
+            row.mutant = words::sanitize(test.mutant.as_deref().unwrap_or_default(), CELL);
+            row.environment = words::sanitize(&test.environment, CELL);
             row.seed = test.seed.to_string();
             row.started = test.started_at.strftime("%Y-%m-%d %H:%M:%S").to_string();
         }
-        Err(error) => row.name = words::tame(&format!("damaged: {error}"), CELL),
+        Err(error) => row.name = words::sanitize(&format!("damaged: {error}"), CELL),
     }
     if let Ok(Some(verdict)) = run.folder.verdict() {
         row.duration_ns = verdict.ran_ns;
@@ -149,10 +154,10 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
         ],
     ];
     let side = |evidence: &Evidence| -> Vec<(String, String)> {
-        let judged = judgements(evidence)
+        let judged = judgement_rows(evidence)
             .into_iter()
             .map(|row| (row.name, format!("{} {}: {}", row.mark, row.word, row.sentence)));
-        let facts = facts(evidence)
+        let facts = setup_rows(evidence)
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value));
         let recovered = evidence
@@ -187,8 +192,8 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
     let table = Table {
         heads: vec![
             "what".to_owned(),
-            words::tame(&one.test.id, 40),
-            words::tame(&other.test.id, 40),
+            words::sanitize(&one.test.id, 40),
+            words::sanitize(&other.test.id, 40),
             "the same?".to_owned(),
         ],
         rows: rows
@@ -205,8 +210,8 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
         script: SCRIPT,
         title: format!(
             "{} and {}",
-            words::tame(&one.test.id, 40),
-            words::tame(&other.test.id, 40)
+            words::sanitize(&one.test.id, 40),
+            words::sanitize(&other.test.id, 40)
         ),
         note: "Two runs side by side.".to_owned(),
         table,
@@ -216,7 +221,7 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
 fn word(evidence: &Evidence) -> String {
     format!(
         "{} {}",
-        headline::Standing::of(evidence).mark(),
+        headline::Badge::of(evidence).mark(),
         headline::word(evidence)
     )
 }
@@ -225,7 +230,7 @@ fn word(evidence: &Evidence) -> String {
 ///
 /// # Errors
 /// If a line is no object, with its number.
-pub fn matrix(lines: &str) -> Result<String, StoreError> {
+pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
     let mut heads: Vec<String> = Vec::new();
     let mut objects = Vec::new();
     for (number, line) in (1..)
@@ -251,8 +256,8 @@ pub fn matrix(lines: &str) -> Result<String, StoreError> {
     heads.sort_by_key(|head| !matches!(head.as_str(), "mutant" | "name"));
     let cell = |value: Option<&serde_json::Value>| match value {
         None | Some(serde_json::Value::Null) => "–".to_owned(),
-        Some(serde_json::Value::String(text)) => words::tame(text, CELL),
-        Some(other) => words::tame(&other.to_string(), CELL),
+        Some(serde_json::Value::String(text)) => words::sanitize(text, CELL),
+        Some(other) => words::sanitize(&other.to_string(), CELL),
     };
     let rows: Vec<Vec<String>> = objects
         .iter()
@@ -278,7 +283,10 @@ pub fn matrix_of(
         title: "Detection matrix".to_owned(),
         note,
         table: Table {
-            heads: heads.iter().map(|head| words::tame(head.as_ref(), 60)).collect(),
+            heads: heads
+                .iter()
+                .map(|head| words::sanitize(head.as_ref(), 60))
+                .collect(),
             rows,
         },
     })

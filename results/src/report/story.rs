@@ -9,7 +9,7 @@ use perjury_nemesis::Node;
 use super::logs::Logs;
 use crate::breach::TracedStep;
 use crate::evidence::Evidence;
-use crate::witness::{breach_of, focus, span};
+use crate::witness::{breach_of, focus_time, time_span};
 use crate::{names, words};
 
 /// Faults and changes of leadership that a story tells at most; the rest is counted.
@@ -55,25 +55,25 @@ impl Piece {
 }
 
 /// Tells what happened around a witness. `members` are its transactions, if it is about isolation.
-pub(crate) fn tell(
+pub(crate) fn chronicle(
     evidence: &Evidence,
     logs: &Logs,
     witness: &Witness,
     members: &[Member],
 ) -> (Vec<Sentence>, usize) {
-    let (mut from, to) = span(witness, evidence.verdict.as_ref());
+    let (mut from, to) = time_span(witness, evidence.verdict.as_ref());
     if witness.operations.is_empty() {
         // What the nodes wrote down came of what had been broken and who had led shortly before.
         from = from.saturating_sub(PRELUDE);
     }
-    let (context, untold) = context(
+    let (context, untold) = context_sentences(
         evidence,
         logs,
         from,
         to,
-        focus(witness, evidence.verdict.as_ref()),
+        focus_time(witness, evidence.verdict.as_ref()),
     );
-    let alike = words::alike(&witness.operations);
+    let alike = words::common_prefix_length(&witness.operations);
     let mut told: Vec<(u64, u8, Sentence)> = context;
     for operation in &witness.operations {
         let lie = witness.culprit == Some(operation.id);
@@ -83,7 +83,7 @@ pub(crate) fn tell(
         )];
         match members.iter().find(|member| member.operation == operation.id) {
             Some(member) => pieces.push(describe_transaction(operation, member)),
-            None => pieces.extend(linked(operation, alike, witness)),
+            None => pieces.extend(linked_predicate(operation, alike, witness)),
         }
         let sentence = Sentence {
             when: words::moment(operation.invoked.time),
@@ -92,7 +92,7 @@ pub(crate) fn tell(
         };
         told.push((operation.invoked.time, 1, sentence));
     }
-    told.extend(traces(traced_steps(evidence, witness)));
+    told.extend(trace_sentences(traced_steps(evidence, witness)));
     told.sort_by_key(|(at, rank, _)| (*at, *rank));
     (
         told.into_iter().map(|(_, _, sentence)| sentence).collect(),
@@ -109,7 +109,7 @@ fn describe_transaction(operation: &Operation, member: &Member) -> Piece {
     };
     let steps = match member.steps.is_empty() {
         true => String::new(),
-        false => format!(", which {}", words::tame(&member.steps.join(", then "), 400)),
+        false => format!(", which {}", words::sanitize(&member.steps.join(", then "), 400)),
     };
     Piece::plain(format!(
         " ran transaction {}{steps}. {end}{}.",
@@ -124,7 +124,7 @@ pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
     if proof.legs.is_empty() {
         paragraphs.push(format!(
             "{}.",
-            words::sentence(&words::tame(&proof.conclusion, 2_000))
+            words::capitalize(&words::sanitize(&proof.conclusion, 2_000))
         ));
     }
     paragraphs.push(proof.anomaly.explanation().to_owned());
@@ -136,7 +136,7 @@ pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
 
 /// What an operation did, as [`predicate`] tells it; the value that it saw links to the operation that wrote it, if that
 /// one belongs to the witness.
-fn linked(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> {
+fn linked_predicate(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> {
     let told = predicate(operation, alike);
     let seen = match operation.completion.outcome {
         Outcome::Ok => &operation.completion.value,
@@ -145,7 +145,7 @@ fn linked(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> 
     let writer = witness
         .operations
         .iter()
-        .find(|other| written(other) == Some(seen));
+        .find(|other| written_value(other) == Some(seen));
     let value = match writer {
         Some(writer) if !told.value.is_empty() => Piece::link(told.value, format!("op-{}", writer.id)),
         _ => Piece::plain(told.value),
@@ -162,7 +162,7 @@ fn linked(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> 
 }
 
 /// The value that a key has when this operation has taken effect, if the operation alone says so.
-fn written(operation: &Operation) -> Option<&Value> {
+fn written_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         (Function::Write, value) if *value != Value::Nil => Some(value),
         (Function::Cas, Value::List(pair)) if !operation.precondition_failed() => pair.get(1),
@@ -175,14 +175,14 @@ fn traced_steps<'e>(evidence: &'e Evidence, witness: &Witness) -> &'e [TracedSte
 }
 
 /// What the nodes wrote down, for a witness that has no operations: the last of it broke the rule.
-fn traces(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
+fn trace_sentences(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
     let mut traces: Vec<_> = steps
         .iter()
         .map(|told| {
             let sentence = Sentence {
                 when: words::moment(told.at),
                 kind: "trace",
-                pieces: vec![Piece::plain(words::tame(&told.text, 400))],
+                pieces: vec![Piece::plain(words::sanitize(&told.text, 400))],
             };
             (told.at, 1, sentence)
         })
@@ -194,7 +194,7 @@ fn traces(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
 }
 
 /// Faults, deaths and leaders around a span: those at its beginning, and what changed within it.
-fn context(
+fn context_sentences(
     evidence: &Evidence,
     logs: &Logs,
     from: u64,
@@ -237,7 +237,7 @@ fn context(
         standing.push(Sentence {
             when: words::moment(from),
             kind: "leader",
-            pieces: leads(evidence, logs, node, term, from),
+            pieces: describe_leader(evidence, logs, node, term, from),
         });
     }
     let mut leader = evidence.leader_at(from);
@@ -246,7 +246,7 @@ fn context(
             continue;
         }
         let pieces = match view.leader {
-            Some((node, term)) => leads(evidence, logs, node, term, at),
+            Some((node, term)) => describe_leader(evidence, logs, node, term, at),
             None => vec![Piece::plain("There is no leader any more.")],
         };
         leader = view.leader;
@@ -267,7 +267,7 @@ fn context(
                 Some(line) => Piece::link(node.to_string(), log_line(line)),
                 None => Piece::plain(node.to_string()),
             };
-            let text = format!(" crashed: {}", words::tame(reason, 200));
+            let text = format!(" crashed: {}", words::sanitize(reason, 200));
             told.push((
                 *at,
                 Sentence {
@@ -296,7 +296,7 @@ fn context(
 }
 
 /// Who leads, with a link to what the node itself wrote about it when it took the lead, if that is on the page.
-fn leads(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: u64) -> Vec<Piece> {
+fn describe_leader(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: u64) -> Vec<Piece> {
     let led = evidence
         .views()
         .find(|(_, view)| view.leader == Some((node, term)));
@@ -329,7 +329,7 @@ pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>
     let sentences = witness.argument().skip(traced_steps(evidence, witness).len());
     sentences
         .map(|sentence| {
-            split_at_processes(&words::tame(sentence, 2_000))
+            split_at_processes(&words::sanitize(sentence, 2_000))
                 .into_iter()
                 .map(piece)
                 .collect()
@@ -338,7 +338,7 @@ pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>
 }
 
 /// A whole sentence of what an operation did.
-pub(crate) fn did(operation: &Operation, alike: usize) -> String {
+pub(crate) fn describe_operation(operation: &Operation, alike: usize) -> String {
     format!(
         "#{} at {}: client {} {}",
         operation.id,
@@ -364,18 +364,18 @@ impl std::fmt::Display for Predicate {
 
 fn predicate(operation: &Operation, alike: usize) -> Predicate {
     const LONGEST: usize = 60;
-    let key = operation.key.as_deref().map(|key| words::tame(key, 40));
+    let key = operation.key.as_deref().map(|key| words::sanitize(key, 40));
     let on = key.as_ref().map(|key| format!(" {key}")).unwrap_or_default();
     let to = key.as_ref().map(|key| format!(" to {key}")).unwrap_or_default();
-    let argument = words::cut(&operation.argument, LONGEST);
+    let argument = words::truncate(&operation.argument, LONGEST);
     let completion = &operation.completion;
     let asked = match (&operation.f, &operation.argument) {
         (Function::Read, _) => format!("read{on}"),
         (Function::Write, _) => format!("wrote {argument}{to}"),
         (Function::Cas, Value::List(pair)) if pair.len() == 2 => format!(
             "set{on} to {} if it was {}",
-            words::cut(&pair[1], LONGEST),
-            words::cut(&pair[0], LONGEST)
+            words::truncate(&pair[1], LONGEST),
+            words::truncate(&pair[0], LONGEST)
         ),
         (Function::Append, _) => format!("appended {argument}{to}"),
         (Function::Delete, _) => format!("deleted{on}"),
@@ -385,7 +385,7 @@ fn predicate(operation: &Operation, alike: usize) -> Predicate {
     };
     let node = completion.node.as_ref().or(operation.node.as_ref());
     let through = node
-        .map(|node| format!(" through {}", words::tame(node, 40)))
+        .map(|node| format!(" through {}", words::sanitize(node, 40)))
         .unwrap_or_default();
     let after = completion
         .at
@@ -398,7 +398,7 @@ fn predicate(operation: &Operation, alike: usize) -> Predicate {
         .unwrap_or_default();
     let saw = |told: &str, value: &Value, after: &str| Predicate {
         before: format!("{asked}{through}; {told} "),
-        value: words::seen(value, LONGEST, alike),
+        value: words::observed_value(value, LONGEST, alike),
         after: format!("{after}."),
     };
     let told = match completion.outcome {
@@ -425,6 +425,6 @@ fn why(operation: &Operation) -> String {
         .completion
         .error
         .as_deref()
-        .map(|error| format!(" ({})", words::tame(error, 60)))
+        .map(|error| format!(" ({})", words::sanitize(error, 60)))
         .unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use perjury_checker::Verdict;
 use perjury_runner::FaultRecord;
 
-use super::charts::moment;
+use super::charts::format_moment;
 use super::timeline::phase_name;
 use crate::evidence::Evidence;
 use crate::headline;
@@ -26,7 +26,7 @@ pub(crate) struct Judgement {
 }
 
 /// Every property, then what is no property and must not be mixed with one. Trouble in the harness comes first.
-pub(crate) fn judgements(evidence: &Evidence) -> Vec<Judgement> {
+pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<Judgement> {
     let Some(verdict) = &evidence.verdict else {
         return vec![Judgement {
             name: "harness".to_owned(),
@@ -46,7 +46,7 @@ pub(crate) fn judgements(evidence: &Evidence) -> Vec<Judgement> {
         rows.push(harness);
     }
     rows.extend(verdict.findings.iter().map(|finding| Judgement {
-        name: words::tame(&finding.property, 60),
+        name: words::sanitize(&finding.property, 60),
         class: class(finding.verdict),
         mark: headline::mark(finding.verdict),
         word: finding.verdict.to_string(),
@@ -66,20 +66,20 @@ pub(crate) fn judgements(evidence: &Evidence) -> Vec<Judgement> {
 
 /// A finding's sentence; for the one that stands above the table already, how it is proven. Then what still holds.
 fn sentence(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> String {
-    let mut sentence = judged(finding, verdict);
+    let mut sentence = finding_row(finding, verdict);
     if let Some(still) = finding.still() {
-        sentence += &format!(" {}", words::tame(&still, 600));
+        sentence += &format!(" {}", words::sanitize(&still, 600));
     }
     sentence
 }
 
-fn judged(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> String {
+fn finding_row(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> String {
     if finding.verdict != Verdict::Invalid || !headline::is_above(finding, verdict) {
-        return words::tame(&finding.sentence, 600);
+        return words::sanitize(&finding.sentence, 600);
     }
     let more = headline::more_witnesses(finding);
     let more = more.map_or(String::new(), |more| format!("; {more} kept"));
-    format!("It is {}{more}.", headline::proof(finding))
+    format!("It is {}{more}.", headline::describe_proof(finding))
 }
 
 fn class(verdict: Verdict) -> &'static str {
@@ -91,7 +91,7 @@ fn class(verdict: Verdict) -> &'static str {
 }
 
 fn method(finding: &perjury_checker::Finding) -> String {
-    let mut method = words::tame(&finding.method, 120);
+    let mut method = words::sanitize(&finding.method, 120);
     if finding.operations > 0 {
         method.push_str(&format!(" · {}", words::plural(finding.operations, "operation")));
     }
@@ -113,7 +113,7 @@ fn harness(verdict: &VerdictRecord) -> Judgement {
             let all: Vec<_> = troubles
                 .iter()
                 .take(10)
-                .map(|trouble| words::tame(trouble, 600))
+                .map(|trouble| words::sanitize(trouble, 600))
                 .collect();
             ("broken", "!", "in trouble", all.join(" — "))
         }
@@ -166,7 +166,7 @@ fn coverage(evidence: &Evidence, verdict: &VerdictRecord) -> Judgement {
             .missing
             .iter()
             .take(10)
-            .map(|missing| words::tame(missing, 300))
+            .map(|missing| words::sanitize(missing, 300))
             .collect::<Vec<_>>()
             .join("; ")
     };
@@ -207,7 +207,7 @@ fn system(verdict: &VerdictRecord) -> Judgement {
             "invalid",
             "✗",
             "failed",
-            format!("{}.", words::tame(&problems.join("; "), 1_500)),
+            format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
         )
     };
     Judgement {
@@ -228,21 +228,21 @@ pub(crate) struct Table {
 }
 
 /// Successes by function: in all, and while each kind of fault was active.
-pub(crate) fn functions(verdict: &VerdictRecord) -> Table {
+pub(crate) fn function_rows(verdict: &VerdictRecord) -> Table {
     let coverage = &verdict.coverage;
     let mut heads: Vec<String> = ["operation", "ok", "fail", "info"].map(str::to_owned).into();
     heads.extend(
         coverage
             .during
             .keys()
-            .map(|kind| format!("ok during {}", words::tame(kind, 20))),
+            .map(|kind| format!("ok during {}", words::sanitize(kind, 20))),
     );
     let rows = coverage
         .functions
         .iter()
         .map(|(function, counts)| {
             let mut row = vec![
-                words::tame(function, 40),
+                words::sanitize(function, 40),
                 words::count(counts.ok),
                 words::count(counts.fail),
                 words::count(counts.info),
@@ -256,14 +256,14 @@ pub(crate) fn functions(verdict: &VerdictRecord) -> Table {
 }
 
 /// Kinds of faults: how many came, and how many are known to have taken effect.
-pub(crate) fn kinds(verdict: &VerdictRecord) -> Table {
+pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
     let coverage = &verdict.coverage;
     let mut rows: Vec<Vec<String>> = coverage
         .faults
         .iter()
         .map(|(kind, bites)| {
             vec![
-                words::tame(kind, 20),
+                words::sanitize(kind, 20),
                 words::count(bites.injected),
                 words::count(bites.bit),
             ]
@@ -283,7 +283,7 @@ pub(crate) fn kinds(verdict: &VerdictRecord) -> Table {
 }
 
 /// How long each node took to serve again.
-pub(crate) fn recovery(verdict: &VerdictRecord) -> Table {
+pub(crate) fn recovery_rows(verdict: &VerdictRecord) -> Table {
     let Some(recovery) = &verdict.recovery else {
         return Table::default();
     };
@@ -321,13 +321,13 @@ pub(crate) struct FaultRow {
 }
 
 /// Every fault, and how many do not fit on the page.
-pub(crate) fn faults(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
+pub(crate) fn fault_rows(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
     let row = |fault: &FaultRecord| FaultRow {
         id: fault.id,
-        kind: words::tame(&fault.kind, 20),
-        description: words::tame(&fault.description, 200),
-        from: moment(fault.injected_at),
-        to: moment(fault.healed_at),
+        kind: words::sanitize(&fault.kind, 20),
+        description: words::sanitize(&fault.description, 200),
+        from: format_moment(fault.injected_at),
+        to: format_moment(fault.healed_at),
         span: match (fault.injected_at, fault.healed_at) {
             (Some(from), Some(to)) => format!("{} {}", from / 1_000, to / 1_000),
             (Some(from), None) => format!("{} {}", from / 1_000, evidence.end() / 1_000 + 1),
@@ -339,8 +339,8 @@ pub(crate) fn faults(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
             "? no evidence"
         },
         evidence: match &fault.error {
-            Some(error) => format!("error: {}", words::tame(error, 300)),
-            None => words::tame(&fault.bite.evidence, 300),
+            Some(error) => format!("error: {}", words::sanitize(error, 300)),
+            None => words::sanitize(&fault.bite.evidence, 300),
         },
     };
     let rows = evidence.faults.iter().take(FAULTS).map(row).collect();
@@ -348,7 +348,7 @@ pub(crate) fn faults(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
 }
 
 /// Names and values: how the run was set up.
-pub(crate) fn facts(evidence: &Evidence) -> Vec<(&'static str, String)> {
+pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
     let test = &evidence.test;
     let [ok, fail, info] = evidence.outcomes();
     let mut facts = vec![
@@ -441,7 +441,7 @@ pub(crate) fn facts(evidence: &Evidence) -> Vec<(&'static str, String)> {
         facts.retain(|(name, _)| KNOWN.contains(name));
     }
     for (_, value) in &mut facts {
-        *value = words::tame(value, 400);
+        *value = words::sanitize(value, 400);
     }
     facts
 }
@@ -464,7 +464,7 @@ fn machine(test: &crate::record::TestRecord) -> String {
 }
 
 /// When each phase began.
-pub(crate) fn phases(evidence: &Evidence) -> Table {
+pub(crate) fn phase_rows(evidence: &Evidence) -> Table {
     let rows = evidence
         .phases()
         .map(|(phase, at)| vec![phase_name(phase).to_owned(), words::moment(at)])

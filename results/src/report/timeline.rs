@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::charts::class;
 use super::messages::Diagram;
 use crate::evidence::Evidence;
-use crate::witness::span;
+use crate::witness::time_span;
 use crate::{names, words};
 
 /// Operations that are shown one by one at most. At some 45 bytes each this stays below 1.5 MB.
@@ -116,13 +116,13 @@ impl Timeline {
     }
 
     /// How many operations are shown one by one.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn shown_count(&self) -> String {
         words::count(self.ops.id.len() as u64)
     }
 
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let operations = &evidence.history.operations;
-        let clients = lanes(evidence);
+        let clients = count_lanes(evidence);
         let witnesses = witnesses(evidence);
         let (chosen, exact) = choose(operations, &witnesses);
         let mut names = Names::new(operations);
@@ -135,28 +135,30 @@ impl Timeline {
                 Some(at) => (at.time.saturating_sub(operation.invoked.time) / 1_000) as i64,
                 None => -1,
             });
-            columns.p.push(names::client(operation.process, &evidence.test));
+            columns
+                .p
+                .push(names::client_of(operation.process, &evidence.test));
             columns.c.push(lane(operation, clients));
             columns.k.push(names.key(operation));
             columns.f.push(names.function(operation));
             columns.n.push(names.node(operation));
             columns.o.push(class(operation.completion.outcome));
             let asked = words::call(operation, VALUE);
-            columns.a.push(names.string(asked));
+            columns.a.push(names.intern_string(asked));
             let told = match operation.completion.outcome {
                 Outcome::Info => operation.completion.error.as_deref().map_or_else(
                     || "unknown".to_owned(),
-                    |error| format!("unknown: {}", words::tame(error, VALUE)),
+                    |error| format!("unknown: {}", words::sanitize(error, VALUE)),
                 ),
                 Outcome::Fail if !operation.precondition_failed() => {
                     operation.completion.error.as_deref().map_or_else(
                         || "failed".to_owned(),
-                        |error| format!("failed: {}", words::tame(error, VALUE)),
+                        |error| format!("failed: {}", words::sanitize(error, VALUE)),
                     )
                 }
                 _ => words::result(operation, VALUE, 0),
             };
-            columns.r.push(names.string(told));
+            columns.r.push(names.intern_string(told));
         }
         let aggregated = chosen.len() < operations.len();
         let (counts, stretches) = if aggregated {
@@ -193,7 +195,7 @@ impl Timeline {
 
 /// Processes are numbered anew after an unknown outcome (`process + concurrency`), so a client's operations
 /// are those of all its numbers.
-fn lanes(evidence: &Evidence) -> usize {
+fn count_lanes(evidence: &Evidence) -> usize {
     let most = evidence
         .history
         .operations
@@ -218,13 +220,13 @@ fn witnesses(evidence: &Evidence) -> Vec<WitnessMark> {
         .flat_map(|finding| finding.witnesses.iter().map(move |witness| (finding, witness)))
         .take(50)
         .map(|(finding, witness)| {
-            let (from, to) = span(witness, evidence.verdict.as_ref());
+            let (from, to) = time_span(witness, evidence.verdict.as_ref());
             WitnessMark {
                 from: from / 1_000,
                 to: to / 1_000,
                 culprit: witness.culprit,
                 ops: witness.operations.iter().map(|operation| operation.id).collect(),
-                property: words::tame(&finding.property, 60),
+                property: words::sanitize(&finding.property, 60),
             }
         })
         .collect()
@@ -297,7 +299,10 @@ impl Names {
         busiest.truncate(KEYS);
         busiest.sort();
         Names {
-            keys: busiest.iter().map(|(key, _)| words::tame(key, VALUE)).collect(),
+            keys: busiest
+                .iter()
+                .map(|(key, _)| words::sanitize(key, VALUE))
+                .collect(),
             key_places: busiest
                 .iter()
                 .zip(0..)
@@ -321,15 +326,15 @@ impl Names {
     }
 
     fn function(&mut self, operation: &Operation) -> usize {
-        place(&mut self.functions, operation.f.name(), 64)
+        intern_name(&mut self.functions, operation.f.name(), 64)
     }
 
     fn node(&mut self, operation: &Operation) -> i32 {
         let node = operation.completion.node.as_ref().or(operation.node.as_ref());
-        node.map_or(-1, |node| place(&mut self.nodes, node, 256) as i32)
+        node.map_or(-1, |node| intern_name(&mut self.nodes, node, 256) as i32)
     }
 
-    fn string(&mut self, text: String) -> usize {
+    fn intern_string(&mut self, text: String) -> usize {
         if let Some(&place) = self.places.get(&text) {
             return place;
         }
@@ -344,8 +349,8 @@ impl Names {
 }
 
 /// The place of a name in a short list, which grows to `most` names; what comes after shares the last.
-fn place(names: &mut Vec<String>, name: &str, most: usize) -> usize {
-    let name = words::tame(name, VALUE);
+fn intern_name(names: &mut Vec<String>, name: &str, most: usize) -> usize {
+    let name = words::sanitize(name, VALUE);
     if let Some(found) = names.iter().position(|known| *known == name) {
         return found;
     }
@@ -386,7 +391,7 @@ fn faults(evidence: &Evidence) -> Vec<Fault> {
             id: fault.id,
             from: fault.injected_at? / 1_000,
             to: fault.healed_at.map(|at| at / 1_000),
-            kind: words::tame(&fault.kind, 20),
+            kind: words::sanitize(&fault.kind, 20),
             text: words::fault(fault, 120),
             nodes: crate::evidence::hit_nodes(fault)
                 .into_iter()

@@ -8,7 +8,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::Visibility;
 use perjury_checker::{Event, EventKind, Function, History, Options, Process, Quorum, Tag, Value, Verdict};
-use perjury_nemesis::{Link, Node, Plan, Resolved};
+use perjury_nemesis::{Link, Node, Plan, ResolvedFault};
 use perjury_results::{
     BreachRecord, Evidence, INVARIANTS, Machine, NodeLog, Recovery, RunOutcome, SCHEMA, TestRecord,
     TracedStep, VerdictRecord, run_id,
@@ -350,7 +350,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
                 "{{{},{}}} | the rest ({} leads)",
                 minority[0], minority[1], minority[0]
             ),
-            fault: Resolved::Cut {
+            fault: ResolvedFault::Cut {
                 links: links.collect(),
             },
             injected_at: Some(round * 5 * SECOND + 2 * SECOND),
@@ -533,7 +533,7 @@ pub fn run(sample: &Sample) -> Evidence {
         gossip: None,
         agreement: None,
     }
-    .named()
+    .with_client_names()
 }
 
 /// A run whose clients saw nothing wrong, while the nodes' traces show two leaders of one term.

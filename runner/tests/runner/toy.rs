@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use perjury_checker::{Function, Value};
-use perjury_nemesis::{Link, Nemesis, Node, Plan, Resolved, plan, stream};
+use perjury_nemesis::{Link, Nemesis, Node, Plan, ResolvedFault, plan, stream};
 use perjury_runner::{
-    Action, Answer, Attempt, FaultEffect, Finished, Input, Notice, Options, Runner, Summary, View,
+    Action, Answer, Attempt, FaultEffect, FinishedTest, Input, Notice, Options, Runner, Summary, View,
 };
 use perjury_workloads::{Call, build};
 use rand::RngExt;
@@ -167,7 +167,7 @@ pub struct Toy {
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     happenings: BTreeMap<u64, Happening>,
     queued: u64,
-    faults: BTreeMap<u32, Resolved>,
+    faults: BTreeMap<u32, ResolvedFault>,
     wake_ns: u64,
     view: View,
     /// Everything that the runner wanted done, for comparison.
@@ -209,7 +209,7 @@ impl Toy {
         self.happenings.insert(self.queued, happening);
     }
 
-    fn hit(&self, node: Node, which: impl Fn(&Resolved) -> bool) -> bool {
+    fn hit(&self, node: Node, which: impl Fn(&ResolvedFault) -> bool) -> bool {
         self.faults
             .values()
             .any(|fault| which(fault) && fault.nodes().is_some_and(|nodes| nodes.contains(&node)))
@@ -217,12 +217,12 @@ impl Toy {
 
     fn killed(&self, node: Node) -> bool {
         self.hit(node, |fault| {
-            matches!(fault, Resolved::Kill { .. } | Resolved::Leave { .. })
+            matches!(fault, ResolvedFault::Kill { .. } | ResolvedFault::Leave { .. })
         })
     }
 
     fn stopped(&self, node: Node) -> bool {
-        self.killed(node) || self.hit(node, |fault| matches!(fault, Resolved::Pause { .. }))
+        self.killed(node) || self.hit(node, |fault| matches!(fault, ResolvedFault::Pause { .. }))
     }
 
     /// Whether a node hears, and is heard by, a majority that runs.
@@ -231,7 +231,7 @@ impl Toy {
             let link = Link { from, to };
             self.faults
                 .values()
-                .any(|f| matches!(f, Resolved::Cut { links } if links.contains(&link)))
+                .any(|f| matches!(f, ResolvedFault::Cut { links } if links.contains(&link)))
         };
         let mut peers = (1..=self.nodes).map(Node).filter(|peer| !self.stopped(*peer));
         let near = peers
@@ -347,7 +347,7 @@ impl Toy {
     }
 
     /// Runs a test to its end; panics if it does not come to one.
-    pub fn run(&mut self, mut runner: Runner) -> Finished {
+    pub fn run(&mut self, mut runner: Runner) -> FinishedTest {
         let mut out = Vec::new();
         for (at_ns, input) in std::mem::take(&mut self.script) {
             self.at(at_ns, Happening::Tell(input));
@@ -441,7 +441,7 @@ impl Test {
         Toy::new(self.options.nodes, self.options.seed, self.bug, self.weather)
     }
 
-    pub fn run(&self) -> (Finished, Summary) {
+    pub fn run(&self) -> (FinishedTest, Summary) {
         let finished = self.toy().run(self.runner());
         let options = perjury_checker::Options {
             threads: std::num::NonZero::<usize>::MIN,

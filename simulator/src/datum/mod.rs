@@ -104,7 +104,7 @@ pub(crate) fn in_words(value: &impl Serialize) -> String {
 }
 
 /// The name of the variant that a value is, without taking it apart; empty if it has no name.
-pub(crate) fn variant(value: &impl Serialize) -> &'static str {
+pub(crate) fn variant_name(value: &impl Serialize) -> &'static str {
     serde_variant::to_variant_name(value).unwrap_or_default()
 }
 
@@ -143,7 +143,7 @@ mod tests {
             candidate: node,
         };
         assert_eq!(in_words(&voted), "voted (term 3, candidate n1)");
-        assert_eq!((variant(&voted), variant(&7)), ("Voted", ""));
+        assert_eq!((variant_name(&voted), variant_name(&7)), ("Voted", ""));
         assert_eq!(in_words(&(Ballot { round: 2, node }, None::<u8>)), "2.n1 none");
         assert_eq!(in_words(&vec![0; 9]), "[0, 0, 0, 0, 0, 0, 0, 0, …]");
         let (key, value) = ("a) \"b".into(), Value::Int(1));

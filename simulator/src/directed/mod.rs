@@ -17,19 +17,19 @@
 //! Whatever the schedule leaves of the cluster is healed in the end: everything is delivered, somebody is elected, and
 //! every key is read, so that the history has the chance to convict too.
 
+mod cluster;
 mod parse;
-mod stage;
 
 use std::collections::BTreeMap;
 
 use perjury_systems::replica::{Cluster, ConfigError, MutantCounts, NodeId};
 use perjury_systems::{registry, with_system};
 
-use crate::run::{Violation, checking};
+use crate::run::{Violation, checker_options};
 use crate::systems::{self, Simulated};
+use cluster::DirectedCluster;
 pub use parse::ScheduleError;
 use perjury_checker::Verdict;
-use stage::Stage;
 
 /// A schedule, and the cluster that it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ enum Directive {
 
 /// What came of playing a schedule.
 #[derive(Clone, Debug)]
-pub struct Played {
+pub struct ScheduleOutcome {
     /// Everything that is wrong, what the history proves first.
     pub violations: Vec<Violation>,
     /// What became of the planted mistake.
@@ -138,7 +138,7 @@ schedules![
 ///
 /// # Errors
 /// If there is none; the error lists those that there are.
-pub fn bundled(name: &str) -> Result<Schedule, ScheduleError> {
+pub fn find_bundled(name: &str) -> Result<Schedule, ScheduleError> {
     match SCHEDULES.iter().find(|(known, _)| *known == name) {
         Some((_, text)) => text.parse(),
         None => {
@@ -168,36 +168,39 @@ impl Schedule {
     ///
     /// # Errors
     /// If there is no such system, setting or bug, or if the schedule does not come to where it expects to be.
-    pub fn play(&self, mutant: Option<&str>) -> Result<Played, ConfigError> {
+    pub fn play(&self, mutant: Option<&str>) -> Result<ScheduleOutcome, ConfigError> {
         with_system!(&*self.system, R => play::<R>(self, mutant))
-            .unwrap_or_else(|| Err(systems::unknown(&self.system)))
+            .unwrap_or_else(|| Err(systems::unknown_system(&self.system)))
     }
 }
 
-fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Played, ConfigError> {
+fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<ScheduleOutcome, ConfigError> {
     let cluster = schedule.cluster(mutant);
     R::validate(&cluster)?;
-    let mut stage = Stage::<R>::new(cluster);
+    let mut stage = DirectedCluster::<R>::new(cluster);
     take(&mut stage, &schedule.steps)?;
     stage.heal();
     let workload = perjury_workloads::build("register", &perjury_workloads::Options::default())
         .map_err(|error| ConfigError(error.to_string()))?;
     let (history, mutant, told, watched) = stage.finish()?;
     let mut violations: Vec<Violation> = workload
-        .judge(&history, &checking())
+        .judge(&history, &checker_options())
         .into_iter()
         .filter(|finding| finding.verdict == Verdict::Invalid)
         .map(Violation::History)
         .collect();
     violations.extend(watched);
-    Ok(Played {
+    Ok(ScheduleOutcome {
         violations,
         mutant,
         told,
     })
 }
 
-fn take<R: Simulated>(stage: &mut Stage<R>, steps: &[(usize, Directive)]) -> Result<(), ConfigError> {
+fn take<R: Simulated>(
+    stage: &mut DirectedCluster<R>,
+    steps: &[(usize, Directive)],
+) -> Result<(), ConfigError> {
     for (line, step) in steps {
         match step {
             Directive::Repeat(times, steps) => {
@@ -206,7 +209,7 @@ fn take<R: Simulated>(stage: &mut Stage<R>, steps: &[(usize, Directive)]) -> Res
                 }
             }
             step => stage
-                .take(step)
+                .take_step(step)
                 .map_err(|problem| ConfigError(format!("line {line}: {problem}")))?,
         }
     }
@@ -262,7 +265,7 @@ mod tests {
         ] {
             assert!(convicted.iter().any(|one| one == mutant), "{mutant}");
         }
-        let control = bundled("late-winner").expect("it is there");
+        let control = find_bundled("late-winner").expect("it is there");
         assert_eq!(control.convicts, Vec::<String>::new());
     }
 }

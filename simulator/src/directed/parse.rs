@@ -80,7 +80,7 @@ impl FromStr for Schedule {
                         .map_or(&mut schedule.steps, |open| &mut open.steps);
                     place.push((began, Directive::Repeat(times, steps)));
                 }
-                _ if header(&mut schedule, verb, rest).map_err(wrong)? => {}
+                _ if parse_header(&mut schedule, verb, rest).map_err(wrong)? => {}
                 _ => {
                     if schedule.nodes == 0 {
                         return Err(wrong("say `nodes N` before the first step".to_owned()));
@@ -104,7 +104,7 @@ impl FromStr for Schedule {
 }
 
 /// Takes a line that describes the cluster. Says whether it was one.
-fn header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bool, String> {
+fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bool, String> {
     match (verb, rest) {
         ("system", [name]) => schedule.system = (*name).to_owned(),
         ("nodes", [count]) => {

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use perjury_nemesis::{Node, Resolved};
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Phase};
 use perjury_systems::api::{Command, Failure, Reconfigure, Request, Response};
 use perjury_systems::replica::{NodeId, Replica};
 
-use super::faults::counted;
+use super::faults::plural;
 use super::{ADMIN_TICKETS, Alarm, Environment};
-use crate::world::{MILLISECOND, below, exponential};
+use crate::world::{MILLISECOND, draw_below, draw_exponential};
 
 /// A change that was not carried out by then is given up.
 const PATIENCE: u64 = 5_000 * MILLISECOND;
@@ -69,7 +69,7 @@ impl<R: Replica> Environment<R> {
         self.admins.changes.retain(|_, change| change.fault != fault);
         if joins
             && let Some(active) = self.active.get_mut(&fault)
-            && let Resolved::Leave { nodes } = &active.fault
+            && let ResolvedFault::Leave { nodes } = &active.fault
         {
             // A change that was given up may have been carried out all the same, so every node joins again.
             let missing: Vec<Node> = nodes
@@ -79,8 +79,8 @@ impl<R: Replica> Environment<R> {
                 .collect();
             active.outside.extend(missing);
         }
-        let at = self.world.now() + self.weather.slowed(PATIENCE);
-        self.world.alarm(
+        let at = self.world.now() + self.weather.scale_time(PATIENCE);
+        self.world.set_alarm(
             at,
             Alarm::GiveUp {
                 fault,
@@ -101,7 +101,7 @@ impl<R: Replica> Environment<R> {
                 .copied()
                 .map(|node| (node, self.whom_to_replace(fault, node)))
         } else {
-            let Resolved::Leave { nodes } = &active.fault else {
+            let ResolvedFault::Leave { nodes } = &active.fault else {
                 return;
             };
             nodes.difference(&active.left).next().map(|node| (*node, None))
@@ -120,13 +120,13 @@ impl<R: Replica> Environment<R> {
                 self.admins.next += 1;
                 let ticket = ADMIN_TICKETS + self.admins.next;
                 self.admins.changes.insert(ticket, change);
-                self.admin(ticket);
+                self.attempt_change(ticket);
             }
             None if joins => {
                 let left = active.left.len();
                 self.active.remove(&fault);
-                let evidence = format!("{} out of the cluster", counted(left as u64, "node"));
-                self.healed(
+                let evidence = format!("{} out of the cluster", plural(left as u64, "node"));
+                self.report_healed(
                     fault,
                     Ok(FaultEffect {
                         bit: left > 0,
@@ -139,8 +139,8 @@ impl<R: Replica> Environment<R> {
                 let left = active.left.len();
                 active.told = true;
                 self.make_learners(fault);
-                let evidence = format!("{} left the cluster", counted(left as u64, "node"));
-                self.injected(
+                let evidence = format!("{} left the cluster", plural(left as u64, "node"));
+                self.report_injected(
                     fault,
                     Ok(FaultEffect {
                         bit: left > 0,
@@ -153,7 +153,7 @@ impl<R: Replica> Environment<R> {
     }
 
     /// Makes an attempt, under a number of its own so that a late answer to an earlier one is not mistaken for its.
-    pub(super) fn admin(&mut self, ticket: u64) {
+    pub(super) fn attempt_change(&mut self, ticket: u64) {
         let Some(change) = self.admins.changes.remove(&ticket) else {
             return;
         };
@@ -162,9 +162,9 @@ impl<R: Replica> Environment<R> {
         self.admins.changes.insert(ticket, change);
         let nodes = self.world.nodes().count() as u16;
         let claimants = self.world.claimants();
-        let any = !claimants.is_empty() && below(&mut self.rng, 100) < ANY_CLAIMANT_PERCENT;
+        let any = !claimants.is_empty() && draw_below(&mut self.rng, 100) < ANY_CLAIMANT_PERCENT;
         let node = if any {
-            claimants[below(&mut self.rng, claimants.len() as u64) as usize]
+            claimants[draw_below(&mut self.rng, claimants.len() as u64) as usize]
         } else {
             self.world.leader().map_or_else(
                 || {
@@ -185,9 +185,11 @@ impl<R: Replica> Environment<R> {
         };
         let request = Request::new(None, Command::Reconfigure(reconfigure));
         let at = self.world.now() + self.client_latency();
-        self.ask(at, node, ticket, request);
-        self.world
-            .alarm(at + self.weather.slowed(ANSWER_WITHIN), Alarm::Admin { ticket });
+        self.ask_as_operator(at, node, ticket, request);
+        self.world.set_alarm(
+            at + self.weather.scale_time(ANSWER_WITHIN),
+            Alarm::Admin { ticket },
+        );
     }
 
     /// Now and then those who left go on to receive the log.
@@ -201,11 +203,11 @@ impl<R: Replica> Environment<R> {
             return;
         };
         for node in left {
-            if below(&mut self.rng, 100) < LEARN_PERCENT {
+            if draw_below(&mut self.rng, 100) < LEARN_PERCENT {
                 let request = Request::new(None, Command::Reconfigure(Reconfigure::Learn(NodeId(node.0))));
                 let at = self.world.now() + self.client_latency();
                 // Nobody waits for the answer.
-                self.ask(at, leader, ADMIN_TICKETS, request);
+                self.ask_as_operator(at, leader, ADMIN_TICKETS, request);
             }
         }
     }
@@ -213,7 +215,7 @@ impl<R: Replica> Environment<R> {
     /// A voter whose place a node takes when it joins again, once in a while.
     fn whom_to_replace(&mut self, fault: u32, node: Node) -> Option<Node> {
         let replaced_before = self.active.get(&fault).is_none_or(|active| active.replaced);
-        if replaced_before || below(&mut self.rng, 100) >= REPLACE_PERCENT {
+        if replaced_before || draw_below(&mut self.rng, 100) >= REPLACE_PERCENT {
             return None;
         }
         let (leader, _) = self.world.leader()?;
@@ -226,7 +228,7 @@ impl<R: Replica> Environment<R> {
         if others.len() < 3 {
             return None;
         }
-        let other = others[below(&mut self.rng, others.len() as u64) as usize];
+        let other = others[draw_below(&mut self.rng, others.len() as u64) as usize];
         if let Some(active) = self.active.get_mut(&fault) {
             active.replaced = true;
             // It joins later, whatever is heard of the change: that may be carried out unheard.
@@ -237,12 +239,12 @@ impl<R: Replica> Environment<R> {
 
     /// Once everything is healed, members that are missing are asked back until all are there: a change that nobody
     /// heard of any more, or that a deposed leader confirmed, may have been carried out, or undone, in the end.
-    pub(super) fn repair(&mut self) {
+    pub(super) fn repair_members(&mut self) {
         if self.phase > Phase::Recover {
             return;
         }
         self.world
-            .alarm(self.world.now() + self.weather.slowed(REPAIR), Alarm::Repair);
+            .set_alarm(self.world.now() + self.weather.scale_time(REPAIR), Alarm::Repair);
         let Some((spokesman, voters)) = self.spokesman() else {
             return;
         };
@@ -251,7 +253,7 @@ impl<R: Replica> Environment<R> {
             let request = Request::new(None, Command::Reconfigure(Reconfigure::Join(*missing)));
             let at = self.world.now() + self.client_latency();
             // Nobody waits for the answer.
-            self.ask(at, spokesman, ADMIN_TICKETS, request);
+            self.ask_as_operator(at, spokesman, ADMIN_TICKETS, request);
         }
     }
 
@@ -276,10 +278,10 @@ impl<R: Replica> Environment<R> {
         if every == 0 || self.phase > Phase::Main {
             return;
         }
-        let at = self.world.now() + exponential(&mut self.rng, every);
-        self.world.alarm(at, Alarm::Transfer);
+        let at = self.world.now() + draw_exponential(&mut self.rng, every);
+        self.world.set_alarm(at, Alarm::Transfer);
         let nodes = self.world.nodes().count() as u64;
-        let to = below(&mut self.rng, nodes + 1) as u16;
+        let to = draw_below(&mut self.rng, nodes + 1) as u16;
         let Some((leader, _)) = self.world.leader() else {
             return;
         };
@@ -291,7 +293,7 @@ impl<R: Replica> Environment<R> {
         );
         let at = self.world.now() + self.client_latency();
         // Nobody waits for the answer.
-        self.ask(at, leader, ADMIN_TICKETS, request);
+        self.ask_as_operator(at, leader, ADMIN_TICKETS, request);
     }
 
     pub(super) fn admin_answered(&mut self, ticket: u64, response: Option<Response>) {
@@ -311,8 +313,8 @@ impl<R: Replica> Environment<R> {
             _ => false,
         };
         if !done {
-            let at = self.world.now() + self.weather.slowed(PAUSE);
-            self.world.alarm(at, Alarm::Admin { ticket });
+            let at = self.world.now() + self.weather.scale_time(PAUSE);
+            self.world.set_alarm(at, Alarm::Admin { ticket });
             return;
         }
         self.admins.changes.remove(&ticket);
@@ -340,13 +342,13 @@ impl<R: Replica> Environment<R> {
         }
         self.admins.changes.retain(|_, change| change.fault != fault);
         if healing {
-            self.healed(
+            self.report_healed(
                 fault,
                 Err("the cluster did not take the nodes back in time".to_owned()),
             );
         } else {
             active.told = true;
-            self.injected(
+            self.report_injected(
                 fault,
                 Err("the cluster did not let the nodes go in time".to_owned()),
             );

@@ -6,8 +6,8 @@ use perjury_systems::replica::{Promise, Replica};
 use perjury_workloads::Call;
 use rustc_hash::FxHashMap;
 
-use super::patience::Patience;
-use super::way::Way;
+use super::deadlines::Deadlines;
+use super::trip::Trip;
 use super::{ADMIN_TICKETS, Alarm, Environment};
 use crate::calls;
 use crate::setup::Setup;
@@ -17,7 +17,7 @@ use crate::world::MILLISECOND;
 #[derive(Debug)]
 struct PendingRequest {
     call: Call,
-    way: Way,
+    trip: Trip,
 }
 
 /// The state of all clients. The probes, one for each node, are numbered after them.
@@ -34,7 +34,7 @@ pub(super) struct Clients {
     /// How many replicas are to store and to answer, if requests say so.
     quorums: Option<(u16, u16)>,
     open: FxHashMap<u64, PendingRequest>,
-    patience: Patience,
+    deadlines: Deadlines,
 }
 
 impl Clients {
@@ -47,7 +47,7 @@ impl Clients {
             pipelines: promise == Promise::Sequential,
             quorums: setup.quorums,
             open: FxHashMap::default(),
-            patience: Patience::default(),
+            deadlines: Deadlines::default(),
         }
     }
 
@@ -69,20 +69,21 @@ impl<R: Replica> Environment<R> {
             ..
         } = attempt;
         let now = self.world.now();
-        let way = Way {
+        let trip = Trip {
             client: client as u64,
             number: self.clients.attempts[client],
             back: false,
         };
         self.clients.attempts[client] += 1;
-        let arrives = now + self.takes(way);
-        if let Some(at) = self.clients.patience.wait(now + timeout_ms * MILLISECOND, id) {
-            self.world.alarm(at, Alarm::TimeOut);
+        let arrives = now + self.travel_time(trip);
+        if let Some(at) = self.clients.deadlines.wait(now + timeout_ms * MILLISECOND, id) {
+            self.world.set_alarm(at, Alarm::TimeOut);
         }
-        match calls::request(&call, session, self.clients.seen[client]) {
+        match calls::build_request(&call, session, self.clients.seen[client]) {
             Err(reason) => {
                 let answer = calls::conclude_failure(&Failure::Invalid { reason });
-                self.world.alarm(arrives, Alarm::Answer(Box::new((id, answer))));
+                self.world
+                    .set_alarm(arrives, Alarm::Answer(Box::new((id, answer))));
             }
             Ok(mut request) => {
                 if let Some((w, r)) = self.clients.quorums {
@@ -94,17 +95,17 @@ impl<R: Replica> Environment<R> {
                     // A probe; in a scripted run nobody probes.
                     asked.push((arrives, node, request.command.clone()));
                 }
-                if !self.loses(way) {
+                if !self.is_lost(trip) {
                     let next = (self.clients.pipelines && request.session.is_some())
-                        .then(|| calls::pipelined(&request, &call.key, self.clients.seen[client]));
-                    self.world.ask(arrives, node, id, request);
+                        .then(|| calls::pipelined_read(&request, &call.key, self.clients.seen[client]));
+                    self.world.plan_request(arrives, node, id, request);
                     if let Some(next) = next {
-                        self.world.ask(arrives + 1, node, ADMIN_TICKETS, next);
+                        self.world.plan_request(arrives + 1, node, ADMIN_TICKETS, next);
                     }
                 }
             }
         }
-        self.clients.open.insert(id, PendingRequest { call, way });
+        self.clients.open.insert(id, PendingRequest { call, trip });
     }
 
     pub(super) fn forward_response(&mut self, ticket: u64, response: Response) {
@@ -112,11 +113,11 @@ impl<R: Replica> Environment<R> {
             return;
         };
         if response.result.is_ok() {
-            let seen = &mut self.clients.seen[open.way.client as usize];
+            let seen = &mut self.clients.seen[open.trip.client as usize];
             *seen = (*seen).max(response.position);
         }
         if let Some(turn_log) = &mut self.world.taps.turn_log {
-            turn_log.replied(ticket);
+            turn_log.on_replied(ticket);
         }
         let answer = calls::conclude(&open.call, response);
         self.answer_later(ticket, answer);
@@ -126,15 +127,16 @@ impl<R: Replica> Environment<R> {
         let Some(open) = self.clients.open.get(&attempt) else {
             return;
         };
-        let way = Way {
+        let trip = Trip {
             back: true,
-            ..open.way
+            ..open.trip
         };
-        if self.loses(way) {
+        if self.is_lost(trip) {
             return;
         }
-        let at = self.world.now() + self.takes(way);
-        self.world.alarm(at, Alarm::Answer(Box::new((attempt, answer))));
+        let at = self.world.now() + self.travel_time(trip);
+        self.world
+            .set_alarm(at, Alarm::Answer(Box::new((attempt, answer))));
     }
 
     pub(super) fn time_out(&mut self) {
@@ -143,8 +145,8 @@ impl<R: Replica> Environment<R> {
             let open = &self.clients.open;
             match self
                 .clients
-                .patience
-                .came(now, |attempt| open.contains_key(&attempt))
+                .deadlines
+                .on_alarm(now, |attempt| open.contains_key(&attempt))
             {
                 Ok(attempt) => {
                     self.clients.open.remove(&attempt);
@@ -157,7 +159,7 @@ impl<R: Replica> Environment<R> {
                 }
                 Err(next) => {
                     if let Some(at) = next {
-                        self.world.alarm(at, Alarm::TimeOut);
+                        self.world.set_alarm(at, Alarm::TimeOut);
                     }
                     return;
                 }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use perjury_nemesis::{ClockFault, Crash, DiskFault, Node, Resolved};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Node, ResolvedFault};
 use perjury_runner::FaultEffect;
 use perjury_systems::replica::Replica;
 
 use super::{Alarm, Environment};
-use crate::world::{Keep, MILLISECOND, below};
+use crate::world::{CrashSurvival, MILLISECOND, draw_below};
 
 /// How long a disk stands still before its node is killed, at least and at most.
 const STALL: (u64, u64) = (200 * MILLISECOND, 600 * MILLISECOND);
@@ -20,8 +20,8 @@ const DOOM: u64 = 30 * MILLISECOND;
 
 /// A fault in force.
 #[derive(Debug)]
-pub(super) struct Active {
-    pub(super) fault: Resolved,
+pub(super) struct ActiveFault {
+    pub(super) fault: ResolvedFault,
     /// For kills: nodes still to be killed, with when at the latest.
     pub(super) pending: BTreeMap<Node, u64>,
     /// For kills: nodes to be started again.
@@ -39,9 +39,9 @@ pub(super) struct Active {
     pub(super) hits: u64,
 }
 
-impl Active {
-    fn new(fault: Resolved) -> Self {
-        Active {
+impl ActiveFault {
+    fn new(fault: ResolvedFault) -> Self {
+        ActiveFault {
             fault,
             pending: BTreeMap::new(),
             down: BTreeSet::new(),
@@ -57,36 +57,36 @@ impl Active {
 }
 
 impl<R: Replica> Environment<R> {
-    pub(super) fn inject(&mut self, id: u32, fault: Resolved) {
-        let mut active = Active::new(fault.clone());
+    pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
+        let mut active = ActiveFault::new(fault.clone());
         let mut told = Some(FaultEffect::default());
         match fault {
-            Resolved::Cut { links } => {
+            ResolvedFault::Cut { links } => {
                 for link in links {
-                    self.world.afflict(id, link, None);
+                    self.world.impair_link(id, link, None);
                 }
             }
-            Resolved::Packets { links, packets } => {
+            ResolvedFault::Packets { links, packets } => {
                 for link in links {
-                    self.world.afflict(id, link, Some(packets));
+                    self.world.impair_link(id, link, Some(packets));
                 }
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 for node in nodes {
                     active.hits += u64::from(self.world.pause(node));
                 }
                 told = Some(bite(
                     active.hits > 0,
-                    format!("froze {}", counted(active.hits, "process")),
+                    format!("froze {}", plural(active.hits, "process")),
                 ));
             }
-            Resolved::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, bend } => {
                 for node in nodes {
-                    self.world.mend(node);
-                    self.world.bend(node, bend);
+                    self.world.clear_clock_fault(node);
+                    self.world.set_clock_fault(node, bend);
                 }
             }
-            Resolved::Disk { nodes, defect } => {
+            ResolvedFault::Disk { nodes, defect } => {
                 for node in nodes {
                     match defect {
                         DiskFault::Slow { fsync_ms } => self.world.slow_disk(node, fsync_ms * MILLISECOND),
@@ -95,17 +95,17 @@ impl<R: Replica> Environment<R> {
                     }
                 }
             }
-            Resolved::Kill { nodes, crash } => {
+            ResolvedFault::Kill { nodes, crash } => {
                 told = None;
                 self.begin_kill(id, &nodes, crash, &mut active);
             }
-            Resolved::Leave { .. } => told = None,
+            ResolvedFault::Leave { .. } => told = None,
         }
-        let leaves = matches!(active.fault, Resolved::Leave { .. });
+        let leaves = matches!(active.fault, ResolvedFault::Leave { .. });
         active.told = told.is_some();
         self.active.insert(id, active);
         if let Some(bite) = told {
-            self.injected(id, Ok(bite));
+            self.report_injected(id, Ok(bite));
         } else if leaves {
             self.begin_leave(id);
         } else {
@@ -113,7 +113,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    fn begin_kill(&mut self, id: u32, nodes: &BTreeSet<Node>, crash: Crash, active: &mut Active) {
+    fn begin_kill(&mut self, id: u32, nodes: &BTreeSet<Node>, crash: Crash, active: &mut ActiveFault) {
         let now = self.world.now();
         for node in nodes.iter().copied() {
             active.down.insert(node);
@@ -121,22 +121,22 @@ impl<R: Replica> Environment<R> {
                 continue;
             }
             match crash {
-                Crash::Kill if below(&mut self.rng, 2) == 0 => {
-                    active.lost += self.world.kill(node, Keep::Prefix).unwrap_or(0);
+                Crash::Kill if draw_below(&mut self.rng, 2) == 0 => {
+                    active.lost += self.world.kill(node, CrashSurvival::Prefix).unwrap_or(0);
                     active.hits += 1;
                 }
                 Crash::Kill => {
-                    self.world.doom(node);
-                    let at = now + self.weather.slowed(DOOM);
+                    self.world.doom_node(node);
+                    let at = now + self.weather.scale_time(DOOM);
                     active.pending.insert(node, at);
-                    self.world.alarm(at, Alarm::Crash { fault: id, node });
+                    self.world.set_alarm(at, Alarm::Crash { fault: id, node });
                 }
                 Crash::LoseUnsynced | Crash::TornWrite => {
-                    let (least, most) = (self.weather.slowed(STALL.0), self.weather.slowed(STALL.1));
-                    self.world.stall(node, now + most);
+                    let (least, most) = (self.weather.scale_time(STALL.0), self.weather.scale_time(STALL.1));
+                    self.world.stall_disk(node, now + most);
                     active.pending.insert(node, now + most);
-                    let first = now + self.weather.slowed(LOOK) + below(&mut self.rng, least);
-                    self.world.alarm(first, Alarm::Crash { fault: id, node });
+                    let first = now + self.weather.scale_time(LOOK) + draw_below(&mut self.rng, least);
+                    self.world.set_alarm(first, Alarm::Crash { fault: id, node });
                 }
             }
         }
@@ -151,17 +151,17 @@ impl<R: Replica> Environment<R> {
         let Some(latest) = active.pending.get(&node) else {
             return;
         };
-        let Resolved::Kill { crash, .. } = &active.fault else {
+        let ResolvedFault::Kill { crash, .. } = &active.fault else {
             return;
         };
         let keep = match crash {
             // The record that was torn is as good as none.
-            Crash::Kill | Crash::TornWrite => Keep::Prefix,
-            Crash::LoseUnsynced => Keep::Nothing,
+            Crash::Kill | Crash::TornWrite => CrashSurvival::Prefix,
+            Crash::LoseUnsynced => CrashSurvival::Nothing,
         };
-        if *crash != Crash::Kill && now < *latest && self.world.unsynced(node) == 0 {
-            self.world.alarm(
-                (now + self.weather.slowed(LOOK)).min(*latest),
+        if *crash != Crash::Kill && now < *latest && self.world.count_unsynced(node) == 0 {
+            self.world.set_alarm(
+                (now + self.weather.scale_time(LOOK)).min(*latest),
                 Alarm::Crash { fault, node },
             );
             return;
@@ -171,7 +171,7 @@ impl<R: Replica> Environment<R> {
     }
 
     /// A node was killed in the middle of a step.
-    pub(super) fn killed(&mut self, node: Node, lost: u64) {
+    pub(super) fn on_killed(&mut self, node: Node, lost: u64) {
         let waits = self
             .active
             .iter()
@@ -199,7 +199,7 @@ impl<R: Replica> Environment<R> {
         }
         active.told = true;
         let bite = kill_bite(active);
-        self.injected(fault, Ok(bite));
+        self.report_injected(fault, Ok(bite));
         if self.active.get(&fault).is_some_and(|active| active.healing) {
             self.start_again(fault);
         }
@@ -207,17 +207,17 @@ impl<R: Replica> Environment<R> {
 
     pub(super) fn heal(&mut self, id: u32) {
         let Some(active) = self.active.get_mut(&id) else {
-            self.healed(id, Ok(FaultEffect::default()));
+            self.report_healed(id, Ok(FaultEffect::default()));
             return;
         };
         active.healing = true;
         let bite = match active.fault.clone() {
-            Resolved::Cut { links } | Resolved::Packets { links, .. } => {
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
                 let mut hit = FaultEffect::default();
                 let mut sum = 0;
                 for link in links {
-                    let count = self.world.hits(id, link);
-                    self.world.relieve(id, link);
+                    let count = self.world.count_hits(id, link);
+                    self.world.restore_link(id, link);
                     if count > 0 {
                         hit.links.push((link, count));
                         sum += count;
@@ -226,15 +226,15 @@ impl<R: Replica> Environment<R> {
                 hit.bit = sum > 0;
                 hit.evidence = format!(
                     "hit {} on {}",
-                    counted(sum, "packet"),
-                    counted(hit.links.len() as u64, "link")
+                    plural(sum, "packet"),
+                    plural(hit.links.len() as u64, "link")
                 );
                 hit
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 let mut waited = 0;
                 for node in nodes {
-                    waited += self.world.held(node);
+                    waited += self.world.count_held(node);
                     self.world.resume(node);
                 }
                 bite(
@@ -242,10 +242,10 @@ impl<R: Replica> Environment<R> {
                     format!("{waited} events waited for frozen processes"),
                 )
             }
-            Resolved::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, bend } => {
                 let mut steps = 0;
                 for node in &nodes {
-                    steps += self.world.mend(*node);
+                    steps += self.world.clear_clock_fault(*node);
                 }
                 let how = match bend {
                     ClockFault::Jump { .. } => "jumped",
@@ -254,8 +254,8 @@ impl<R: Replica> Environment<R> {
                 };
                 bite(steps > 0, format!("{steps} steps by clocks that had {how}"))
             }
-            Resolved::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
-            Resolved::Kill { .. } => {
+            ResolvedFault::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
+            ResolvedFault::Kill { .. } => {
                 if active.pending.is_empty() {
                     self.start_again(id);
                 } else {
@@ -269,10 +269,10 @@ impl<R: Replica> Environment<R> {
                 }
                 return;
             }
-            Resolved::Leave { .. } => return self.begin_join(id),
+            ResolvedFault::Leave { .. } => return self.begin_join(id),
         };
         self.active.remove(&id);
-        self.healed(id, Ok(bite));
+        self.report_healed(id, Ok(bite));
     }
 
     fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault) {
@@ -313,10 +313,13 @@ impl<R: Replica> Environment<R> {
     }
 
     /// A node is up again, or will never be.
-    pub(super) fn restarted(&mut self, node: Node) {
+    pub(super) fn on_restarted(&mut self, node: Node) {
         let mut waiting = Vec::new();
         for (id, active) in &mut self.active {
-            let stopped = matches!(active.fault, Resolved::Kill { .. } | Resolved::Disk { .. });
+            let stopped = matches!(
+                active.fault,
+                ResolvedFault::Kill { .. } | ResolvedFault::Disk { .. }
+            );
             if stopped && active.healing && active.down.remove(&node) {
                 waiting.push(*id);
             }
@@ -332,11 +335,11 @@ impl<R: Replica> Environment<R> {
             && active.pending.is_empty()
         {
             let bite = match active.fault {
-                Resolved::Disk { defect, .. } => disk_bite(active.hits, defect),
+                ResolvedFault::Disk { defect, .. } => disk_bite(active.hits, defect),
                 _ => kill_bite(active),
             };
             self.active.remove(&id);
-            self.healed(id, Ok(bite));
+            self.report_healed(id, Ok(bite));
         }
     }
 }
@@ -350,7 +353,7 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
 }
 
 /// `1 process`, `3 processes`.
-pub(super) fn counted(number: u64, one: &str) -> String {
+pub(super) fn plural(number: u64, one: &str) -> String {
     match (number, one.ends_with('s')) {
         (1, _) => format!("1 {one}"),
         (_, true) => format!("{number} {one}es"),
@@ -360,17 +363,17 @@ pub(super) fn counted(number: u64, one: &str) -> String {
 
 fn disk_bite(hits: u64, defect: DiskFault) -> FaultEffect {
     let evidence = match defect {
-        DiskFault::Slow { .. } => format!("{} took longer", counted(hits, "fsync")),
-        DiskFault::Full => format!("{} stopped for want of space on disk", counted(hits, "node")),
-        DiskFault::FlippedBit => format!("a bit flipped in {}", counted(hits, "log")),
+        DiskFault::Slow { .. } => format!("{} took longer", plural(hits, "fsync")),
+        DiskFault::Full => format!("{} stopped for want of space on disk", plural(hits, "node")),
+        DiskFault::FlippedBit => format!("a bit flipped in {}", plural(hits, "log")),
     };
     bite(hits > 0, evidence)
 }
 
-fn kill_bite(active: &Active) -> FaultEffect {
+fn kill_bite(active: &ActiveFault) -> FaultEffect {
     let has_to_lose = matches!(
         active.fault,
-        Resolved::Kill {
+        ResolvedFault::Kill {
             crash: Crash::LoseUnsynced | Crash::TornWrite,
             ..
         }
@@ -380,8 +383,8 @@ fn kill_bite(active: &Active) -> FaultEffect {
         bit,
         format!(
             "killed {}, which lost {}",
-            counted(active.hits, "process"),
-            counted(active.lost, "write")
+            plural(active.hits, "process"),
+            plural(active.lost, "write")
         ),
     )
 }

@@ -2,15 +2,15 @@
 
 mod admin;
 mod clients;
+mod deadlines;
 mod faults;
 mod leadership;
-mod patience;
 mod rest;
 mod scripted;
 mod step_counts;
 mod trial;
+mod trip;
 mod wake;
-mod way;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,14 +23,14 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::script::Script;
 use crate::setup::{Branch, Setup};
-use crate::world::{Happened, Invariants, Note, Weather, World, exponential};
+use crate::world::{EventResult, Invariants, Note, Weather, World, draw_exponential};
 use admin::Admins;
 use clients::Clients;
-use faults::Active;
+use faults::ActiveFault;
 use leadership::Leadership;
 use step_counts::StepCounts;
 use trial::{TRIAL_TICKET, Trial};
-use wake::{Came, Wake};
+use wake::{AlarmResult, Wake};
 
 /// Whole logs are compared once in so many events.
 const EVENTS_BETWEEN_CHECKPOINTS: u64 = 1 << 14;
@@ -86,7 +86,7 @@ pub(crate) struct Environment<R: Replica> {
     /// What befalls requests is drawn from.
     noise: u64,
     triggers: Vec<crate::world::Trigger>,
-    active: BTreeMap<u32, Active>,
+    active: BTreeMap<u32, ActiveFault>,
     /// Those that are members from the start.
     members: Vec<NodeId>,
     admins: Admins,
@@ -143,9 +143,9 @@ impl<R: Replica> Environment<R> {
     ) -> Self {
         let noise = setup.noise();
         let mut world = World::new(setup.cluster(), setup.weather, noise, watch);
-        world.schedule(setup.scheduler);
+        world.set_scheduler(setup.scheduler);
         if let Some(script) = &setup.script {
-            world.follow(script);
+            world.follow_script(script);
         }
         Environment {
             world,
@@ -202,15 +202,15 @@ impl<R: Replica> Environment<R> {
             }
             match self.world.next() {
                 None => return End::Stuck,
-                Some(Happened::Alarm(alarm)) => self.alarmed(alarm),
-                Some(Happened::Stepped(_)) => self.step_counts.add_all(&self.world.traces),
-                Some(Happened::Nothing) => {}
+                Some(EventResult::Alarm(alarm)) => self.on_alarm(alarm),
+                Some(EventResult::Stepped(_)) => self.step_counts.add_all(&self.world.traces),
+                Some(EventResult::Nothing) => {}
             }
             if self.world.events.is_multiple_of(EVENTS_BETWEEN_CHECKPOINTS) {
-                self.world.checkpoint();
+                self.world.check_everything();
             }
             if !self.world.notes.is_empty() || self.world.view_changed || !self.inputs.is_empty() {
-                self.settle();
+                self.process_inputs();
             }
             if each(&self.world) && !self.interrupted {
                 self.interrupted = true;
@@ -226,8 +226,8 @@ impl<R: Replica> Environment<R> {
         if let Some(quorum) = self.stalled.take() {
             return End::Stalled(quorum);
         }
-        self.rest();
-        self.world.checkpoint();
+        self.wait_for_rest();
+        self.world.check_everything();
         match self.world.breach.take() {
             Some(breach) => End::Broken(breach),
             None => End::Finished,
@@ -235,7 +235,7 @@ impl<R: Replica> Environment<R> {
     }
 
     /// Until nothing follows from what happened.
-    fn settle(&mut self) {
+    fn process_inputs(&mut self) {
         loop {
             if !self.world.notes.is_empty() {
                 let room = std::mem::take(&mut self.notes);
@@ -278,7 +278,7 @@ impl<R: Replica> Environment<R> {
 
     fn note(&mut self, note: Note) {
         match note {
-            Note::Reply { ticket, response } => self.replied(ticket, response),
+            Note::Reply { ticket, response } => self.on_replied(ticket, response),
             Note::Reset { ticket } => self.lost(
                 ticket,
                 Answer::Unknown {
@@ -289,29 +289,29 @@ impl<R: Replica> Environment<R> {
                 let error = "connection-refused".into();
                 self.lost(ticket, Answer::Unavailable { error, leader: None });
             }
-            Note::Killed { node, lost } => self.killed(node, lost),
-            Note::Booted { node } => self.booted(node),
+            Note::Killed { node, lost } => self.on_killed(node, lost),
+            Note::Booted { node } => self.on_booted(node),
             Note::Died { node, reason } => {
-                self.booted(node);
+                self.on_booted(node);
                 self.inputs.push_back(Input::NodeDied { node, reason });
             }
             Note::Struck { trigger, node } => self.struck.push((trigger, node, self.world.now())),
         }
     }
 
-    fn booted(&mut self, node: Node) {
+    fn on_booted(&mut self, node: Node) {
         if self.booting > 0 {
             self.booting -= 1;
             if self.booting == 0 {
                 self.inputs.push_back(Input::Started);
             }
         }
-        self.restarted(node);
+        self.on_restarted(node);
     }
 
-    fn replied(&mut self, ticket: u64, response: Response) {
+    fn on_replied(&mut self, ticket: u64, response: Response) {
         if ticket == TRIAL_TICKET {
-            if trial::served(&response.result) {
+            if trial::is_served(&response.result) {
                 self.end_trial();
             }
             return;
@@ -330,24 +330,24 @@ impl<R: Replica> Environment<R> {
     }
 
     /// The operator asks a node.
-    fn ask(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
+    fn ask_as_operator(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
         if let Some(asked) = &mut self.asked {
             asked.push((at, node, request.command.clone()));
         }
-        self.world.ask(at, node, ticket, request);
+        self.world.plan_request(at, node, ticket, request);
     }
 
     fn client_latency(&mut self) -> u64 {
         self.weather
-            .client_latency(|mean| exponential(&mut self.rng, mean))
+            .client_latency(|mean| draw_exponential(&mut self.rng, mean))
     }
 
-    fn alarmed(&mut self, alarm: Alarm) {
+    fn on_alarm(&mut self, alarm: Alarm) {
         match alarm {
-            Alarm::Wake => match self.wake.came(self.world.now()) {
-                Came::Due => self.inputs.push_back(Input::Woke),
-                Came::Early(at) => self.world.alarm(at, Alarm::Wake),
-                Came::Overtaken => {}
+            Alarm::Wake => match self.wake.on_alarm(self.world.now()) {
+                AlarmResult::Due => self.inputs.push_back(Input::Woke),
+                AlarmResult::Early(at) => self.world.set_alarm(at, Alarm::Wake),
+                AlarmResult::Overtaken => {}
             },
             Alarm::Answer(answered) => {
                 let (attempt, answer) = *answered;
@@ -357,19 +357,19 @@ impl<R: Replica> Environment<R> {
             }
             Alarm::TimeOut => self.time_out(),
             Alarm::Crash { fault, node } => self.crash(fault, node),
-            Alarm::Admin { ticket } => self.admin(ticket),
+            Alarm::Admin { ticket } => self.attempt_change(ticket),
             Alarm::GiveUp { fault, healing } => self.admin_gives_up(fault, healing),
             Alarm::Trial => self.try_quorum(),
             // Of use only when the run is over.
             Alarm::Rest => {}
-            Alarm::Request { place } => self.request(place),
+            Alarm::Request { place } => self.send_scripted_request(place),
             Alarm::End => self.done = true,
             Alarm::Weather { bad: true } => self.storm(),
             Alarm::Weather { bad: false } => {
-                self.world.calm();
+                self.world.end_bad_weather();
                 self.calm = true;
             }
-            Alarm::Repair => self.repair(),
+            Alarm::Repair => self.repair_members(),
             Alarm::Transfer => self.transfer(),
         }
     }
@@ -380,8 +380,8 @@ impl<R: Replica> Environment<R> {
             Action::Inject { id, fault } => self.inject(id, fault),
             Action::Heal { id } => self.heal(id),
             Action::Wake(at) => {
-                if let Some(at) = self.wake.want(at.max(self.world.now())) {
-                    self.world.alarm(at, Alarm::Wake);
+                if let Some(at) = self.wake.request_at(at.max(self.world.now())) {
+                    self.world.set_alarm(at, Alarm::Wake);
                 }
             }
             Action::Notice(notice) => self.notice(notice),
@@ -391,7 +391,7 @@ impl<R: Replica> Environment<R> {
 
     fn notice(&mut self, notice: Notice) {
         match &notice {
-            Notice::Event(event) => self.world.hash.mix(event),
+            Notice::Event(event) => self.world.hash.mix_value(event),
             Notice::Phase { phase, .. } => {
                 self.phase = *phase;
                 match phase {
@@ -408,13 +408,13 @@ impl<R: Replica> Environment<R> {
                     }
                     Phase::Heal => {
                         self.leadership.healed_at = Some(self.world.now());
-                        self.world.calm();
+                        self.world.end_bad_weather();
                         self.calm = true;
                         if self.has_trial {
                             self.begin_trial();
                         }
                     }
-                    Phase::Recover => self.repair(),
+                    Phase::Recover => self.repair_members(),
                     _ => {}
                 }
             }
@@ -426,15 +426,15 @@ impl<R: Replica> Environment<R> {
     }
 
     fn storm(&mut self) {
-        self.world.storm();
+        self.world.begin_bad_weather();
         self.calm = false;
     }
 
-    fn injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
+    fn report_injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.inputs.push_back(Input::Injected { id, result });
     }
 
-    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
+    fn report_healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.inputs.push_back(Input::Healed { id, result });
     }
 }

@@ -7,7 +7,7 @@ use perjury_runner::Phase;
 use perjury_systems::replica::Replica;
 
 use super::{Alarm, Environment};
-use crate::world::{Happened, MILLISECOND};
+use crate::world::{EventResult, MILLISECOND};
 
 /// Between two looks.
 const PAUSE: u64 = 100 * MILLISECOND;
@@ -17,22 +17,22 @@ const MAX_EVENTS: u64 = 2_000_000;
 
 impl<R: Replica> Environment<R> {
     /// Waits until the cluster is at rest, for as long as it may take; what does not hold then is a breach.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn wait_for_rest(&mut self) {
         let whole = self.phase == Phase::Done && self.script.is_none() && self.all_up();
         let Some(within) = self.world.rests_within().filter(|_| whole) else {
             return;
         };
         let (events, hash) = (self.world.events, self.world.hash);
-        let pause = self.weather.slowed(PAUSE);
+        let pause = self.weather.scale_time(PAUSE);
         let limit = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
-        let until = self.world.now().saturating_add(self.weather.slowed(limit));
-        self.world.alarm(self.world.now(), Alarm::Rest);
+        let until = self.world.now().saturating_add(self.weather.scale_time(limit));
+        self.world.set_alarm(self.world.now(), Alarm::Rest);
         while self.world.breach.is_none() && self.world.events < events + MAX_EVENTS && self.all_up() {
-            if let Some(Happened::Alarm(Alarm::Rest)) = self.world.next() {
+            if let Some(EventResult::Alarm(Alarm::Rest)) = self.world.next() {
                 match self.world.at_rest() {
                     Ok(()) => break,
                     Err(breach) if self.world.now() >= until => self.world.breach = Some(breach),
-                    Err(_) => self.world.alarm(self.world.now() + pause, Alarm::Rest),
+                    Err(_) => self.world.set_alarm(self.world.now() + pause, Alarm::Rest),
                 }
             }
             self.world.notes.clear();

@@ -12,22 +12,22 @@ impl<R: Replica> Environment<R> {
             return;
         };
         for (place, asked) in script.requests.iter().enumerate() {
-            self.world.alarm(asked.at_ns, Alarm::Request { place });
+            self.world.set_alarm(asked.at_ns, Alarm::Request { place });
         }
-        self.world.alarm(script.ends_ns, Alarm::End);
+        self.world.set_alarm(script.ends_ns, Alarm::End);
         if let Some((from, until)) = script.weather_ns {
-            self.world.alarm(from, Alarm::Weather { bad: true });
-            self.world.alarm(until, Alarm::Weather { bad: false });
+            self.world.set_alarm(from, Alarm::Weather { bad: true });
+            self.world.set_alarm(until, Alarm::Weather { bad: false });
         }
     }
 
     /// Nobody waits for the answer.
-    pub(super) fn request(&mut self, place: usize) {
+    pub(super) fn send_scripted_request(&mut self, place: usize) {
         let Some(asked) = self.script.as_ref().and_then(|script| script.requests.get(place)) else {
             return;
         };
         let request = Request::new(None, asked.command.clone());
         self.world
-            .ask(self.world.now(), asked.node, ADMIN_TICKETS, request);
+            .plan_request(self.world.now(), asked.node, ADMIN_TICKETS, request);
     }
 }

@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 
 use serde::Serialize;
 
-use crate::datum::variant;
+use crate::datum::variant_name;
 
 /// The kinds with their names and counts, the most frequent first, where it is found soonest.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ impl<Trace: Serialize> StepCounts<Trace> {
         for trace in traces {
             let kind = discriminant(trace);
             let Some(place) = self.0.iter().position(|(known, ..)| *known == kind) else {
-                self.0.push((kind, variant(trace), 1));
+                self.0.push((kind, variant_name(trace), 1));
                 continue;
             };
             self.0[place].2 += 1;

@@ -11,7 +11,7 @@ use perjury_systems::api::{Command, Failure, Reply, Request, Value};
 use perjury_systems::replica::Replica;
 
 use super::{ADMIN_TICKETS, Alarm, Environment};
-use crate::world::{Keep, MILLISECOND, below};
+use crate::world::{CrashSurvival, MILLISECOND, draw_below};
 
 /// The trial's own requests, of which no other answer is awaited.
 pub(super) const TRIAL_TICKET: u64 = ADMIN_TICKETS + (1 << 62);
@@ -24,7 +24,7 @@ const PAUSE: u64 = 100 * MILLISECOND;
 
 /// Whether an answer shows that the majority serves: the write is done, or, where a register is written once, an earlier one
 /// of the trial is.
-pub(super) fn served(result: &Result<Reply, Failure>) -> bool {
+pub(super) fn is_served(result: &Result<Reply, Failure>) -> bool {
     matches!(result, Ok(_) | Err(Failure::Precondition { .. }))
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Trial {
 impl<R: Replica> Environment<R> {
     /// How long a healthy majority may take to serve, in milliseconds.
     pub(crate) fn trial_limit_ms(&self) -> u64 {
-        self.weather.slowed(LIMIT_MS)
+        self.weather.scale_time(LIMIT_MS)
     }
 
     /// Begins the trial, if there is a majority that is less than all.
@@ -49,8 +49,8 @@ impl<R: Replica> Environment<R> {
             return;
         };
         for node in &outside {
-            self.world.bar(*node);
-            self.world.kill(*node, Keep::Prefix);
+            self.world.bar_node(*node);
+            self.world.kill(*node, CrashSurvival::Prefix);
         }
         let until = self.world.now() + self.trial_limit_ms() * MILLISECOND;
         self.trial = Some(Trial {
@@ -59,7 +59,7 @@ impl<R: Replica> Environment<R> {
             until,
             asked: 0,
         });
-        self.world.alarm(self.world.now(), Alarm::Trial);
+        self.world.set_alarm(self.world.now(), Alarm::Trial);
     }
 
     /// A random set of nodes that is a majority of every configuration that any node knows of.
@@ -67,11 +67,11 @@ impl<R: Replica> Environment<R> {
         let mut outside: Vec<Node> = self.world.nodes().collect();
         let configurations = self.world.configurations();
         let mut quorum = Vec::new();
-        while !self.suffices(&quorum, &configurations) {
+        while !self.is_quorum(&quorum, &configurations) {
             if outside.is_empty() {
                 return None;
             }
-            let drawn = below(&mut self.rng, outside.len() as u64) as usize;
+            let drawn = draw_below(&mut self.rng, outside.len() as u64) as usize;
             quorum.push(outside.swap_remove(drawn));
         }
         let dead = quorum.iter().any(|node| self.world.is_dead(*node));
@@ -79,7 +79,7 @@ impl<R: Replica> Environment<R> {
     }
 
     /// Whether these are a majority of each.
-    fn suffices(&self, quorum: &[Node], configurations: &BTreeSet<Vec<Node>>) -> bool {
+    fn is_quorum(&self, quorum: &[Node], configurations: &BTreeSet<Vec<Node>>) -> bool {
         // Where two configurations are in force at once, a majority of both together and one more is one of each.
         let spare = usize::from(self.kinds.contains(&kinds::MEMBERSHIP));
         configurations.iter().all(|voters| {
@@ -98,7 +98,7 @@ impl<R: Replica> Environment<R> {
         if now >= trial.until {
             let quorum = std::mem::take(&mut trial.quorum);
             // A change that was decided before, and that nobody knew of, may ask for others.
-            if self.suffices(&quorum, &self.world.configurations()) {
+            if self.is_quorum(&quorum, &self.world.configurations()) {
                 self.stalled = Some(quorum);
             } else {
                 self.end_trial();
@@ -114,15 +114,16 @@ impl<R: Replica> Environment<R> {
                 value: Value::Int(trial.asked as i64),
             },
         );
-        self.ask(now, node, TRIAL_TICKET, request);
-        self.world.alarm(now + self.weather.slowed(PAUSE), Alarm::Trial);
+        self.ask_as_operator(now, node, TRIAL_TICKET, request);
+        self.world
+            .set_alarm(now + self.weather.scale_time(PAUSE), Alarm::Trial);
     }
 
     /// The majority serves: the rest comes back.
     pub(super) fn end_trial(&mut self) {
         if let Some(trial) = self.trial.take() {
             for node in trial.outside {
-                self.world.unbar(node);
+                self.world.unbar_node(node);
                 self.world.start(node, 0);
             }
         }
@@ -139,9 +140,9 @@ mod tests {
             observed: Value::Int(1),
             version: 1,
         };
-        assert!(served(&Err(written)));
-        assert!(served(&Ok(Reply::default())));
+        assert!(is_served(&Err(written)));
+        assert!(is_served(&Ok(Reply::default())));
         let reason = "nobody leads".to_owned();
-        assert!(!served(&Err(Failure::Unavailable { leader: None, reason })));
+        assert!(!is_served(&Err(Failure::Unavailable { leader: None, reason })));
     }
 }

@@ -12,7 +12,7 @@ pub(super) struct Wake {
 
 /// What an alarm comes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Came {
+pub(super) enum AlarmResult {
     /// The call is due.
     Due,
     /// The call was put off: plan an alarm for then.
@@ -28,7 +28,7 @@ impl Wake {
     };
 
     /// The call is wanted at `at`, and at no other time. Says for when an alarm is to be planned, if it is.
-    pub(super) fn want(&mut self, at: u64) -> Option<u64> {
+    pub(super) fn request_at(&mut self, at: u64) -> Option<u64> {
         self.wanted = Some(at);
         if self.planned.is_some_and(|planned| planned <= at) {
             return None;
@@ -38,21 +38,21 @@ impl Wake {
     }
 
     /// An alarm came.
-    pub(super) fn came(&mut self, now: u64) -> Came {
+    pub(super) fn on_alarm(&mut self, now: u64) -> AlarmResult {
         if self.planned != Some(now) {
-            return Came::Overtaken;
+            return AlarmResult::Overtaken;
         }
         self.planned = None;
         match self.wanted {
             Some(at) if at > now => {
                 self.planned = Some(at);
-                Came::Early(at)
+                AlarmResult::Early(at)
             }
             Some(_) => {
                 self.wanted = None;
-                Came::Due
+                AlarmResult::Due
             }
-            None => Came::Overtaken,
+            None => AlarmResult::Overtaken,
         }
     }
 }
@@ -64,20 +64,24 @@ mod tests {
     #[test]
     fn a_call_that_is_put_off_comes_at_its_new_time() {
         let mut wake = Wake::NONE;
-        assert_eq!(wake.want(100), Some(100));
-        assert_eq!(wake.want(200), None, "the alarm at 100 is as good");
-        assert_eq!(wake.came(100), Came::Early(200));
-        assert_eq!(wake.came(200), Came::Due);
+        assert_eq!(wake.request_at(100), Some(100));
+        assert_eq!(wake.request_at(200), None, "the alarm at 100 is as good");
+        assert_eq!(wake.on_alarm(100), AlarmResult::Early(200));
+        assert_eq!(wake.on_alarm(200), AlarmResult::Due);
     }
 
     #[test]
     fn a_call_that_is_brought_forward_comes_once() {
         let mut wake = Wake::NONE;
-        assert_eq!(wake.want(200), Some(200));
-        assert_eq!(wake.want(100), Some(100));
-        assert_eq!(wake.came(100), Came::Due);
-        assert_eq!(wake.want(300), Some(300));
-        assert_eq!(wake.came(200), Came::Overtaken, "nobody wants it any more");
-        assert_eq!(wake.came(300), Came::Due);
+        assert_eq!(wake.request_at(200), Some(200));
+        assert_eq!(wake.request_at(100), Some(100));
+        assert_eq!(wake.on_alarm(100), AlarmResult::Due);
+        assert_eq!(wake.request_at(300), Some(300));
+        assert_eq!(
+            wake.on_alarm(200),
+            AlarmResult::Overtaken,
+            "nobody wants it any more"
+        );
+        assert_eq!(wake.on_alarm(300), AlarmResult::Due);
     }
 }

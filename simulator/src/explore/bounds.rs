@@ -18,7 +18,7 @@ pub enum Disk {
 /// What a client does, once. Every operation is another client's and on the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Doing {
+pub enum ClientOperation {
     /// Read the key.
     Read,
     /// Write the operation's own number.
@@ -29,15 +29,15 @@ pub enum Doing {
     Append,
 }
 
-impl Doing {
+impl ClientOperation {
     /// The call; `number` counts operations from 1.
-    pub(super) fn call(self, number: usize) -> Call {
+    pub(super) fn to_call(self, number: usize) -> Call {
         let own = Value::Int(number as i64);
         let (f, value) = match self {
-            Doing::Read => (Function::Read, Value::Nil),
-            Doing::Write => (Function::Write, own),
-            Doing::Cas => (Function::Cas, vec![Value::Nil, own].into()),
-            Doing::Append => (Function::Append, own),
+            ClientOperation::Read => (Function::Read, Value::Nil),
+            ClientOperation::Write => (Function::Write, own),
+            ClientOperation::Cas => (Function::Cas, vec![Value::Nil, own].into()),
+            ClientOperation::Append => (Function::Append, own),
         };
         Call {
             f,
@@ -54,7 +54,7 @@ pub struct Bounds {
     /// Nodes, 1 to 5.
     pub nodes: u16,
     /// What clients do, at most 4 operations.
-    pub operations: Vec<Doing>,
+    pub operations: Vec<ClientOperation>,
     /// Election timeouts that run out; no term is higher.
     pub elections: u8,
     /// Heartbeat timers that run out.
@@ -79,7 +79,7 @@ impl Default for Bounds {
     fn default() -> Self {
         Bounds {
             nodes: 3,
-            operations: vec![Doing::Write, Doing::Read],
+            operations: vec![ClientOperation::Write, ClientOperation::Read],
             elections: 2,
             heartbeats: 0,
             crashes: 0,
@@ -124,20 +124,20 @@ impl Bounds {
         Ok(())
     }
 
-    pub(super) fn of(&self, spent: Spent) -> u8 {
+    pub(super) fn of(&self, spent: Resource) -> u8 {
         match spent {
-            Spent::Elections => self.elections,
-            Spent::Heartbeats => self.heartbeats,
-            Spent::Crashes => self.crashes,
-            Spent::Duplicates => self.duplicates,
-            Spent::Resends => self.resends,
+            Resource::Elections => self.elections,
+            Resource::Heartbeats => self.heartbeats,
+            Resource::Crashes => self.crashes,
+            Resource::Duplicates => self.duplicates,
+            Resource::Resends => self.resends,
         }
     }
 }
 
 /// A bound that an event uses up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Spent {
+pub(super) enum Resource {
     Elections,
     Heartbeats,
     Crashes,
@@ -150,15 +150,15 @@ const COUNTED_BITS: u32 = 5 * BITS;
 
 /// What has been used up, and the clients' state, in one word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Counted(pub(super) u32);
+pub(super) struct Counters(pub(super) u32);
 
-impl Counted {
-    pub(super) fn spent(self, what: Spent) -> u8 {
+impl Counters {
+    pub(super) fn spent(self, what: Resource) -> u8 {
         (self.0 >> (what as u32 * BITS)) as u8 & MOST
     }
 
-    pub(super) fn spend(self, what: Spent) -> Self {
-        Counted(self.0 + (1 << (what as u32 * BITS)))
+    pub(super) fn spend(self, what: Resource) -> Self {
+        Counters(self.0 + (1 << (what as u32 * BITS)))
     }
 
     pub(super) fn clients(self) -> u32 {
@@ -167,7 +167,7 @@ impl Counted {
 
     pub(super) fn with_clients(self, clients: u32) -> Self {
         debug_assert!(clients < 1 << (32 - COUNTED_BITS), "the clients' states are few");
-        Counted(self.0 & ((1 << COUNTED_BITS) - 1) | clients << COUNTED_BITS)
+        Counters(self.0 & ((1 << COUNTED_BITS) - 1) | clients << COUNTED_BITS)
     }
 }
 
@@ -178,13 +178,13 @@ mod tests {
     #[test]
     fn each_bound_is_counted_apart_up_to_the_most() {
         let kinds = [
-            Spent::Elections,
-            Spent::Heartbeats,
-            Spent::Crashes,
-            Spent::Duplicates,
-            Spent::Resends,
+            Resource::Elections,
+            Resource::Heartbeats,
+            Resource::Crashes,
+            Resource::Duplicates,
+            Resource::Resends,
         ];
-        let mut counted = Counted::default().with_clients(1234);
+        let mut counted = Counters::default().with_clients(1234);
         for (place, kind) in kinds.into_iter().enumerate() {
             for _ in 0..MOST - place as u8 {
                 counted = counted.spend(kind);
@@ -194,7 +194,7 @@ mod tests {
             assert_eq!(counted.spent(kind), MOST - place as u8);
         }
         assert_eq!(counted.clients(), 1234);
-        assert_eq!(counted.with_clients(7).spent(Spent::Resends), MOST - 4);
+        assert_eq!(counted.with_clients(7).spent(Resource::Resends), MOST - 4);
     }
 
     #[test]

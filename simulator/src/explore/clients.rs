@@ -11,12 +11,12 @@ use perjury_systems::replica::RequestId;
 use perjury_workloads::Call;
 use rustc_hash::FxHashMap;
 
-use super::bounds::Doing;
-use crate::calls::{conclude, request};
+use super::bounds::ClientOperation;
+use crate::calls::{build_request, conclude};
 
 /// What an answer tells a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Told {
+pub(super) enum ClientResult {
     /// It happened, with this result.
     Done(Value),
     /// It compared, and saw this.
@@ -27,22 +27,22 @@ pub(super) enum Told {
 
 /// Something that a client does or sees.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Seen {
+pub(super) enum ClientEvent {
     /// It sends its operation, for the first time or again.
     Sent(usize),
     /// It is answered.
-    Answered(usize, Told),
+    Answered(usize, ClientResult),
 }
 
 /// One operation, as far as its client knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Known {
+struct OperationState {
     /// How many attempts were made.
     attempts: u8,
     /// How many of them were refused.
     refused: u8,
     /// What came of it; none while that is open.
-    told: Option<Told>,
+    told: Option<ClientResult>,
     /// The operations that were over before this one began: all that real time tells.
     after: u8,
 }
@@ -50,10 +50,10 @@ struct Known {
 /// One state of the clients.
 #[derive(Clone, Debug)]
 struct Clients {
-    known: Vec<Known>,
+    known: Vec<OperationState>,
     /// One order of events that leads here; any other gives the same history but for the order of overlapping
     /// operations.
-    events: Vec<Seen>,
+    events: Vec<ClientEvent>,
     /// Why the history is not linearizable, if it is not.
     lie: Option<Arc<str>>,
 }
@@ -63,20 +63,20 @@ struct Clients {
 pub(super) struct Table {
     calls: Vec<Call>,
     states: Vec<Clients>,
-    numbers: FxHashMap<Vec<Known>, u32>,
+    numbers: FxHashMap<Vec<OperationState>, u32>,
 }
 
 /// Requests of one attempt are this far from those of the next.
 const ATTEMPT: u64 = 16;
 
 impl Table {
-    pub(super) fn new(operations: &[Doing]) -> Self {
+    pub(super) fn new(operations: &[ClientOperation]) -> Self {
         let calls: Vec<Call> = operations
             .iter()
             .enumerate()
-            .map(|(place, doing)| doing.call(place + 1))
+            .map(|(place, doing)| doing.to_call(place + 1))
             .collect();
-        let known = vec![Known::default(); calls.len()];
+        let known = vec![OperationState::default(); calls.len()];
         Table {
             numbers: FxHashMap::from_iter([(known.clone(), 0)]),
             states: vec![Clients {
@@ -102,41 +102,42 @@ impl Table {
     }
 
     /// How often an operation was sent, if it may be sent (again): none once its outcome is known.
-    pub(super) fn attempts(&self, state: u32, operation: usize) -> Option<u8> {
+    pub(super) fn count_attempts(&self, state: u32, operation: usize) -> Option<u8> {
         let known = &self.states[state as usize].known[operation];
         known.told.is_none().then_some(known.attempts)
     }
 
     /// The request of an attempt, counted from 0. All attempts are one session's request, so that it is applied once.
-    pub(super) fn request(&self, operation: usize, attempt: u8) -> (RequestId, Request) {
+    pub(super) fn build_request(&self, operation: usize, attempt: u8) -> (RequestId, Request) {
         let id = RequestId(operation as u64 + 1 + u64::from(attempt) * ATTEMPT);
         let session = Some((operation as u64 + 1, 1));
-        let request = request(&self.calls[operation], session, 0).expect("these are calls of the store");
+        let request =
+            build_request(&self.calls[operation], session, 0).expect("these are calls of the store");
         (id, request)
     }
 
     /// The operation that a request is an attempt of.
-    pub(super) fn operation(&self, id: RequestId) -> usize {
+    pub(super) fn operation_of(&self, id: RequestId) -> usize {
         ((id.0 - 1) % ATTEMPT) as usize
     }
 
     /// What an answer tells; none if it tells nothing.
-    pub(super) fn told(&self, id: RequestId, response: Response) -> Option<Seen> {
-        let operation = self.operation(id);
+    pub(super) fn result_of(&self, id: RequestId, response: Response) -> Option<ClientEvent> {
+        let operation = self.operation_of(id);
         let told = match conclude(&self.calls[operation], response) {
-            Answer::Ok { value, .. } => Told::Done(value),
+            Answer::Ok { value, .. } => ClientResult::Done(value),
             Answer::Failed {
                 observed: Some(observed),
                 ..
-            } => Told::Differed(observed),
-            Answer::Failed { .. } | Answer::Unavailable { .. } => Told::Refused,
+            } => ClientResult::Differed(observed),
+            Answer::Failed { .. } | Answer::Unavailable { .. } => ClientResult::Refused,
             Answer::Unknown { .. } => return None,
         };
-        Some(Seen::Answered(operation, told))
+        Some(ClientEvent::Answered(operation, told))
     }
 
     /// The state after what clients did and saw in one step.
-    pub(super) fn step(&mut self, state: u32, seen: &[Seen]) -> u32 {
+    pub(super) fn step(&mut self, state: u32, seen: &[ClientEvent]) -> u32 {
         let mut clients = self.states[state as usize].clone();
         for one in seen {
             clients.see(one.clone());
@@ -151,11 +152,11 @@ impl Table {
     }
 
     /// Why what the clients saw is not linearizable, if it is not.
-    pub(super) fn verdict(&self, state: u32) -> Option<&Arc<str>> {
+    pub(super) fn find_violation(&self, state: u32) -> Option<&Arc<str>> {
         self.states[state as usize].lie.as_ref()
     }
 
-    fn lie(&self, events: &[Seen]) -> Option<Arc<str>> {
+    fn lie(&self, events: &[ClientEvent]) -> Option<Arc<str>> {
         let mut builder = HistoryBuilder::default();
         for (index, seen) in events.iter().enumerate() {
             let pushed = builder.push(self.event(index as u64, seen));
@@ -173,22 +174,22 @@ impl Table {
         Some(story.unwrap_or(finding.sentence).into())
     }
 
-    fn event(&self, index: u64, seen: &Seen) -> Event {
+    fn event(&self, index: u64, seen: &ClientEvent) -> Event {
         let (operation, kind, value, error, observed) = match seen {
-            Seen::Sent(operation) => {
+            ClientEvent::Sent(operation) => {
                 let argument = self.calls[*operation].value.clone();
                 (*operation, EventKind::Invoke, argument, None, None)
             }
-            Seen::Answered(operation, told) => match told {
-                Told::Done(value) => (*operation, EventKind::Ok, value.clone(), None, None),
-                Told::Differed(observed) => (
+            ClientEvent::Answered(operation, told) => match told {
+                ClientResult::Done(value) => (*operation, EventKind::Ok, value.clone(), None, None),
+                ClientResult::Differed(observed) => (
                     *operation,
                     EventKind::Fail,
                     Value::Nil,
                     Some(PRECONDITION_FAILED.into()),
                     Some(observed.clone()),
                 ),
-                Told::Refused => (
+                ClientResult::Refused => (
                     *operation,
                     EventKind::Fail,
                     Value::Nil,
@@ -215,12 +216,12 @@ impl Table {
 }
 
 impl Clients {
-    fn see(&mut self, seen: Seen) {
+    fn see(&mut self, seen: ClientEvent) {
         let over = (0..self.known.len())
             .filter(|place| self.known[*place].told.is_some())
             .fold(0, |mask, place| mask | 1 << place);
         match &seen {
-            Seen::Sent(operation) => {
+            ClientEvent::Sent(operation) => {
                 let known = &mut self.known[*operation];
                 known.attempts += 1;
                 if known.attempts > 1 {
@@ -228,13 +229,13 @@ impl Clients {
                 }
                 known.after = over;
             }
-            Seen::Answered(operation, told) => {
+            ClientEvent::Answered(operation, told) => {
                 let known = &mut self.known[*operation];
                 if known.told.is_some() {
                     // Another attempt was answered before.
                     return;
                 }
-                if *told == Told::Refused {
+                if *told == ClientResult::Refused {
                     known.refused += 1;
                     if known.refused < known.attempts {
                         return;
@@ -251,46 +252,49 @@ impl Clients {
 mod tests {
     use super::*;
 
-    fn done(operation: usize, value: Value) -> Seen {
-        Seen::Answered(operation, Told::Done(value))
+    fn done(operation: usize, value: Value) -> ClientEvent {
+        ClientEvent::Answered(operation, ClientResult::Done(value))
     }
 
     #[test]
     fn a_read_that_misses_a_completed_write_is_a_lie_and_an_overlapping_one_is_not() {
-        let mut table = Table::new(&[Doing::Write, Doing::Read]);
-        let written = table.step(0, &[Seen::Sent(0), done(0, Value::Nil)]);
-        let stale = table.step(written, &[Seen::Sent(1), done(1, Value::Nil)]);
-        assert!(table.verdict(stale).is_some());
+        let mut table = Table::new(&[ClientOperation::Write, ClientOperation::Read]);
+        let written = table.step(0, &[ClientEvent::Sent(0), done(0, Value::Nil)]);
+        let stale = table.step(written, &[ClientEvent::Sent(1), done(1, Value::Nil)]);
+        assert!(table.find_violation(stale).is_some());
         let overlapping = table.step(
             0,
             &[
-                Seen::Sent(0),
-                Seen::Sent(1),
+                ClientEvent::Sent(0),
+                ClientEvent::Sent(1),
                 done(0, Value::Nil),
                 done(1, Value::Nil),
             ],
         );
-        assert!(table.verdict(overlapping).is_none());
+        assert!(table.find_violation(overlapping).is_none());
     }
 
     #[test]
     fn states_are_told_apart_by_real_time_and_not_by_the_order_of_overlapping_events() {
-        let mut table = Table::new(&[Doing::Write, Doing::Write]);
-        let one = table.step(0, &[Seen::Sent(0), Seen::Sent(1)]);
-        let other = table.step(0, &[Seen::Sent(1), Seen::Sent(0)]);
+        let mut table = Table::new(&[ClientOperation::Write, ClientOperation::Write]);
+        let one = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(1)]);
+        let other = table.step(0, &[ClientEvent::Sent(1), ClientEvent::Sent(0)]);
         assert_eq!(one, other);
-        let first = table.step(0, &[Seen::Sent(0), done(0, Value::Nil), Seen::Sent(1)]);
+        let first = table.step(
+            0,
+            &[ClientEvent::Sent(0), done(0, Value::Nil), ClientEvent::Sent(1)],
+        );
         let second = table.step(one, &[done(0, Value::Nil)]);
         assert_ne!(first, second);
     }
 
     #[test]
     fn a_request_that_was_sent_twice_has_failed_only_when_both_attempts_have() {
-        let mut table = Table::new(&[Doing::Append]);
-        let refused = Seen::Answered(0, Told::Refused);
-        let sent = table.step(0, &[Seen::Sent(0), Seen::Sent(0), refused.clone()]);
-        assert_eq!(table.attempts(sent, 0), Some(2));
+        let mut table = Table::new(&[ClientOperation::Append]);
+        let refused = ClientEvent::Answered(0, ClientResult::Refused);
+        let sent = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(0), refused.clone()]);
+        assert_eq!(table.count_attempts(sent, 0), Some(2));
         let over = table.step(sent, &[refused]);
-        assert_eq!(table.attempts(over, 0), None);
+        assert_eq!(table.count_attempts(over, 0), None);
     }
 }

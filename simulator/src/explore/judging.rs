@@ -5,8 +5,8 @@ use std::rc::Rc;
 use perjury_systems::invariants::Breach;
 
 use super::event::NodeEvent;
-use super::machine::{Glimpse, Machine};
-use super::system::{Explored, Observed};
+use super::machine::{Machine, ReplicaSnapshot};
+use super::system::{Explored, ObservedStep};
 use super::tables::{Asymmetric, MOST_NODES, NONE, Tables, node_id, pair};
 
 /// What the nodes did together, after a step; or the invariant that it broke, counted from 0.
@@ -31,7 +31,7 @@ impl<R: Explored> Tables<R> {
             }
             numbers.push(self.shared_number(shared));
         }
-        self.link(&numbers, |tables| &mut tables.shared_images, "the cluster's past")?;
+        self.link_images(&numbers, |tables| &mut tables.shared_images, "the cluster's past")?;
         Ok(Ok(numbers[0]))
     }
 
@@ -77,7 +77,7 @@ impl<R: Explored> Tables<R> {
         let mut numbers = Vec::with_capacity(count);
         for permutation in 0..count {
             let image = self.local_image(local, permutation);
-            let glimpses = self.glimpses(image, self.image_of(what, permutation));
+            let glimpses = self.observed_steps(image, self.image_of(what, permutation));
             let mut past = self.shared[self.shared_image(shared, permutation) as usize].clone();
             let mut images = [0; MOST_NODES];
             for (node, local) in locals.iter().enumerate() {
@@ -92,17 +92,17 @@ impl<R: Explored> Tables<R> {
                 }
             }
         }
-        self.link(&numbers, |tables| &mut tables.shared_images, "the cluster's past")?;
+        self.link_images(&numbers, |tables| &mut tables.shared_images, "the cluster's past")?;
         Ok(Ok(numbers[0]))
     }
 
     /// What there is to be seen of a step. The same ones are judged again and again, each time after another past.
-    fn glimpses(&mut self, local: u32, what: NodeEvent) -> Rc<[Glimpse<R>]> {
+    fn observed_steps(&mut self, local: u32, what: NodeEvent) -> Rc<[ReplicaSnapshot<R>]> {
         let key = pair(local, what.number());
         if let Some(known) = self.recent.get(&key) {
             return Rc::clone(known);
         }
-        let glimpses: Rc<[Glimpse<R>]> = self.step(local, what).glimpses.into();
+        let glimpses: Rc<[ReplicaSnapshot<R>]> = self.step(local, what).glimpses.into();
         if self.memo {
             if self.recent.len() == MOST_RECENT {
                 self.recent.clear();
@@ -117,7 +117,7 @@ impl<R: Explored> Tables<R> {
         shared: &mut R::Shared,
         locals: &[u32],
         node: usize,
-        glimpses: &[Glimpse<R>],
+        glimpses: &[ReplicaSnapshot<R>],
     ) -> Result<(), Breach> {
         let me = node_id(node);
         for glimpse in glimpses {
@@ -131,7 +131,7 @@ impl<R: Explored> Tables<R> {
                     _ => &glimpse.before,
                 })
                 .collect();
-            let observed = Observed {
+            let observed = ObservedStep {
                 node: me,
                 replica: &glimpse.replica,
                 traces: &glimpse.traces,

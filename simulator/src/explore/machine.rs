@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use perjury_systems::context::{Output, Written};
+use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{Cluster, Durable, Event, Lsn, NodeId, RequestId};
@@ -12,7 +12,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::bounds::{Bounds, Disk};
-use super::system::{Explored, Observed, Pace};
+use super::system::{Explored, ObservedStep, Pace};
 
 /// Time stands still, at a moment that is not the beginning of time.
 const CLOCKS: Clocks = (Duration::from_secs(1000), Duration::from_secs(1000));
@@ -26,7 +26,7 @@ pub(super) struct World {
 
 /// What happens to a node.
 #[derive(Clone, Debug)]
-pub(super) enum Happens<R: Explored> {
+pub(super) enum MachineInput<R: Explored> {
     /// A message arrives.
     Message(NodeId, R::Message),
     /// A timer runs out.
@@ -45,7 +45,7 @@ pub(super) enum Happens<R: Explored> {
 pub(super) struct Machine<R: Explored> {
     driver: Driver<R>,
     disk: Durable<R::Record>,
-    tail: Vec<(Lsn, Written<R>)>,
+    tail: Vec<(Lsn, LogWrite<R>)>,
     pub(super) own: R::Own,
     /// How often it crashed: what a node draws differs from one incarnation to the next.
     incarnation: u8,
@@ -53,19 +53,19 @@ pub(super) struct Machine<R: Explored> {
 
 /// What a step did.
 #[derive(Debug)]
-pub(super) struct Stepped<R: Explored> {
+pub(super) struct StepResult<R: Explored> {
     pub(super) machine: Machine<R>,
     pub(super) sent: Vec<(NodeId, R::Message)>,
     pub(super) answers: Vec<(RequestId, Response)>,
     /// The replica each time it was called, with what it recorded, and how far its log was durable.
-    pub(super) glimpses: Vec<Glimpse<R>>,
+    pub(super) glimpses: Vec<ReplicaSnapshot<R>>,
     /// What the node's own past says against it.
     pub(super) breach: Option<Breach>,
 }
 
 /// A replica right after it was called.
 #[derive(Debug)]
-pub(super) struct Glimpse<R: Explored> {
+pub(super) struct ReplicaSnapshot<R: Explored> {
     /// What was known of the node before.
     pub(super) before: R::Own,
     pub(super) replica: R,
@@ -77,7 +77,7 @@ pub(super) struct Glimpse<R: Explored> {
 
 impl<R: Explored> Machine<R> {
     /// A node that starts for the first time.
-    pub(super) fn boot(world: &World, me: NodeId) -> Stepped<R> {
+    pub(super) fn boot(world: &World, me: NodeId) -> StepResult<R> {
         let disk = Durable::default();
         Self::start(world, me, disk, R::own(), 0)
     }
@@ -88,7 +88,7 @@ impl<R: Explored> Machine<R> {
         disk: Durable<R::Record>,
         own: R::Own,
         incarnation: u8,
-    ) -> Stepped<R> {
+    ) -> StepResult<R> {
         let rng = ChaCha8Rng::seed_from_u64(u64::from(incarnation));
         let mut out = Vec::new();
         let driver = Driver::recover(&world.cluster, me, disk.clone(), rng, CLOCKS, &mut out);
@@ -99,35 +99,35 @@ impl<R: Explored> Machine<R> {
             own,
             incarnation,
         };
-        let mut stepped = Stepped::nothing(machine);
+        let mut stepped = StepResult::nothing(machine);
         stepped.carry_out(me, out, true);
-        stepped.settle(world, me);
+        stepped.sync_if_instant(world, me);
         stepped
     }
 
     /// Lets something happen to a copy of this node.
-    pub(super) fn step(&self, world: &World, me: NodeId, happens: Happens<R>) -> Stepped<R> {
+    pub(super) fn step(&self, world: &World, me: NodeId, happens: MachineInput<R>) -> StepResult<R> {
         let mut machine = self.clone();
         let mut out = Vec::new();
         match happens {
-            Happens::Message(from, message) => {
+            MachineInput::Message(from, message) => {
                 machine
                     .driver
                     .step(Event::Message { from, message }, CLOCKS, &mut out);
             }
-            Happens::Timer(timer) => machine.driver.fire_one(timer, CLOCKS, &mut out),
-            Happens::Request(id, request) => {
+            MachineInput::Timer(timer) => machine.driver.fire_one(timer, CLOCKS, &mut out),
+            MachineInput::Request(id, request) => {
                 machine
                     .driver
                     .step(Event::Request { id, request }, CLOCKS, &mut out);
             }
-            Happens::Sync => {
+            MachineInput::Sync => {
                 let all = machine.tail.len();
                 machine.persist(all);
                 let end = machine.disk.end;
-                machine.driver.durable(end, CLOCKS, &mut out);
+                machine.driver.on_durable(end, CLOCKS, &mut out);
             }
-            Happens::Crash(kept) => {
+            MachineInput::Crash(kept) => {
                 machine.persist(kept);
                 let Machine {
                     mut disk,
@@ -135,14 +135,14 @@ impl<R: Explored> Machine<R> {
                     incarnation,
                     ..
                 } = machine;
-                renumber(&mut disk);
+                renumber_log(&mut disk);
                 R::stop(&mut own, me);
                 return Self::start(world, me, disk, own, incarnation + 1);
             }
         }
-        let mut stepped = Stepped::nothing(machine);
+        let mut stepped = StepResult::nothing(machine);
         stepped.carry_out(me, out, false);
-        stepped.settle(world, me);
+        stepped.sync_if_instant(world, me);
         stepped
     }
 
@@ -151,21 +151,21 @@ impl<R: Explored> Machine<R> {
         for (lsn, what) in self.tail.drain(..count) {
             self.disk.end = lsn;
             match what {
-                Written::Record(record) => self.disk.records.push((lsn, record)),
-                Written::Snapshot(bytes) => self.disk.snapshot = Some((lsn, bytes)),
+                LogWrite::Record(record) => self.disk.records.push((lsn, record)),
+                LogWrite::Snapshot(bytes) => self.disk.snapshot = Some((lsn, bytes)),
             }
         }
         R::compact(&mut self.disk);
     }
 
     /// How many writes are not durable.
-    pub(super) fn unsynced(&self) -> usize {
+    pub(super) fn count_unsynced(&self) -> usize {
         self.tail.len()
     }
 
     /// The timers that run and may run out, in order.
     pub(super) fn timers(&self) -> Vec<(R::Timer, Pace)> {
-        let armed = self.driver.armed();
+        let armed = self.driver.armed_timers();
         let mut timers: Vec<_> = armed
             .filter_map(|timer| R::pace(timer).map(|pace| (timer, pace)))
             .collect();
@@ -181,7 +181,7 @@ impl<R: Explored> Machine<R> {
         for (timer, _) in self.timers() {
             write!(out, "|{timer:?}")?;
         }
-        for (after, output) in self.driver.waiting() {
+        for (after, output) in self.driver.gated_outputs() {
             write!(out, "|{} {output:?}", after.0.saturating_sub(durable.0))?;
         }
         for (_, written) in &self.tail {
@@ -200,7 +200,7 @@ impl<R: Explored> Machine<R> {
 }
 
 /// Positions begin anew: what matters of them is their order.
-fn renumber<Record>(disk: &mut Durable<Record>) {
+fn renumber_log<Record>(disk: &mut Durable<Record>) {
     let mut positions: Vec<&mut Lsn> = disk.records.iter_mut().map(|(lsn, _)| lsn).collect();
     positions.extend(disk.snapshot.iter_mut().map(|(lsn, _)| lsn));
     positions.sort_unstable();
@@ -210,9 +210,9 @@ fn renumber<Record>(disk: &mut Durable<Record>) {
     }
 }
 
-impl<R: Explored> Stepped<R> {
+impl<R: Explored> StepResult<R> {
     fn nothing(machine: Machine<R>) -> Self {
-        Stepped {
+        StepResult {
             machine,
             sent: Vec::new(),
             answers: Vec::new(),
@@ -222,13 +222,13 @@ impl<R: Explored> Stepped<R> {
     }
 
     /// Where the disk is instant, what was written is durable before anything else happens.
-    fn settle(&mut self, world: &World, me: NodeId) {
+    fn sync_if_instant(&mut self, world: &World, me: NodeId) {
         while world.bounds.disk == Disk::Instant && !self.machine.tail.is_empty() {
             let all = self.machine.tail.len();
             self.machine.persist(all);
             let mut out = Vec::new();
             let end = self.machine.disk.end;
-            self.machine.driver.durable(end, CLOCKS, &mut out);
+            self.machine.driver.on_durable(end, CLOCKS, &mut out);
             self.carry_out(me, out, false);
         }
     }
@@ -250,7 +250,7 @@ impl<R: Explored> Stepped<R> {
         }
         let before = self.machine.own.clone();
         let (replica, durable) = (self.machine.driver.replica(), self.machine.driver.durable_until());
-        let observed = Observed {
+        let observed = ObservedStep {
             node,
             replica,
             traces: &traces,
@@ -261,7 +261,7 @@ impl<R: Explored> Stepped<R> {
             self.breach.get_or_insert(breach);
         }
         if !traces.is_empty() {
-            self.glimpses.push(Glimpse {
+            self.glimpses.push(ReplicaSnapshot {
                 before,
                 replica: self.machine.driver.replica().clone(),
                 traces,

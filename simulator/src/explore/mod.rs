@@ -21,6 +21,7 @@
 mod bounds;
 mod clients;
 mod event;
+mod interner;
 mod judging;
 mod machine;
 mod path;
@@ -30,7 +31,6 @@ mod symmetry;
 mod system;
 mod tables;
 mod visited;
-mod written;
 
 use std::collections::BTreeMap;
 
@@ -38,8 +38,8 @@ use perjury_systems::raft::Raft;
 use perjury_systems::replica::{Cluster, ConfigError, Replica};
 use serde::{Deserialize, Serialize};
 
-pub use bounds::{Bounds, Disk, Doing};
-pub use system::{Explored, Observed, Pace};
+pub use bounds::{Bounds, ClientOperation, Disk};
+pub use system::{Explored, ObservedStep, Pace};
 
 use machine::World;
 use search::{End, Search};
@@ -104,7 +104,7 @@ impl Exploration {
 
 /// How far an exploration is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
+pub struct ExploreProgress {
     /// Distinct states; with symmetry, those that differ only in the names of nodes count as one.
     pub states: u64,
     /// Steps taken, those that led to states seen before included.
@@ -136,10 +136,10 @@ pub struct Distinct {
 
 /// What an exploration found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Walked {
+pub struct ExploreResult {
     /// How far it came.
     #[serde(flatten)]
-    pub seen: Seen,
+    pub seen: ExploreProgress,
     /// Whether everything within the bounds was seen.
     pub exhausted: bool,
     /// The number of states if those that differ only in the names of nodes are counted apart.
@@ -161,7 +161,7 @@ pub struct Violation {
 
 /// What a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Broken {
+enum BrokenProperty {
     /// This breach of an invariant.
     Invariant(u32),
     /// The clients' history, in this state of theirs.
@@ -176,8 +176,8 @@ enum Broken {
 /// setting that depends on time, or symmetry where the system has none.
 pub fn explore(
     exploration: &Exploration,
-    watch: &mut dyn FnMut(&Seen) -> bool,
-) -> Result<Walked, ConfigError> {
+    watch: &mut dyn FnMut(&ExploreProgress) -> bool,
+) -> Result<ExploreResult, ConfigError> {
     exploration.bounds.validate()?;
     match &*exploration.system {
         Raft::NAME => walk::<Raft>(exploration, watch),
@@ -189,8 +189,8 @@ pub fn explore(
 
 fn walk<R: Explored>(
     exploration: &Exploration,
-    watch: &mut dyn FnMut(&Seen) -> bool,
-) -> Result<Walked, ConfigError> {
+    watch: &mut dyn FnMut(&ExploreProgress) -> bool,
+) -> Result<ExploreResult, ConfigError> {
     let mut settings = exploration.settings.clone();
     R::hold_still(&mut settings)?;
     let nodes: Vec<_> = (0..usize::from(exploration.bounds.nodes)).map(node_id).collect();
@@ -213,14 +213,14 @@ fn walk<R: Explored>(
         bounds: exploration.bounds.clone(),
     };
     let mut search = Search::<R>::new(world, exploration);
-    let end = search.walk(exploration.limits, &mut |search| !watch(&seen(search)))?;
+    let end = search.walk(exploration.limits, &mut |search| !watch(&progress_of(search)))?;
     let violation = match end {
         End::Broken(last) => Some(violation(&mut search, last)?),
         End::Exhausted | End::Stopped => None,
     };
-    let seen = seen(&search);
+    let seen = progress_of(&search);
     let unfolded = (0..search.visited.len() as u32).map(|number| search.orbit_size(number) as u64);
-    Ok(Walked {
+    Ok(ExploreResult {
         seen,
         exhausted: end == End::Exhausted,
         unfolded: unfolded.sum(),
@@ -228,8 +228,8 @@ fn walk<R: Explored>(
     })
 }
 
-fn seen<R: Explored>(search: &Search<R>) -> Seen {
-    Seen {
+fn progress_of<R: Explored>(search: &Search<R>) -> ExploreProgress {
+    ExploreProgress {
         states: search.visited.len() as u64,
         steps: search.steps,
         depth: search.depths.len().saturating_sub(1) as u32,
@@ -239,15 +239,15 @@ fn seen<R: Explored>(search: &Search<R>) -> Seen {
 }
 
 fn violation<R: Explored>(search: &mut Search<R>, last: u32) -> Result<Violation, Asymmetric> {
-    let path = search.path(last)?;
-    let steps = path::told(search, &path);
+    let path = search.path_to(last)?;
+    let steps = path::describe_path(search, &path);
     let (property, what) = match path.last().and_then(|step| step.broken) {
-        Some(Broken::History(clients)) => {
-            let why = search.tables.clients.verdict(clients);
+        Some(BrokenProperty::History(clients)) => {
+            let why = search.tables.clients.find_violation(clients);
             let what = why.map_or_else(String::new, ToString::to_string);
             ("linearizability".to_owned(), what)
         }
-        Some(Broken::Invariant(breach)) => {
+        Some(BrokenProperty::Invariant(breach)) => {
             let breach = &search.tables.breaches[breach as usize];
             (breach.invariant.clone(), breach.to_string())
         }

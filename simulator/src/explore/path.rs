@@ -9,12 +9,14 @@ use super::tables::node_id;
 use crate::datum::in_words;
 
 /// Every step of a path.
-pub(super) fn told<R: Explored>(search: &Search<R>, path: &[Transition]) -> Vec<String> {
-    path.iter().map(|step| sentence(search, step)).collect()
+pub(super) fn describe_path<R: Explored>(search: &Search<R>, path: &[Transition]) -> Vec<String> {
+    path.iter()
+        .map(|step| describe_transition(search, step))
+        .collect()
 }
 
 /// What happens to the node, what it does, what it sends, and what it answers.
-fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
+fn describe_transition<R: Explored>(search: &Search<R>, step: &Transition) -> String {
     let tables = &search.tables;
     let me = node_id(step.node);
     let mut text = match step.what {
@@ -45,7 +47,7 @@ fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
             format!("{me} crashes and starts again; of what was not durable, {lost} survives")
         }
     };
-    let stepped = tables.again(step.outcome);
+    let stepped = tables.recompute_step(step.outcome);
     let mut sends: Vec<String> = Vec::new();
     for (to, message) in &stepped.sent {
         sends.push(format!("sends to {to}: {}", in_words(message)));
@@ -56,7 +58,7 @@ fn sentence<R: Explored>(search: &Search<R>, step: &Transition) -> String {
         .flat_map(|glimpse| &glimpse.traces)
         .map(in_words);
     let answers = stepped.answers.iter().map(|(id, response)| {
-        let operation = tables.clients.operation(*id) + 1;
+        let operation = tables.clients.operation_of(*id) + 1;
         match &response.result {
             Ok(reply) => format!("answers client {operation}: {}", in_words(&reply.value)),
             Err(failure) => format!("answers client {operation}: {}", in_words(failure)),

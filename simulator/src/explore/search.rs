@@ -2,14 +2,14 @@
 
 use perjury_systems::replica::ConfigError;
 
-use super::bounds::{Counted, Disk, Spent};
+use super::bounds::{Counters, Disk, Resource};
 use super::event::NodeEvent;
 use super::machine::World;
 use super::symmetry::Symmetry;
 use super::system::Explored;
 use super::tables::{Asymmetric, MOST_NODES, Tables};
-use super::visited::Visited;
-use super::{Broken, Exploration, Limits};
+use super::visited::VisitedStates;
+use super::{BrokenProperty, Exploration, Limits};
 
 /// The most words of a state.
 const MOST_WORDS: usize = 2 * MOST_NODES + 2;
@@ -26,11 +26,11 @@ impl State {
         nodes + node
     }
 
-    fn shared(nodes: usize) -> usize {
+    fn shared_index(nodes: usize) -> usize {
         2 * nodes
     }
 
-    fn counted(nodes: usize) -> usize {
+    fn counters_index(nodes: usize) -> usize {
         2 * nodes + 1
     }
 }
@@ -49,7 +49,7 @@ pub(super) struct Transition {
     pub(super) next: State,
     hash: u64,
     /// What it breaks.
-    pub(super) broken: Option<Broken>,
+    pub(super) broken: Option<BrokenProperty>,
 }
 
 /// Why the walk ended.
@@ -66,7 +66,7 @@ pub(super) enum End {
 /// A walk.
 pub(super) struct Search<R: Explored> {
     pub(super) tables: Tables<R>,
-    pub(super) visited: Visited,
+    pub(super) visited: VisitedStates,
     /// Steps taken, to states seen before too.
     pub(super) steps: u64,
     /// The number of the first state of each depth.
@@ -81,7 +81,7 @@ impl<R: Explored> Search<R> {
     pub(super) fn new(world: World, exploration: &Exploration) -> Self {
         let tables = Tables::new(world, exploration.symmetry, exploration.memo);
         Search {
-            visited: Visited::new(2 * tables.nodes + 2),
+            visited: VisitedStates::new(2 * tables.nodes + 2),
             tables,
             steps: 0,
             depths: Vec::new(),
@@ -95,9 +95,9 @@ impl<R: Explored> Search<R> {
     }
 
     /// The state in which all nodes have just started.
-    fn first(&mut self) -> Result<Result<State, u32>, Asymmetric> {
+    fn initial_state(&mut self) -> Result<Result<State, u32>, Asymmetric> {
         let nodes = self.tables.nodes;
-        let boots = self.tables.boot()?;
+        let boots = self.tables.boot_all()?;
         let mut words = [0; MOST_WORDS];
         for (node, boot) in boots.iter().enumerate() {
             let outcome = *self.tables.outcome(*boot);
@@ -107,11 +107,11 @@ impl<R: Explored> Search<R> {
             }
             for to in 0..nodes {
                 let inbox = &mut words[State::inbox(nodes, to)];
-                *inbox = self.tables.with(*inbox, outcome.sent[to]);
+                *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
             }
         }
         match self.tables.shared_at_first()? {
-            Ok(shared) => words[State::shared(nodes)] = shared,
+            Ok(shared) => words[State::shared_index(nodes)] = shared,
             Err(breach) => return Ok(Err(breach)),
         }
         Ok(Ok(State { words }))
@@ -123,8 +123,8 @@ impl<R: Explored> Search<R> {
         limits: Limits,
         stop: &mut dyn FnMut(&Self) -> bool,
     ) -> Result<End, Asymmetric> {
-        let first = match self.first()? {
-            Ok(first) => self.canonical(&first),
+        let first = match self.initial_state()? {
+            Ok(first) => self.canonical_state(&first),
             Err(_) => {
                 return Err(Asymmetric(
                     "a node breaks an invariant when it first starts".into(),
@@ -132,7 +132,7 @@ impl<R: Explored> Search<R> {
             }
         };
         let words = self.words();
-        let hash = Visited::hash(&first.words[..words]);
+        let hash = VisitedStates::hash(&first.words[..words]);
         self.visited.insert(&first.words[..words], hash, 0);
         self.depths.push(0);
         let (mut number, mut deeper) = (0_u32, 1_usize);
@@ -166,13 +166,13 @@ impl<R: Explored> Search<R> {
         let mut broken = false;
         for step in &mut found {
             broken |= step.broken.is_some();
-            step.next = self.canonical(&step.next);
-            step.hash = Visited::hash(&step.next.words[..words]);
+            step.next = self.canonical_state(&step.next);
+            step.hash = VisitedStates::hash(&step.next.words[..words]);
         }
         // Looking at every place first lets the machine fetch them from memory together.
         let near = found
             .iter()
-            .fold(0, |near, step| near ^ self.visited.touch(step.hash));
+            .fold(0, |near, step| near ^ self.visited.prefetch(step.hash));
         std::hint::black_box(near);
         let near = found
             .iter()
@@ -200,7 +200,7 @@ impl<R: Explored> Search<R> {
     ) -> Result<(), Asymmetric> {
         found.clear();
         let nodes = self.tables.nodes;
-        let counted = Counted(state.words[State::counted(nodes)]);
+        let counted = Counters(state.words[State::counters_index(nodes)]);
         for node in 0..nodes {
             let local = state.words[node];
             let inbox = state.words[State::inbox(nodes, node)];
@@ -210,33 +210,33 @@ impl<R: Explored> Search<R> {
                 if last.replace(message) == Some(message) {
                     continue;
                 }
-                let rest = self.tables.without(inbox, place);
+                let rest = self.tables.inbox_without(inbox, place);
                 let what = NodeEvent::Message(message);
                 self.try_step(state, node, (what, rest), None, found)?;
-                self.try_step(state, node, (what, inbox), Some(Spent::Duplicates), found)?;
+                self.try_step(state, node, (what, inbox), Some(Resource::Duplicates), found)?;
             }
-            for place in 0..self.tables.timers(local).len() {
-                let (timer, spent) = self.tables.timers(local)[place];
+            for place in 0..self.tables.enabled_timers(local).len() {
+                let (timer, spent) = self.tables.enabled_timers(local)[place];
                 self.try_step(state, node, (NodeEvent::Timer(timer), inbox), Some(spent), found)?;
             }
             let unsynced = u32::from(self.tables.locals[local as usize].unsynced);
             if unsynced > 0 && self.tables.world.bounds.disk == Disk::Later {
                 self.try_step(state, node, (NodeEvent::Sync, inbox), None, found)?;
             }
-            if self.left(counted, Spent::Crashes) {
+            if self.left(counted, Resource::Crashes) {
                 for kept in 0..=unsynced {
                     self.try_step(
                         state,
                         node,
                         (NodeEvent::Crash(kept), inbox),
-                        Some(Spent::Crashes),
+                        Some(Resource::Crashes),
                         found,
                     )?;
                 }
             }
             for operation in 0..self.tables.clients.operations() {
-                if let Some(attempts) = self.tables.clients.attempts(counted.clients(), operation) {
-                    let again = (attempts > 0).then_some(Spent::Resends);
+                if let Some(attempts) = self.tables.clients.count_attempts(counted.clients(), operation) {
+                    let again = (attempts > 0).then_some(Resource::Resends);
                     let what = NodeEvent::Request(operation as u32, attempts);
                     self.try_step(state, node, (what, inbox), again, found)?;
                 }
@@ -245,7 +245,7 @@ impl<R: Explored> Search<R> {
         Ok(())
     }
 
-    fn left(&self, counted: Counted, spent: Spent) -> bool {
+    fn left(&self, counted: Counters, spent: Resource) -> bool {
         counted.spent(spent) < self.tables.world.bounds.of(spent)
     }
 
@@ -256,18 +256,18 @@ impl<R: Explored> Search<R> {
         state: &State,
         node: usize,
         (what, inbox): (NodeEvent, u32),
-        spent: Option<Spent>,
+        spent: Option<Resource>,
         found: &mut Vec<Transition>,
     ) -> Result<(), Asymmetric> {
         let nodes = self.tables.nodes;
-        let mut counted = Counted(state.words[State::counted(nodes)]);
+        let mut counted = Counters(state.words[State::counters_index(nodes)]);
         if let Some(spent) = spent {
             if !self.left(counted, spent) {
                 return Ok(());
             }
             counted = counted.spend(spent);
         }
-        let number = self.tables.follow(state.words[node], what)?;
+        let number = self.tables.successor_of(state.words[node], what)?;
         let outcome = *self.tables.outcome(number);
         // A message that does nothing is as good as one that never arrives.
         if outcome.nothing {
@@ -278,29 +278,29 @@ impl<R: Explored> Search<R> {
         next.words[State::inbox(nodes, node)] = inbox;
         for to in 0..nodes {
             let inbox = &mut next.words[State::inbox(nodes, to)];
-            *inbox = self.tables.with(*inbox, outcome.sent[to]);
+            *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
         }
         let breach = outcome.breach.checked_sub(1).filter(|_| !self.black_box);
-        let mut broken = breach.map(Broken::Invariant);
+        let mut broken = breach.map(BrokenProperty::Invariant);
         if outcome.shared && !self.black_box {
-            let shared = &mut next.words[State::shared(nodes)];
+            let shared = &mut next.words[State::shared_index(nodes)];
             match self.tables.shared_after(*shared, number, &state.words[..nodes])? {
                 Ok(after) => *shared = after,
-                Err(breach) => broken = broken.or(Some(Broken::Invariant(breach))),
+                Err(breach) => broken = broken.or(Some(BrokenProperty::Invariant(breach))),
             }
         }
         if outcome.seen > 0 {
             let clients = self.tables.clients_after(counted.clients(), outcome.seen);
-            if self.tables.clients.verdict(clients).is_some() {
-                broken = broken.or(Some(Broken::History(clients)));
+            if self.tables.clients.find_violation(clients).is_some() {
+                broken = broken.or(Some(BrokenProperty::History(clients)));
             }
             counted = counted.with_clients(clients);
         }
-        next.words[State::counted(nodes)] = counted.0;
+        next.words[State::counters_index(nodes)] = counted.0;
         found.push(Transition {
             node,
             what,
-            again: spent == Some(Spent::Duplicates),
+            again: spent == Some(Resource::Duplicates),
             outcome: number,
             next,
             hash: 0,
@@ -312,7 +312,7 @@ impl<R: Explored> Search<R> {
     /// The state that stands for this one and all its images: the one whose nodes are in the order of their orbits;
     /// of several, the least.
     #[inline]
-    pub(super) fn canonical(&mut self, state: &State) -> State {
+    pub(super) fn canonical_state(&mut self, state: &State) -> State {
         let nodes = self.tables.nodes;
         if self.tables.symmetry.len() == 1 {
             return *state;
@@ -344,9 +344,9 @@ impl<R: Explored> Search<R> {
                 .tables
                 .inbox_image(state.words[State::inbox(nodes, node)], permutation);
         }
-        image.words[State::shared(nodes)] = self
+        image.words[State::shared_index(nodes)] = self
             .tables
-            .shared_image(state.words[State::shared(nodes)], permutation);
+            .shared_image(state.words[State::shared_index(nodes)], permutation);
         image
     }
 
@@ -375,14 +375,14 @@ impl<R: Explored> Search<R> {
 
     /// The steps from the first state to what a step from state `last` breaks, in names that stay the same on the
     /// way.
-    pub(super) fn path(&mut self, last: u32) -> Result<Vec<Transition>, Asymmetric> {
+    pub(super) fn path_to(&mut self, last: u32) -> Result<Vec<Transition>, Asymmetric> {
         let mut way = vec![last];
         while let Some(number) = way.last().filter(|number| **number > 0) {
             way.push(self.visited.parent(*number));
         }
         way.reverse();
         let mut state = self
-            .first()?
+            .initial_state()?
             .map_err(|_| Asymmetric("a node breaks an invariant when it first starts".into()))?;
         let mut path = Vec::new();
         let mut found = Vec::new();
@@ -392,7 +392,7 @@ impl<R: Explored> Search<R> {
             let step = found
                 .iter()
                 .copied()
-                .find(|step| self.canonical(&step.next) == wanted);
+                .find(|step| self.canonical_state(&step.next) == wanted);
             let step = step.ok_or_else(|| Asymmetric("a path cannot be walked again".into()))?;
             state = step.next;
             path.push(step);

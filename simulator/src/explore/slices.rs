@@ -26,7 +26,7 @@ impl Slices {
             starts: vec![0],
             slots: vec![EMPTY; 64],
         };
-        slices.number(&[]);
+        slices.intern(&[]);
         slices
     }
 
@@ -43,7 +43,7 @@ impl Slices {
     }
 
     /// The number of a list, a new one if it was never asked for.
-    pub(super) fn number(&mut self, list: &[u32]) -> u32 {
+    pub(super) fn intern(&mut self, list: &[u32]) -> u32 {
         let mask = self.slots.len() - 1;
         let mut slot = hash(list) as usize & mask;
         while self.slots[slot] != EMPTY {
@@ -70,7 +70,7 @@ impl Slices {
         if self.shorter[at] == EMPTY {
             let mut list = self.get(number).to_vec();
             list.remove(place);
-            self.shorter[at] = self.number(&list);
+            self.shorter[at] = self.intern(&list);
         }
         self.shorter[at]
     }
@@ -110,16 +110,16 @@ mod tests {
     #[test]
     fn equal_lists_have_one_number_and_different_ones_have_different_ones() {
         let mut slices = Slices::new();
-        assert_eq!(slices.number(&[]), 0);
+        assert_eq!(slices.intern(&[]), 0);
         let numbers: Vec<u32> = (0..5000)
-            .map(|element| slices.number(&[element, element / 2]))
+            .map(|element| slices.intern(&[element, element / 2]))
             .collect();
         for (element, number) in (0..5000).zip(numbers) {
-            assert_eq!(slices.number(&[element, element / 2]), number);
+            assert_eq!(slices.intern(&[element, element / 2]), number);
             assert_eq!(slices.get(number), [element, element / 2]);
         }
         assert_eq!(slices.len(), 5001);
-        let list = slices.number(&[7, 8, 9]);
+        let list = slices.intern(&[7, 8, 9]);
         for _ in 0..2 {
             let shorter = slices.without(list, 1);
             assert_eq!(slices.get(shorter), [7, 9]);

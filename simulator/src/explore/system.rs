@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::Hash;
 
 use perjury_systems::invariants::Breach;
-use perjury_systems::raft::invariants::{Observed as RaftObserved, Own, Shared};
+use perjury_systems::raft::invariants::{ClusterHistory, NodeHistory, ObservedStep as RaftObserved};
 use perjury_systems::raft::{self, Raft, Timer};
 use perjury_systems::replica::{Cluster, ConfigError, Durable, Lsn, NodeId};
 
@@ -22,7 +22,7 @@ pub enum Pace {
 
 /// One step of one node, as it is to be judged.
 #[derive(Clone, Copy, Debug)]
-pub struct Observed<'a, R: Simulated> {
+pub struct ObservedStep<'a, R: Simulated> {
     /// Which node.
     pub node: NodeId,
     /// As it is after the step.
@@ -78,7 +78,7 @@ pub trait Explored: Simulated {
     ///
     /// # Errors
     /// The first invariant found broken.
-    fn judge_own(own: &mut Self::Own, step: Observed<'_, Self>) -> Result<(), Breach>;
+    fn judge_own(own: &mut Self::Own, step: ObservedStep<'_, Self>) -> Result<(), Breach>;
 
     /// Judges a step by what all nodes did before; `owns` is each node's past.
     ///
@@ -86,7 +86,7 @@ pub trait Explored: Simulated {
     /// The first invariant found broken.
     fn judge_shared(
         shared: &mut Self::Shared,
-        step: Observed<'_, Self>,
+        step: ObservedStep<'_, Self>,
         owns: &[&Self::Own],
     ) -> Result<(), Breach>;
 
@@ -122,8 +122,8 @@ const FEW: &[(&str, &str)] = &[
 ];
 
 impl Explored for Raft {
-    type Own = Own;
-    type Shared = Shared;
+    type Own = NodeHistory;
+    type Shared = ClusterHistory;
 
     fn hold_still(settings: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
         for (name, value, reason) in STILL {
@@ -161,43 +161,47 @@ impl Explored for Raft {
     }
 
     fn looks_around(traces: &[raft::Trace]) -> bool {
-        Shared::looks_around(traces)
+        ClusterHistory::looks_around(traces)
     }
 
-    fn own() -> Own {
-        Own::default()
+    fn own() -> NodeHistory {
+        NodeHistory::default()
     }
 
-    fn shared(cluster: &Cluster) -> Shared {
-        Shared::new(&cluster.members)
+    fn shared(cluster: &Cluster) -> ClusterHistory {
+        ClusterHistory::new(&cluster.members)
     }
 
-    fn stop(own: &mut Own, node: NodeId) {
-        own.stopped(node);
+    fn stop(own: &mut NodeHistory, node: NodeId) {
+        own.on_stopped(node);
     }
 
-    fn stop_shared(shared: &mut Shared, node: NodeId) {
-        shared.stopped(node);
+    fn stop_shared(shared: &mut ClusterHistory, node: NodeId) {
+        shared.on_stopped(node);
     }
 
-    fn judge_own(own: &mut Own, step: Observed<'_, Self>) -> Result<(), Breach> {
-        own.observe(observed(step))
+    fn judge_own(own: &mut NodeHistory, step: ObservedStep<'_, Self>) -> Result<(), Breach> {
+        own.observe(to_raft_step(step))
     }
 
-    fn judge_shared(shared: &mut Shared, step: Observed<'_, Self>, owns: &[&Own]) -> Result<(), Breach> {
-        shared.observe(observed(step), owns.iter().copied())
+    fn judge_shared(
+        shared: &mut ClusterHistory,
+        step: ObservedStep<'_, Self>,
+        owns: &[&NodeHistory],
+    ) -> Result<(), Breach> {
+        shared.observe(to_raft_step(step), owns.iter().copied())
     }
 
-    fn write_own(own: &Own, out: &mut dyn fmt::Write) -> fmt::Result {
+    fn write_own(own: &NodeHistory, out: &mut dyn fmt::Write) -> fmt::Result {
         own.write_state(out)
     }
 
-    fn write_seen(own: &Own, out: &mut dyn fmt::Write) -> fmt::Result {
+    fn write_seen(own: &NodeHistory, out: &mut dyn fmt::Write) -> fmt::Result {
         own.write_seen(out)
     }
 }
 
-fn observed(step: Observed<'_, Raft>) -> RaftObserved<'_> {
+fn to_raft_step(step: ObservedStep<'_, Raft>) -> RaftObserved<'_> {
     RaftObserved {
         node: step.node,
         raft: step.replica,

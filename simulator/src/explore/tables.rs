@@ -15,15 +15,15 @@ use perjury_systems::invariants::Breach;
 use perjury_systems::replica::NodeId;
 use rustc_hash::FxHashMap;
 
-use super::bounds::Spent;
-use super::clients::{Seen, Table, Told};
+use super::bounds::Resource;
+use super::clients::{ClientEvent, ClientResult, Table};
 use super::event::NodeEvent;
+use super::interner::TextInterner;
 use super::judging::Judged;
-use super::machine::{Glimpse, Happens, Machine, Stepped, World};
+use super::machine::{Machine, MachineInput, ReplicaSnapshot, StepResult, World};
 use super::slices::Slices;
 use super::symmetry::Symmetry;
 use super::system::{Explored, Pace};
-use super::written::Written;
 
 pub(super) const MOST_NODES: usize = 5;
 pub(super) const NONE: u32 = u32::MAX;
@@ -34,7 +34,7 @@ pub(super) struct Asymmetric(pub(super) String);
 
 /// What of a node's state is looked at all the time.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Local {
+pub(super) struct NodeSummary {
     /// The least of its images: the same for all of them.
     pub(super) orbit: u32,
     /// What other nodes' steps are judged by.
@@ -48,7 +48,7 @@ pub(super) struct Local {
 
 /// A message on its way.
 #[derive(Debug)]
-pub(super) struct Sent<M> {
+pub(super) struct SentMessage<M> {
     pub(super) from: u8,
     pub(super) message: M,
 }
@@ -82,18 +82,18 @@ pub(super) struct Tables<R: Explored> {
     /// Whether what follows is remembered, or computed each time.
     pub(super) memo: bool,
 
-    pub(super) locals: Vec<Local>,
+    pub(super) locals: Vec<NodeSummary>,
     pub(super) machines: Vec<Machine<R>>,
-    local_numbers: Written,
+    local_numbers: TextInterner,
     local_images: Vec<u32>,
-    seen_numbers: Written,
+    seen_numbers: TextInterner,
 
-    pub(super) messages: Vec<Sent<R::Message>>,
-    message_numbers: Written,
+    pub(super) messages: Vec<SentMessage<R::Message>>,
+    message_numbers: TextInterner,
     message_images: Vec<u32>,
 
     timers: BTreeMap<R::Timer, u32>,
-    timer_lists: Vec<Vec<(u32, Spent)>>,
+    timer_lists: Vec<Vec<(u32, Resource)>>,
     pub(super) inboxes: Slices,
     inbox_images: Vec<u32>,
     lists: Slices,
@@ -101,17 +101,17 @@ pub(super) struct Tables<R: Explored> {
     pub(super) outcomes: Vec<Outcome>,
     outcome_of: FxHashMap<u64, u32>,
     inbox_after: FxHashMap<u64, u32>,
-    seen: Vec<Vec<Seen>>,
+    seen: Vec<Vec<ClientEvent>>,
     clients_after: FxHashMap<u64, u32>,
 
     pub(super) shared: Vec<R::Shared>,
-    pub(super) shared_numbers: Written,
+    pub(super) shared_numbers: TextInterner,
     pub(super) shared_images: Vec<u32>,
     /// By what they did before and the outcome; where other nodes are looked at, also by what is seen of those.
     pub(super) shared_after: FxHashMap<u64, Judged>,
     pub(super) shared_around: FxHashMap<(u32, u32, [u32; MOST_NODES]), Judged>,
     /// What there is to be seen of steps that were judged lately.
-    pub(super) recent: FxHashMap<u64, Rc<[Glimpse<R>]>>,
+    pub(super) recent: FxHashMap<u64, Rc<[ReplicaSnapshot<R>]>>,
     pub(super) breaches: Vec<Breach>,
 }
 
@@ -133,11 +133,11 @@ impl<R: Explored> Tables<R> {
             memo,
             locals: Vec::new(),
             machines: Vec::new(),
-            local_numbers: Written::default(),
+            local_numbers: TextInterner::default(),
             local_images: Vec::new(),
-            seen_numbers: Written::default(),
+            seen_numbers: TextInterner::default(),
             messages: Vec::new(),
-            message_numbers: Written::default(),
+            message_numbers: TextInterner::default(),
             message_images: Vec::new(),
             timers: BTreeMap::new(),
             timer_lists: Vec::new(),
@@ -150,7 +150,7 @@ impl<R: Explored> Tables<R> {
             seen: vec![Vec::new()],
             clients_after: FxHashMap::default(),
             shared: Vec::new(),
-            shared_numbers: Written::default(),
+            shared_numbers: TextInterner::default(),
             shared_images: Vec::new(),
             shared_after: FxHashMap::default(),
             shared_around: FxHashMap::default(),
@@ -169,7 +169,7 @@ impl<R: Explored> Tables<R> {
 
     /// The timers of a node that may run out, each with what that uses up.
     #[inline]
-    pub(super) fn timers(&self, local: u32) -> &[(u32, Spent)] {
+    pub(super) fn enabled_timers(&self, local: u32) -> &[(u32, Resource)] {
         &self.timer_lists[self.locals[local as usize].timers as usize]
     }
 
@@ -202,7 +202,7 @@ impl<R: Explored> Tables<R> {
     }
 
     /// Starts all nodes: what follows for each.
-    pub(super) fn boot(&mut self) -> Result<Vec<u32>, Asymmetric> {
+    pub(super) fn boot_all(&mut self) -> Result<Vec<u32>, Asymmetric> {
         let mut boots = vec![NONE; self.nodes];
         for node in 0..self.nodes {
             if boots[node] != NONE {
@@ -215,7 +215,7 @@ impl<R: Explored> Tables<R> {
                 .iter()
                 .map(|image| Machine::boot(&self.world, node_id(*image)))
                 .collect();
-            let first = self.admit((NONE, NodeEvent::Sync), &images, steps)?;
+            let first = self.admit_step((NONE, NodeEvent::Sync), &images, steps)?;
             for (permutation, image) in images.into_iter().enumerate() {
                 boots[image] = first + permutation as u32;
             }
@@ -225,7 +225,7 @@ impl<R: Explored> Tables<R> {
 
     /// What follows when something happens to a node.
     #[inline]
-    pub(super) fn follow(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
+    pub(super) fn successor_of(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
         if self.memo
             && let Some(known) = self.outcome_of.get(&pair(local, what.number()))
         {
@@ -244,7 +244,7 @@ impl<R: Explored> Tables<R> {
             images.push(self.symmetry.image(permutation, node));
             steps.push(self.step(image, what));
         }
-        self.admit((local, what), &images, steps)
+        self.admit_step((local, what), &images, steps)
     }
 
     pub(super) fn image_of(&self, what: NodeEvent, permutation: usize) -> NodeEvent {
@@ -256,53 +256,54 @@ impl<R: Explored> Tables<R> {
         }
     }
 
-    pub(super) fn happens(&self, what: NodeEvent) -> Happens<R> {
+    pub(super) fn happens(&self, what: NodeEvent) -> MachineInput<R> {
         match what {
             NodeEvent::Message(message) => {
                 let sent = &self.messages[message as usize];
-                Happens::Message(node_id(usize::from(sent.from)), sent.message.clone())
+                MachineInput::Message(node_id(usize::from(sent.from)), sent.message.clone())
             }
             NodeEvent::Timer(timer) => {
                 let found = self.timers.iter().find(|(_, number)| **number == timer);
-                Happens::Timer(*found.expect("it was numbered").0)
+                MachineInput::Timer(*found.expect("it was numbered").0)
             }
             NodeEvent::Request(operation, attempt) => {
-                let (id, request) = self.clients.request(operation as usize, attempt);
-                Happens::Request(id, request)
+                let (id, request) = self.clients.build_request(operation as usize, attempt);
+                MachineInput::Request(id, request)
             }
-            NodeEvent::Sync => Happens::Sync,
-            NodeEvent::Crash(kept) => Happens::Crash(kept as usize),
+            NodeEvent::Sync => MachineInput::Sync,
+            NodeEvent::Crash(kept) => MachineInput::Crash(kept as usize),
         }
     }
 
     /// Computes what follows.
-    pub(super) fn step(&self, local: u32, what: NodeEvent) -> Stepped<R> {
+    pub(super) fn step(&self, local: u32, what: NodeEvent) -> StepResult<R> {
         let me = node_id(usize::from(self.locals[local as usize].node));
         self.machines[local as usize].step(&self.world, me, self.happens(what))
     }
 
     /// Takes in a step with its images, and compares them; `nodes` are those that stepped. Says the number of the
     /// first outcome; those of the images follow.
-    fn admit(
+    fn admit_step(
         &mut self,
         (local, what): (u32, NodeEvent),
         nodes: &[usize],
-        steps: Vec<Stepped<R>>,
+        steps: Vec<StepResult<R>>,
     ) -> Result<u32, Asymmetric> {
         let mut seen = Vec::new();
         if let NodeEvent::Request(operation, _) = what {
-            seen.push(Seen::Sent(operation as usize));
+            seen.push(ClientEvent::Sent(operation as usize));
         }
-        let answers = |step: &Stepped<R>| -> Vec<Seen> {
+        let answers = |step: &StepResult<R>| -> Vec<ClientEvent> {
             let told = step.answers.iter().cloned();
-            told.filter_map(|(id, response)| self.clients.told(id, response))
+            told.filter_map(|(id, response)| self.clients.result_of(id, response))
                 .collect()
         };
         let answered = answers(&steps[0]);
         if steps.iter().any(|step| answers(step) != answered) {
             return Err(Asymmetric("nodes answer the same request differently".into()));
         }
-        let refused = matches!(answered[..], [Seen::Answered(_, Told::Refused)]) && !seen.is_empty();
+        let refused =
+            matches!(answered[..], [ClientEvent::Answered(_, ClientResult::Refused)]) && !seen.is_empty();
         seen.extend(answered);
         let seen = self.seen_number(seen);
         let sent = self.admit_messages(nodes, &steps)?;
@@ -344,7 +345,7 @@ impl<R: Explored> Tables<R> {
                 around,
             });
         }
-        self.link(&nexts, |tables| &mut tables.local_images, "a node's state")?;
+        self.link_images(&nexts, |tables| &mut tables.local_images, "a node's state")?;
         for next in &nexts {
             let images = (0..self.symmetry.len()).map(|one| self.local_image(*next, one));
             self.locals[*next as usize].orbit = images.min().unwrap_or(*next);
@@ -356,7 +357,7 @@ impl<R: Explored> Tables<R> {
     fn admit_messages(
         &mut self,
         nodes: &[usize],
-        steps: &[Stepped<R>],
+        steps: &[StepResult<R>],
     ) -> Result<Vec<[u32; MOST_NODES]>, Asymmetric> {
         let mut lists = vec![[0; MOST_NODES]; steps.len()];
         for to in 0..self.nodes {
@@ -377,12 +378,12 @@ impl<R: Explored> Tables<R> {
             }
             for place in 0..numbers[0].len() {
                 let images: Vec<u32> = numbers.iter().map(|list| list[place]).collect();
-                self.link(&images, |tables| &mut tables.message_images, "a message")?;
+                self.link_images(&images, |tables| &mut tables.message_images, "a message")?;
             }
             for (permutation, mut list) in numbers.into_iter().enumerate() {
                 list.sort_unstable();
                 let image = self.symmetry.image(permutation, to);
-                lists[permutation][image] = self.lists.number(&list);
+                lists[permutation][image] = self.lists.intern(&list);
             }
         }
         Ok(lists)
@@ -390,7 +391,7 @@ impl<R: Explored> Tables<R> {
 
     /// Notes that `things[p]` is the image of `things[0]` under each permutation `p`, and what follows for the
     /// images' images.
-    pub(super) fn link(
+    pub(super) fn link_images(
         &mut self,
         things: &[u32],
         images: impl Fn(&mut Self) -> &mut Vec<u32>,
@@ -417,7 +418,7 @@ impl<R: Explored> Tables<R> {
         let bounds = &self.world.bounds;
         let number = self
             .local_numbers
-            .number(next, |out| machine.write_state(bounds, out));
+            .intern(next, |out| machine.write_state(bounds, out));
         if number != next {
             return number;
         }
@@ -425,8 +426,8 @@ impl<R: Explored> Tables<R> {
         for (timer, pace) in machine.timers() {
             let fresh = self.timers.len() as u32;
             let spent = match pace {
-                Pace::Election => Spent::Elections,
-                Pace::Heartbeat => Spent::Heartbeats,
+                Pace::Election => Resource::Elections,
+                Pace::Heartbeat => Resource::Heartbeats,
             };
             timers.push((*self.timers.entry(timer).or_insert(fresh), spent));
         }
@@ -438,10 +439,10 @@ impl<R: Explored> Tables<R> {
         let seen = self.seen_numbers.len() as u32;
         let seen = self
             .seen_numbers
-            .number(seen, |out| R::write_seen(&machine.own, out));
-        self.locals.push(Local {
+            .intern(seen, |out| R::write_seen(&machine.own, out));
+        self.locals.push(NodeSummary {
             node: node as u16,
-            unsynced: machine.unsynced() as u16,
+            unsynced: machine.count_unsynced() as u16,
             timers: list as u32,
             orbit: next,
             seen,
@@ -454,9 +455,9 @@ impl<R: Explored> Tables<R> {
     fn message_number(&mut self, from: usize, to: usize, message: R::Message) -> u32 {
         let next = self.messages.len() as u32;
         let write = |out: &mut String| write!(out, "{from} {to} {message:?}");
-        let number = self.message_numbers.number(next, write);
+        let number = self.message_numbers.intern(next, write);
         if number == next {
-            self.messages.push(Sent {
+            self.messages.push(SentMessage {
                 from: from as u8,
                 message,
             });
@@ -465,7 +466,7 @@ impl<R: Explored> Tables<R> {
         number
     }
 
-    fn seen_number(&mut self, seen: Vec<Seen>) -> u32 {
+    fn seen_number(&mut self, seen: Vec<ClientEvent>) -> u32 {
         let known = self.seen.iter().position(|one| *one == seen);
         known.unwrap_or_else(|| {
             self.seen.push(seen);
@@ -475,7 +476,7 @@ impl<R: Explored> Tables<R> {
 
     /// An inbox without the message at a place.
     #[inline]
-    pub(super) fn without(&mut self, inbox: u32, place: usize) -> u32 {
+    pub(super) fn inbox_without(&mut self, inbox: u32, place: usize) -> u32 {
         let after = self.inboxes.without(inbox, place);
         self.room_for_images();
         after
@@ -483,7 +484,7 @@ impl<R: Explored> Tables<R> {
 
     /// An inbox with a list of messages more.
     #[inline]
-    pub(super) fn with(&mut self, inbox: u32, list: u32) -> u32 {
+    pub(super) fn inbox_with(&mut self, inbox: u32, list: u32) -> u32 {
         if list == 0 {
             return inbox;
         }
@@ -500,7 +501,7 @@ impl<R: Explored> Tables<R> {
 
     fn inbox_number(&mut self, mut list: Vec<u32>) -> u32 {
         list.sort_unstable();
-        let number = self.inboxes.number(&list);
+        let number = self.inboxes.intern(&list);
         self.room_for_images();
         number
     }
@@ -528,7 +529,7 @@ impl<R: Explored> Tables<R> {
     }
 
     /// Computes an outcome again, to see what the node did.
-    pub(super) fn again(&self, outcome: u32) -> Stepped<R> {
+    pub(super) fn recompute_step(&self, outcome: u32) -> StepResult<R> {
         let Outcome { local, what, .. } = self.outcomes[outcome as usize];
         self.step(local, NodeEvent::of(what))
     }
@@ -536,7 +537,7 @@ impl<R: Explored> Tables<R> {
     /// A timer's name, in words.
     pub(super) fn timer_name(&self, what: NodeEvent) -> String {
         match self.happens(what) {
-            Happens::Timer(timer) => format!("the {timer:?} timer runs out").replace("Timer::", ""),
+            MachineInput::Timer(timer) => format!("the {timer:?} timer runs out").replace("Timer::", ""),
             _ => String::new(),
         }
     }
@@ -566,9 +567,9 @@ impl<R: Explored> Tables<R> {
             + self.local_numbers.bytes()
             + self.message_numbers.bytes()
             + self.shared_numbers.bytes()
-            + self.locals.capacity() * size_of::<Local>()
+            + self.locals.capacity() * size_of::<NodeSummary>()
             + self.machines.capacity() * size_of::<Machine<R>>()
-            + self.messages.capacity() * size_of::<Sent<R::Message>>()
+            + self.messages.capacity() * size_of::<SentMessage<R::Message>>()
             + self.shared.capacity() * size_of::<R::Shared>()
             + self.outcomes.capacity() * size_of::<Outcome>()
             + map(

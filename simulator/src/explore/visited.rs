@@ -7,7 +7,7 @@ const EMPTY: u32 = u32::MAX;
 
 /// All states that were seen, numbered in the order in which they were; each is as many words as the first.
 #[derive(Debug)]
-pub(super) struct Visited {
+pub(super) struct VisitedStates {
     words: usize,
     /// Each state with its parent's number behind it.
     blocks: Vec<Box<[u32]>>,
@@ -17,10 +17,10 @@ pub(super) struct Visited {
     tags: Vec<u8>,
 }
 
-impl Visited {
+impl VisitedStates {
     /// No states yet, of so many words each.
     pub(super) fn new(words: usize) -> Self {
-        Visited {
+        VisitedStates {
             words,
             blocks: Vec::new(),
             len: 0,
@@ -50,13 +50,13 @@ impl Visited {
     /// The number of a state, if it was seen.
     #[cfg(test)]
     pub(super) fn find(&self, state: &[u32]) -> Option<u32> {
-        let slot = self.slot(state, hash(state));
+        let slot = self.find_slot(state, hash(state));
         (self.slots[slot] != EMPTY).then(|| self.slots[slot])
     }
 
     /// Adds a state unless it was seen before; says whether it is new.
     pub(super) fn insert(&mut self, state: &[u32], hash: u64, parent: u32) -> bool {
-        let slot = self.slot(state, hash);
+        let slot = self.find_slot(state, hash);
         if self.slots[slot] != EMPTY {
             return false;
         }
@@ -72,7 +72,7 @@ impl Visited {
 
     /// Looks at the place where a state with this hash belongs.
     #[inline]
-    pub(super) fn touch(&self, hash: u64) -> u32 {
+    pub(super) fn prefetch(&self, hash: u64) -> u32 {
         let slot = hash as usize & (self.slots.len() - 1);
         self.slots[slot] ^ u32::from(self.tags[slot])
     }
@@ -112,7 +112,7 @@ impl Visited {
 
     /// The slot that holds the state, or the empty one where it belongs.
     #[inline]
-    fn slot(&self, state: &[u32], hash: u64) -> usize {
+    fn find_slot(&self, state: &[u32], hash: u64) -> usize {
         let mask = self.slots.len() - 1;
         let mut slot = hash as usize & mask;
         loop {
@@ -164,13 +164,13 @@ fn hash(state: &[u32]) -> u64 {
 mod tests {
     use super::*;
 
-    fn insert(visited: &mut Visited, state: &[u32], parent: u32) -> bool {
-        visited.insert(state, Visited::hash(state), parent)
+    fn insert(visited: &mut VisitedStates, state: &[u32], parent: u32) -> bool {
+        visited.insert(state, VisitedStates::hash(state), parent)
     }
 
     #[test]
     fn every_state_is_there_once_with_its_parent_also_after_the_table_grew() {
-        let mut visited = Visited::new(3);
+        let mut visited = VisitedStates::new(3);
         let state = |number: u32| [number, number / 7, 5];
         for number in 0..100_000 {
             assert!(insert(&mut visited, &state(number), number / 2));
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn what_is_allocated_is_little_more_than_what_is_held() {
-        let mut visited = Visited::new(8);
+        let mut visited = VisitedStates::new(8);
         for number in 0..1_000_000 {
             insert(&mut visited, &[number, 1, 2, 3, 4, 5, 6, 7], 0);
         }

@@ -3,7 +3,7 @@
 //! What is removed changes what is drawn after it, so a removal can lose the failure by chance: a rejected one is
 //! tried again with other noise.
 
-use perjury_nemesis::{Fault, Plan, Shape, Step, StepKind, Target};
+use perjury_nemesis::{Fault, Plan, PlanStep, Shape, StepKind, Target};
 
 use super::Shrinker;
 use super::ddmin::ddmin;
@@ -17,7 +17,7 @@ const FRESH_NOISES: u64 = 20;
 
 impl Shrinker<'_> {
     /// Everything that can be done without writing the run out.
-    pub(super) fn coarsely(&mut self) {
+    pub(super) fn shrink_coarsely(&mut self) {
         self.change(slowness::speed_up);
         self.cut_short();
         self.forget_the_beginning();
@@ -29,7 +29,7 @@ impl Shrinker<'_> {
             self.simplify_work();
             self.simplify_weather();
             self.simplify_settings();
-            self.shorten();
+            self.shorten_run();
             if self.setup == before || self.spent() {
                 break;
             }
@@ -46,11 +46,11 @@ impl Shrinker<'_> {
         if let Some((_, began)) = main {
             let lasted_ms = self.outcome.virtual_ns.saturating_sub(*began) / 1_000_000 + 1;
             if lasted_ms < self.setup.options.time_limit_ms {
-                self.change(|setup| limit(setup, lasted_ms));
+                self.change(|setup| set_time_limit(setup, lasted_ms));
             }
         }
         while self.setup.options.time_limit_ms > 100
-            && self.change(|setup| limit(setup, setup.options.time_limit_ms / 2))
+            && self.change(|setup| set_time_limit(setup, setup.options.time_limit_ms / 2))
         {}
     }
 
@@ -63,7 +63,7 @@ impl Shrinker<'_> {
             }
             let mut candidate = self.setup.clone();
             let from_ms = limit_ms - kept_ms;
-            let early = |step: &&Step| step.at_ms < from_ms;
+            let early = |step: &&PlanStep| step.at_ms < from_ms;
             let gone: Vec<u32> = candidate
                 .plan
                 .steps
@@ -94,10 +94,10 @@ impl Shrinker<'_> {
 
     /// Removes subsets of the faults, from half of them down to single ones.
     fn remove_faults(&mut self) {
-        ddmin(faults(&self.setup), &mut |range| {
+        ddmin(count_faults(&self.setup), &mut |range| {
             let mut candidate = self.setup.clone();
             remove(&mut candidate, range.start, range.len());
-            (!self.spent() && self.accept(candidate)).then(|| faults(&self.setup))
+            (!self.spent() && self.accept(candidate)).then(|| count_faults(&self.setup))
         });
     }
 
@@ -145,7 +145,7 @@ impl Shrinker<'_> {
         let simpler = if self.setup.triggers.iter().any(wipes) {
             &[]
         } else {
-            systems::simpler(&self.setup.system)
+            systems::simpler_settings(&self.setup.system)
         };
         let is_simple = |name: &str, value: &str| simpler.contains(&(name, value));
         for (name, value) in self.setup.settings.clone() {
@@ -160,7 +160,7 @@ impl Shrinker<'_> {
     }
 
     /// Brings everything nearer to the beginning.
-    fn shorten(&mut self) {
+    fn shorten_run(&mut self) {
         self.cut_short();
         for percent in [25, 50, 75] {
             self.change(|setup| {
@@ -177,12 +177,12 @@ impl Shrinker<'_> {
 }
 
 /// How many faults there are, timed and triggered.
-pub(super) fn faults(setup: &Setup) -> usize {
+pub(super) fn count_faults(setup: &Setup) -> usize {
     setup.plan.faults().count() + setup.triggers.len()
 }
 
 /// The main phase ends here, and with it the plan.
-fn limit(setup: &mut Setup, time_limit_ms: u64) {
+fn set_time_limit(setup: &mut Setup, time_limit_ms: u64) {
     setup.options.time_limit_ms = time_limit_ms.max(50);
     setup.plan.steps.retain(|step| step.at_ms <= time_limit_ms);
     setup.triggers.retain(|trigger| trigger.after_ms <= time_limit_ms);
@@ -216,7 +216,7 @@ fn shrink_cluster(setup: &mut Setup, nodes: u16) {
     let mut dropped = Vec::new();
     for step in &mut setup.plan.steps {
         if let StepKind::Inject(fault) = &mut step.what
-            && !fits(fault, nodes)
+            && !fit_to_nodes(fault, nodes)
         {
             dropped.push(step.id);
         }
@@ -227,7 +227,7 @@ fn shrink_cluster(setup: &mut Setup, nodes: u16) {
 }
 
 /// Takes the nodes that are no more out of a fault. Says whether anything is left of it.
-fn fits(fault: &mut Fault, nodes: u16) -> bool {
+fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
     let target = |target: &mut Target| match target {
         Target::Nodes(those) => {
             those.retain(|node| node.0 <= nodes);

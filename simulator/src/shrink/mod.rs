@@ -6,7 +6,7 @@
 
 mod coarse;
 pub(crate) mod ddmin;
-mod written;
+mod scripted;
 
 use perjury_systems::replica::ConfigError;
 
@@ -58,7 +58,7 @@ impl Size {
             script.requests.len() + script.mishaps.len() - starts.count()
         });
         Size {
-            actions: coarse::faults(setup) + written,
+            actions: coarse::count_faults(setup) + written,
             delivered: outcome.delivered,
             operations: outcome.summary.operations,
             nodes: setup.options.nodes,
@@ -120,7 +120,7 @@ pub fn shrink(
         progress,
     };
     if shrinker.setup.script.is_none() {
-        shrinker.coarsely();
+        shrinker.shrink_coarsely();
     }
     shrinker.until = shrinker.events + effort.events;
     shrinker.in_writing_often();
@@ -184,7 +184,7 @@ impl Shrinker<'_> {
                 return;
             };
             let best = (self.setup.clone(), outcome);
-            let taken = self.take(Setup {
+            let taken = self.try_candidate(Setup {
                 noise,
                 ..drawn.clone()
             });
@@ -203,7 +203,7 @@ impl Shrinker<'_> {
     }
 
     /// Takes the candidate if it breaks the same property.
-    fn take(&mut self, candidate: Setup) -> bool {
+    fn try_candidate(&mut self, candidate: Setup) -> bool {
         if candidate == self.setup || self.spent() {
             return false;
         }
@@ -230,11 +230,11 @@ impl Shrinker<'_> {
 
     fn accept_with(&mut self, candidate: Setup, noises: u64) -> bool {
         let noise = self.setup.noise();
-        self.take(candidate.clone())
+        self.try_candidate(candidate.clone())
             || (candidate != self.setup
                 && (1..=noises).any(|extra| {
                     let noise = Some(noise.wrapping_add(extra));
-                    self.take(Setup {
+                    self.try_candidate(Setup {
                         noise,
                         ..candidate.clone()
                     })

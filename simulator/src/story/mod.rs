@@ -107,7 +107,7 @@ pub fn prove_breach(system: &str, lines: &[Line], breach: &Breach) -> Vec<Senten
 }
 
 fn milestones(system: &str) -> &'static [&'static str] {
-    registry::system(system).map_or(&[], |system| system.milestones)
+    registry::find_system(system).map_or(&[], |system| system.milestones)
 }
 
 fn select_steps(system: &str, lines: &[Line], breach: &Breach) -> BTreeSet<usize> {

@@ -7,15 +7,15 @@ use perjury_systems::registry;
 use rand_chacha::ChaCha8Rng;
 
 use crate::setup::Setup;
-use crate::systems::Drawing;
+use crate::systems::DrawTable;
 use crate::systems::drawing::{Event, Moment};
-use crate::world::{Strike, Trigger, TriggerOn, below, between, percent, pick};
+use crate::world::{Strike, Trigger, TriggerOn, chance_percent, draw_below, draw_between, pick};
 
 fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
     let heal_ms = pick(rng, moment.heal_ms);
     let every_ms = pick(rng, moment.every_ms);
     // All that strikes alike, or a mixture.
-    let one = percent(rng, 50).then(|| pick(rng, moment.strikes));
+    let one = chance_percent(rng, 50).then(|| pick(rng, moment.strikes));
     let mut triggers = Vec::new();
     let mut after_ms = 0;
     while triggers.len() < MAX_TRIGGERS && after_ms + 200 < setup.options.time_limit_ms {
@@ -32,20 +32,20 @@ fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<
             beside: draw_beside(setup.options.nodes, strike, rng),
             heal_ms,
         });
-        after_ms += between(rng, every_ms / 2, every_ms * 3 / 2);
+        after_ms += draw_between(rng, every_ms / 2, every_ms * 3 / 2);
     }
     triggers
 }
 
 /// Whom a cut leaves on the struck node's side: mostly nobody, else a few, up to just about half of the cluster.
 fn draw_beside(nodes: u16, strike: Strike, rng: &mut ChaCha8Rng) -> Vec<Node> {
-    if !matches!(strike, Strike::CutOff | Strike::CutOffLeader) || percent(rng, 50) {
+    if !matches!(strike, Strike::CutOff | Strike::CutOffLeader) || chance_percent(rng, 50) {
         return Vec::new();
     }
-    let count = between(rng, 1, u64::from(nodes / 2).max(1));
+    let count = draw_between(rng, 1, u64::from(nodes / 2).max(1));
     let mut beside: BTreeSet<Node> = BTreeSet::new();
     while (beside.len() as u64) < count.min(u64::from(nodes)) {
-        beside.insert(Node(between(rng, 1, u64::from(nodes)) as u16));
+        beside.insert(Node(draw_between(rng, 1, u64::from(nodes)) as u16));
     }
     beside.into_iter().collect()
 }
@@ -70,17 +70,17 @@ const STRIKES: &[Strike] = &[
 /// Draws triggers, at moments of the named kind if there is one of that name.
 pub(super) fn draw_triggers(
     setup: &Setup,
-    drawing: &Drawing,
+    drawing: &DrawTable,
     wanted: Option<&str>,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Trigger> {
-    if percent(rng, 30) {
-        let any = &drawing.moments[below(rng, drawing.moments.len() as u64) as usize];
+    if chance_percent(rng, 30) {
+        let any = &drawing.moments[draw_below(rng, drawing.moments.len() as u64) as usize];
         return again_and_again(any, setup, rng);
     }
     let wanted = drawing.moments.iter().find(|moment| Some(moment.name) == wanted);
     if let Some(wanted) = wanted
-        && percent(rng, 80)
+        && chance_percent(rng, 80)
     {
         return again_and_again(wanted, setup, rng);
     }
@@ -92,8 +92,9 @@ pub(super) fn draw_triggers(
     let steps: Vec<&str> = steps.into_iter().collect();
     let mut triggers: Vec<Trigger> = (0..count)
         .map(|_| {
-            let node = percent(rng, 40).then(|| Node(between(rng, 1, u64::from(setup.options.nodes)) as u16));
-            let on = match below(rng, 10) {
+            let node = chance_percent(rng, 40)
+                .then(|| Node(draw_between(rng, 1, u64::from(setup.options.nodes)) as u16));
+            let on = match draw_below(rng, 10) {
                 0 => TriggerOn::Append,
                 1 => TriggerOn::Send,
                 2 => TriggerOn::Reply,
@@ -105,7 +106,7 @@ pub(super) fn draw_triggers(
                 node,
                 on,
                 skip: pick(rng, &[0, 0, 0, 1, 3, 10]),
-                after_ms: below(rng, setup.options.time_limit_ms.saturating_sub(200)),
+                after_ms: draw_below(rng, setup.options.time_limit_ms.saturating_sub(200)),
                 strike,
                 beside: draw_beside(setup.options.nodes, strike, rng),
                 heal_ms: pick(rng, &[10, 50, 200, 500, 1_000]),
@@ -113,7 +114,8 @@ pub(super) fn draw_triggers(
         })
         .collect();
     triggers.sort_by_key(|trigger| trigger.after_ms);
-    let bears_wipes = registry::system(&setup.system).is_none_or(|system| !system.cannot.contains(&"wipe"));
+    let bears_wipes = registry::find_system(&setup.system)
+        .is_none_or(|system| !system.unsupported_faults.contains(&"wipe"));
     for trigger in triggers
         .iter_mut()
         .filter(|trigger| trigger.strike == Strike::Wipe && !bears_wipes)
@@ -133,7 +135,7 @@ mod tests {
     #[test]
     fn planted_bugs_ask_for_moments_and_faults_that_there_are() {
         for system in SYSTEMS {
-            let drawing = systems::drawing(system.name).expect("it can be simulated");
+            let drawing = systems::draw_table(system.name).expect("it can be simulated");
             assert!(drawing.steps.len() >= 3, "{}", system.name);
             for mutant in system.mutants {
                 let known = |moment: &super::Moment| moment.name == mutant.moment;

@@ -56,7 +56,7 @@ fn stretch(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
     ] {
         *limit_ms = long(*limit_ms);
     }
-    for setting in registry::system(&setup.system).map_or(&[][..], |system| system.settings) {
+    for setting in registry::find_system(&setup.system).map_or(&[][..], |system| system.settings) {
         let given = setup.settings.get(setting.name);
         let usual = given.map_or(setting.default, String::as_str);
         if is_time(setting.name)
@@ -128,9 +128,9 @@ mod tests {
         let mut swarm = Swarm::new(Setup::new("raft", "cas", Options::default()));
         for seed in 1..40 {
             swarm.draws = Draws::ALL;
-            let mut slow = swarm.setup(seed).expect("it can be drawn");
+            let mut slow = swarm.draw_setup(seed).expect("it can be drawn");
             swarm.draws.slowness = false;
-            let usual = swarm.setup(seed).expect("it can be drawn");
+            let usual = swarm.draw_setup(seed).expect("it can be drawn");
             let times = u64::from(slow.weather.slowness);
             assert_eq!(slow.options.time_limit_ms, usual.options.time_limit_ms * times);
             assert_eq!(slow.plan.steps.len(), usual.plan.steps.len());
@@ -151,7 +151,7 @@ mod tests {
         base.settings.insert("heartbeat-ms".to_owned(), "70".to_owned());
         let swarm = Swarm::new(base);
         for seed in 1..20 {
-            let setup = swarm.setup(seed).expect("it can be drawn");
+            let setup = swarm.draw_setup(seed).expect("it can be drawn");
             assert_eq!(setup.settings["heartbeat-ms"], "70");
             assert_eq!(setup.weather.slowness, 1);
         }

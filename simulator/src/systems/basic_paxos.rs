@@ -8,9 +8,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Budget, Cost, Moment, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for BasicPaxos {
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -26,7 +26,7 @@ impl Simulated for BasicPaxos {
 }
 
 impl Drawn for BasicPaxos {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &["once"],
         steps: STEPS,
         moments: MOMENTS,
@@ -85,7 +85,7 @@ fn draw_settings(_setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap
     drawn.insert("ballot-timeout-ms", pick(rng, timeouts).to_owned());
     drawn.insert("backoff-ms", pick(rng, backoffs).to_owned());
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -8,9 +8,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Moment, OFTEN, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Commit {
     // Whoever owns a row has to be there.
@@ -32,7 +32,7 @@ impl Simulated for Commit {
 }
 
 impl Drawn for Commit {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &["commit", "commit", "orders", "orders", "transfers"],
         steps: STEPS,
         moments: MOMENTS,
@@ -111,7 +111,7 @@ const MOMENTS: &[Moment] = moments! {
 fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let given = |name: &str| setup.settings.contains_key(name);
-    if percent(rng, 30) && !given("presume") && !given("termination") {
+    if chance_percent(rng, 30) && !given("presume") && !given("termination") {
         drawn.insert("presume", "nothing".to_owned());
         drawn.insert(
             "termination",
@@ -124,7 +124,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
         (&["30", "100", "200", "500"], &["10", "40", "100"])
     };
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.entry(name).or_insert_with(|| pick(rng, choices).to_owned());
         }
     };
@@ -138,7 +138,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     some(60, "work-ms", &["0", "1", "20", "100"]);
     some(50, "snapshot-every", &["20", "100"]);
     // Each scheme has some of them.
-    let has = registry::system(&setup.system).map_or(&[][..], |system| system.settings);
+    let has = registry::find_system(&setup.system).map_or(&[][..], |system| system.settings);
     drawn.retain(|name, _| has.iter().any(|setting| setting.name == *name));
     drawn
 }

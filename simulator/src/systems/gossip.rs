@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use perjury_nemesis::{Step as Planned, StepKind, stream};
+use perjury_nemesis::{PlanStep as Planned, StepKind, stream};
 use perjury_systems::gossip::{self, Gossip};
 use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Draws, Moment, OFTEN, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, Weather, percent, pick};
+use crate::world::{Invariants, Weather, chance_percent, pick};
 
 impl Simulated for Gossip {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[("rumours", "off")];
@@ -36,7 +36,7 @@ impl Simulated for Gossip {
 }
 
 impl Drawn for Gossip {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &["view", "view", "view", "probe", "register", "delete"],
         steps: &[
             "Held",
@@ -64,7 +64,7 @@ impl Drawn for Gossip {
             && weather
             && triggers
             && setup.workload.name == "view"
-            && percent(&mut stream(setup.options.seed, "quiet"), 25);
+            && chance_percent(&mut stream(setup.options.seed, "quiet"), 25);
         if quiet {
             keep_one_long_fault(setup);
         }
@@ -113,7 +113,7 @@ const MOMENTS: &[Moment] = moments! {
 fn draw_settings(_: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'static str, String> {
     let mut drawn: BTreeMap<&'static str, String> = BTreeMap::new();
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -48,7 +48,7 @@ pub trait Simulated: Replica {
 /// A system that campaigns draw runs of.
 pub trait Drawn: Simulated {
     /// What they draw.
-    const DRAWING: Drawing;
+    const DRAWING: DrawTable;
     /// What an operation may cost.
     const BUDGETS: &'static [Budget] = &[];
 
@@ -65,7 +65,7 @@ pub trait Drawn: Simulated {
 
 /// What campaigns draw of a system.
 #[derive(Clone, Copy, Debug)]
-pub struct Drawing {
+pub struct DrawTable {
     /// The workloads, those that are drawn more often more than once.
     pub workloads: &'static [&'static str],
     /// The steps, as their traces are called, at which something may strike: three at least.
@@ -76,21 +76,21 @@ pub struct Drawing {
     pub(crate) settings: fn(&Setup, bool, &mut ChaCha8Rng) -> BTreeMap<&'static str, String>,
 }
 
-impl Drawing {
+impl DrawTable {
     /// The moments of this kind, if there are any.
-    pub(crate) fn moment(&self, name: &str) -> Option<&'static Moment> {
+    pub(crate) fn find_moment(&self, name: &str) -> Option<&'static Moment> {
         self.moments.iter().find(|kind| kind.name == name)
     }
 }
 
 /// The settings with which a system's runs are easier to follow.
-pub(crate) fn simpler(system: &str) -> &'static [(&'static str, &'static str)] {
+pub(crate) fn simpler_settings(system: &str) -> &'static [(&'static str, &'static str)] {
     with_system!(system, R => R::SIMPLER).unwrap_or_default()
 }
 
 /// What a system promises of a register under these settings, as the checkers have it. One that is not bundled is held to
 /// linearizability.
-pub fn promised(system: &str, cluster: &Cluster) -> judged::Promise {
+pub fn promise_for(system: &str, cluster: &Cluster) -> judged::Promise {
     with_system!(system, R => promise_of::<R>(cluster)).unwrap_or_default()
 }
 
@@ -118,12 +118,12 @@ pub(crate) fn agrees_within_ms_as<R: Replica>(cluster: &Cluster) -> u64 {
 ///
 /// # Errors
 /// If there is no such system; the error lists those that there are.
-pub fn drawing(system: &str) -> Result<Drawing, ConfigError> {
-    with_system!(system, R => R::DRAWING).ok_or_else(|| unknown(system))
+pub fn draw_table(system: &str) -> Result<DrawTable, ConfigError> {
+    with_system!(system, R => R::DRAWING).ok_or_else(|| unknown_system(system))
 }
 
 /// Adapts a drawn run to its system; see [`Drawn::adapt`].
-pub(crate) fn adapt(setup: &mut Setup, draws: Draws) -> bool {
+pub(crate) fn adapt_setup(setup: &mut Setup, draws: Draws) -> bool {
     with_system!(&*setup.system, R => R::adapt(setup, draws)).unwrap_or(true)
 }
 
@@ -138,7 +138,7 @@ pub(crate) fn budgets(system: &str) -> &'static [Budget] {
 }
 
 /// Says that there is no such system, and which there are.
-pub(crate) fn unknown(system: &str) -> ConfigError {
+pub(crate) fn unknown_system(system: &str) -> ConfigError {
     let names: Vec<&str> = SYSTEMS.iter().map(|system| system.name).collect();
     ConfigError(format!(
         "no system called {system:?} can be simulated; there are: {}",

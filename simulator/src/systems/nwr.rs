@@ -7,9 +7,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Nwr {
     const SIMPLER: &'static [(&'static str, &'static str)] = &[
@@ -47,7 +47,7 @@ impl Drawn for Nwr {
         workload != "set" || Settings::parse(&cluster.settings).is_ok_and(|settings| settings.keeps_sets())
     }
 
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &["register", "register", "register", "delete", "set"],
         steps: STEPS,
         moments: MOMENTS,
@@ -131,7 +131,7 @@ fn draw_settings(setup: &Setup, _: bool, rng: &mut ChaCha8Rng) -> BTreeMap<&'sta
         drawn.insert("reads", "abd".to_owned());
     }
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -8,9 +8,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Budget, Cost, Moment, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Paxos {
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -29,7 +29,7 @@ impl Simulated for Paxos {
 }
 
 impl Drawn for Paxos {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &[
             "cas", "cas", "register", "register", "append", "append", "counter", "set",
         ],
@@ -111,7 +111,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
     let reads = pick(rng, &["quorum", "quorum", "slot", "lease", "replicas"]);
     drawn.insert("reads", reads.to_owned());
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

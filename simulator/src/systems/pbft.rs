@@ -7,9 +7,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Moment, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Pbft {
     // A quorum is more than a majority, and traitors among it may say nothing.
@@ -35,7 +35,7 @@ impl Simulated for Pbft {
 }
 
 impl Drawn for Pbft {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &[
             "cas", "cas", "register", "register", "append", "append", "counter", "set",
         ],
@@ -83,7 +83,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
         drawn.insert("view-timeout-ms", timeout.to_string());
     }
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -7,9 +7,9 @@ use perjury_systems::replica::Cluster;
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Raft {
     const SIMPLER: &'static [(&'static str, &'static str)] =
@@ -33,7 +33,7 @@ impl Simulated for Raft {
 }
 
 impl Drawn for Raft {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &[
             "cas", "cas", "register", "register", "append", "append", "counter", "set",
         ],
@@ -127,12 +127,12 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
         drawn.insert("heartbeat-ms", heartbeat.to_string());
         drawn.insert("election-timeout-ms", timeout.to_string());
     }
-    let lease = percent(rng, 25);
-    let prevote = percent(rng, 60);
+    let lease = chance_percent(rng, 25);
+    let prevote = chance_percent(rng, 60);
     let quorum = if prevote {
-        percent(rng, 85)
+        chance_percent(rng, 85)
     } else {
-        percent(rng, 40)
+        chance_percent(rng, 40)
     };
     if lease && given("reads").is_none() && given("prevote").is_none_or(|prevote| prevote == "on") {
         drawn.insert("reads", "lease".to_owned());
@@ -148,7 +148,7 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
         drawn.insert("check-quorum", "off".to_owned());
     }
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -7,9 +7,9 @@ use perjury_systems::zab::{self, Zab};
 use rand_chacha::ChaCha8Rng;
 
 use super::drawing::{Budget, Cost, Moment, OFTEN, moments};
-use super::{Drawing, Drawn, Simulated};
+use super::{DrawTable, Drawn, Simulated};
 use crate::setup::Setup;
-use crate::world::{Invariants, percent, pick};
+use crate::world::{Invariants, chance_percent, pick};
 
 impl Simulated for Zab {
     fn invariants(_: &Cluster) -> Box<dyn Invariants<Self>> {
@@ -36,7 +36,7 @@ impl Simulated for Zab {
 }
 
 impl Drawn for Zab {
-    const DRAWING: Drawing = Drawing {
+    const DRAWING: DrawTable = DrawTable {
         workloads: &[
             "cas", "cas", "register", "register", "append", "append", "counter", "set",
         ],
@@ -132,20 +132,20 @@ fn draw_settings(setup: &Setup, hectic: bool, rng: &mut ChaCha8Rng) -> BTreeMap<
         drawn.insert("finalize-wait-ms", "10".to_owned());
     }
     let voters = u64::from(setup.options.nodes);
-    if percent(rng, 25) && !given("observers") && voters > 3 {
+    if chance_percent(rng, 25) && !given("observers") && voters > 3 {
         drawn.insert("observers", pick(rng, &[1, 1, voters - 3]).to_string());
     }
-    if percent(rng, 15) && !given("election") {
+    if chance_percent(rng, 15) && !given("election") {
         drawn.insert("election", "oracle".to_owned());
     }
-    if setup.workload.name == "register" && percent(rng, 40) && !given("reads") {
+    if setup.workload.name == "register" && chance_percent(rng, 40) && !given("reads") {
         drawn.insert("reads", "local".to_owned());
         if setup.options.seed.is_multiple_of(2) {
             drawn.insert("read-only", "on".to_owned());
         }
     }
     let mut some = |chance: u64, name: &'static str, choices: &[&str]| {
-        if percent(rng, chance) {
+        if chance_percent(rng, chance) {
             drawn.insert(name, pick(rng, choices).to_owned());
         }
     };

@@ -45,7 +45,7 @@ impl<T> Agenda<T> {
         // What is planned comes after what was planned before for the same time.
         let after_all = self.near.first().is_none_or(|(last, _)| *last <= at);
         if !after_all {
-            self.near.insert(self.place(at), (at, thing));
+            self.near.insert(self.insertion_index(at), (at, thing));
         } else if self.far.is_empty() {
             self.near.insert(0, (at, thing));
         } else {
@@ -55,7 +55,7 @@ impl<T> Agenda<T> {
     }
 
     /// The place among the next things of one for `at`.
-    fn place(&self, at: u64) -> usize {
+    fn insertion_index(&self, at: u64) -> usize {
         let mut later = &self.near[..];
         while let Some((rest, [(latest, _), ..])) = later.split_last_chunk::<STRIDE>()
             && *latest <= at
@@ -73,7 +73,7 @@ impl<T> Agenda<T> {
     /// The next thing, and when it comes.
     pub(crate) fn next(&mut self) -> Option<(u64, T)> {
         if self.near.is_empty() {
-            self.approach();
+            self.refill_near();
         }
         self.near.pop()
     }
@@ -89,7 +89,7 @@ impl<T> Agenda<T> {
 
     /// The first of the others become the next.
     #[cold]
-    fn approach(&mut self) {
+    fn refill_near(&mut self) {
         while self.near.len() < NEAR / 2
             && let Some(((at, _), thing)) = self.far.pop_first()
         {

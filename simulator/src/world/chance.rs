@@ -7,22 +7,22 @@ use rand_chacha::ChaCha8Rng;
 pub(crate) const MILLION: u64 = 1_000_000;
 
 /// A number below `bound` (0 if the bound is 0).
-pub(crate) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
+pub(crate) fn draw_below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     ((u128::from(rng.next_u64()) * u128::from(bound)) >> 64) as u64
 }
 
 /// A number from `low` to `high`, both included.
-pub(crate) fn between(rng: &mut ChaCha8Rng, low: u64, high: u64) -> u64 {
-    low + below(rng, high.saturating_sub(low).saturating_add(1))
+pub(crate) fn draw_between(rng: &mut ChaCha8Rng, low: u64, high: u64) -> u64 {
+    low + draw_below(rng, high.saturating_sub(low).saturating_add(1))
 }
 
 /// Whether to do what comes up so many times in a million. Draws nothing for a chance of 0.
-pub(crate) fn happens(rng: &mut ChaCha8Rng, ppm: u32) -> bool {
-    ppm > 0 && below(rng, MILLION) < u64::from(ppm)
+pub(crate) fn chance_ppm(rng: &mut ChaCha8Rng, ppm: u32) -> bool {
+    ppm > 0 && draw_below(rng, MILLION) < u64::from(ppm)
 }
 
 /// About exponential with this mean: −log₂ of a uniform number, with straight lines between powers of two.
-pub(crate) fn exponential(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
+pub(crate) fn draw_exponential(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
     if mean == 0 {
         return 0;
     }
@@ -31,10 +31,10 @@ pub(crate) fn exponential(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
 
 /// The same, of a uniform number.
 pub(crate) fn exponential_of(uniform: u64, mean: u64) -> u64 {
-    let (whole, fraction) = halvings(uniform);
+    let (whole, fraction) = negative_log2(uniform);
     // In units of 2⁻¹⁶: the mean of `whole + fraction` is one and a half.
     let drawn = (u64::from(whole) << 16) + u64::from(fraction);
-    scaled(mean, 2 * drawn, 3 << 16)
+    mul_div(mean, 2 * drawn, 3 << 16)
 }
 
 /// Heavy-tailed with this mean (about Pareto at 2.5: one in a hundred is four times the mean or more), at most twenty
@@ -48,18 +48,18 @@ pub(crate) fn heavy_tailed(rng: &mut ChaCha8Rng, mean: u64) -> u64 {
 
 /// The same, of a uniform number.
 pub(crate) fn heavy_tailed_of(uniform: u64, mean: u64) -> u64 {
-    let (whole, fraction) = halvings(uniform);
+    let (whole, fraction) = negative_log2(uniform);
     // The least is 0.6 of the mean; every halving of the chance adds a third, the last one in part.
     let most = mean.saturating_mul(20);
-    let least = scaled(mean, 6, 10);
-    let drawn = (0..whole.min(24)).fold(least, |drawn, _| scaled(drawn, 132, 100).min(most));
-    let part = scaled(drawn, 32 * u64::from(fraction), 100 << 16);
+    let least = mul_div(mean, 6, 10);
+    let drawn = (0..whole.min(24)).fold(least, |drawn, _| mul_div(drawn, 132, 100).min(most));
+    let part = mul_div(drawn, 32 * u64::from(fraction), 100 << 16);
     drawn.saturating_add(part).min(most)
 }
 
 /// `value · by / over`, rounded down; `u64::MAX` if that is too much.
 #[inline]
-pub(crate) fn scaled(value: u64, by: u64, over: u64) -> u64 {
+pub(crate) fn mul_div(value: u64, by: u64, over: u64) -> u64 {
     match value.checked_mul(by) {
         // Mostly it fits, and shorter numbers are divided much faster.
         Some(product) => product / over,
@@ -72,7 +72,7 @@ pub(crate) fn scaled(value: u64, by: u64, over: u64) -> u64 {
 
 /// A uniform number that depends on these alone: what is drawn for one thing does not change with what is drawn for
 /// others (the finalizer of SplitMix64, after each).
-pub(crate) fn mixed(words: [u64; 4]) -> u64 {
+pub(crate) fn hash_uniform(words: [u64; 4]) -> u64 {
     words.into_iter().fold(0, |sum: u64, word| {
         let mut mixed = sum.wrapping_add(word).wrapping_add(0x9e37_79b9_7f4a_7c15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -82,7 +82,7 @@ pub(crate) fn mixed(words: [u64; 4]) -> u64 {
 }
 
 /// How often 1 was halved to come near a uniform number, and how far the next halving is, in parts of 2¹⁶.
-fn halvings(uniform: u64) -> (u32, u32) {
+fn negative_log2(uniform: u64) -> (u32, u32) {
     let whole = uniform.leading_zeros().min(40);
     let rest = (uniform << (whole + 1).min(63)) >> 48;
     (whole, (0xffff - rest) as u32)
@@ -90,12 +90,12 @@ fn halvings(uniform: u64) -> (u32, u32) {
 
 /// One of some choices.
 pub(crate) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
-    choices[below(rng, choices.len() as u64) as usize]
+    choices[draw_below(rng, choices.len() as u64) as usize]
 }
 
 /// Whether to do what comes up so many times in a hundred.
-pub(crate) fn percent(rng: &mut ChaCha8Rng, chance: u64) -> bool {
-    below(rng, 100) < chance
+pub(crate) fn chance_percent(rng: &mut ChaCha8Rng, chance: u64) -> bool {
+    draw_below(rng, 100) < chance
 }
 
 #[cfg(test)]
@@ -111,14 +111,14 @@ mod tests {
     #[test]
     fn draws_have_the_mean_that_was_asked_for() {
         let near = |got: u64, want: u64| assert!(got.abs_diff(want) * 20 <= want, "{got} is not near {want}");
-        near(mean(|rng| exponential(rng, 1_000_000)), 1_000_000);
+        near(mean(|rng| draw_exponential(rng, 1_000_000)), 1_000_000);
         near(
-            mean(|rng| exponential_of(mixed([below(rng, 1 << 20), 1, 2, 3]), 1_000_000)),
+            mean(|rng| exponential_of(hash_uniform([draw_below(rng, 1 << 20), 1, 2, 3]), 1_000_000)),
             1_000_000,
         );
         near(mean(|rng| heavy_tailed(rng, 1_000_000)), 1_000_000);
-        near(mean(|rng| between(rng, 10_000, 20_000)), 15_000);
-        near(mean(|rng| u64::from(happens(rng, 100_000)) * 1000), 100);
+        near(mean(|rng| draw_between(rng, 10_000, 20_000)), 15_000);
+        near(mean(|rng| u64::from(chance_ppm(rng, 100_000)) * 1000), 100);
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
             for (by, over) in [(1, 1), (132, 100), (6, 10), (999_999, 1_000_000), (u64::MAX, 2)] {
                 let exact = u128::from(value) * u128::from(by) / u128::from(over);
                 assert_eq!(
-                    u128::from(scaled(value, by, over)),
+                    u128::from(mul_div(value, by, over)),
                     exact.min(u128::from(u64::MAX))
                 );
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use perjury_nemesis::ClockFault;
 use perjury_systems::driver::Clocks;
 
-use super::chance::{MILLION, scaled};
+use super::chance::{MILLION, mul_div};
 
 /// What wall clocks show when a run starts, since the Unix epoch.
 const WALL_AT_START: u64 = 1_700_000_000 * 1_000_000_000;
@@ -46,7 +46,7 @@ impl Clock {
     }
 
     /// Bends it.
-    pub(crate) fn bend(&mut self, now: u64, bend: ClockFault) {
+    pub(crate) fn set_fault(&mut self, now: u64, bend: ClockFault) {
         match bend {
             ClockFault::Jump { offset_ms } => self.offset_ms = offset_ms,
             ClockFault::Drift { rate_ppm } => {
@@ -59,7 +59,7 @@ impl Clock {
     }
 
     /// Sets it right: what a jump or a strobe added is gone, and the rate is its usual one.
-    pub(crate) fn mend(&mut self, now: u64) {
+    pub(crate) fn clear_fault(&mut self, now: u64) {
         self.rebase(now);
         self.rate_ppm = self.usual_ppm;
         self.offset_ms = 0;
@@ -83,7 +83,7 @@ impl Clock {
     }
 
     /// The first moment at which the monotonic clock shows `due` or more.
-    pub(crate) fn when(&self, due: Duration) -> u64 {
+    pub(crate) fn time_showing(&self, due: Duration) -> u64 {
         let due = due.as_nanos() as u64;
         let left = due.saturating_sub(self.monotonic);
         if self.rate_ppm == 0 {
@@ -103,7 +103,7 @@ impl Clock {
         if self.rate_ppm == 0 {
             return real;
         }
-        scaled(real, MILLION.saturating_add_signed(self.rate_ppm), MILLION)
+        mul_div(real, MILLION.saturating_add_signed(self.rate_ppm), MILLION)
     }
 
     fn rebase(&mut self, now: u64) {
@@ -124,9 +124,9 @@ mod tests {
     fn a_timer_runs_out_at_the_first_moment_at_which_the_clock_says_so() {
         for ppm in [-999_000, -300_000, -1, 0, 1, 77, 250_000, 3_000_000] {
             let mut clock = Clock::new(0, 0);
-            clock.bend(3, ClockFault::Drift { rate_ppm: ppm });
+            clock.set_fault(3, ClockFault::Drift { rate_ppm: ppm });
             for due in [SECOND, 123_456_789, 10 * SECOND + 7] {
-                let when = clock.when(Duration::from_nanos(due));
+                let when = clock.time_showing(Duration::from_nanos(due));
                 assert!(clock.read(when).0.as_nanos() as u64 >= due, "{ppm} ppm");
                 assert!((clock.read(when - 1).0.as_nanos() as u64) < due, "{ppm} ppm");
             }
@@ -148,12 +148,12 @@ mod tests {
         ];
         for (step, bend) in bends.into_iter().enumerate() {
             let now = (step as u64 + 1) * SECOND;
-            clock.bend(now, bend);
+            clock.set_fault(now, bend);
             for later in [now, now + SECOND / 2] {
                 assert!(clock.read(later).0 >= last);
                 last = clock.read(later).0;
             }
-            clock.mend(now + SECOND / 2);
+            clock.clear_fault(now + SECOND / 2);
         }
         let (_, before) = clock.read(9 * SECOND / 2);
         let (_, after) = clock.read(11 * SECOND / 2);

@@ -8,9 +8,9 @@ const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A rolling hash. Anything that can be serialised can be mixed in, without being written anywhere.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rolling(u64);
+pub(crate) struct RollingHash(u64);
 
-impl Rolling {
+impl RollingHash {
     /// The hash of everything that was mixed in.
     pub(crate) fn value(self) -> u64 {
         let x = (self.0 ^ (self.0 >> 32)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -19,7 +19,7 @@ impl Rolling {
 
     /// Mixes in a word.
     #[inline]
-    pub(crate) fn word(&mut self, word: u64) {
+    pub(crate) fn mix_word(&mut self, word: u64) {
         // The addition keeps leading zeros from being nothing.
         self.0 = (self.0.rotate_left(23) ^ word)
             .wrapping_mul(FACTOR)
@@ -28,19 +28,19 @@ impl Rolling {
 
     /// Mixes in a value.
     #[inline]
-    pub(crate) fn mix(&mut self, value: &impl Serialize) {
+    pub(crate) fn mix_value(&mut self, value: &impl Serialize) {
         // Hashing writes nothing, so nothing can fail but a type's own refusal, and that hashes alike everywhere.
         if value.serialize(&mut *self).is_err() {
-            self.word(u64::MAX);
+            self.mix_word(u64::MAX);
         }
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        self.word(bytes.len() as u64);
+        self.mix_word(bytes.len() as u64);
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
             word[..chunk.len()].copy_from_slice(chunk);
-            self.word(u64::from_le_bytes(word));
+            self.mix_word(u64::from_le_bytes(word));
         }
     }
 }
@@ -66,13 +66,13 @@ impl ser::Error for Refused {
 macro_rules! words {
     ($($method:ident: $type:ty,)*) => {
         $(fn $method(self, value: $type) -> Result<(), Refused> {
-            self.word(value as u64);
+            self.mix_word(value as u64);
             Ok(())
         })*
     };
 }
 
-impl Serializer for &mut Rolling {
+impl Serializer for &mut RollingHash {
     type Ok = ();
     type Error = Refused;
     type SerializeSeq = Self;
@@ -90,12 +90,12 @@ impl Serializer for &mut Rolling {
     }
 
     fn serialize_f32(self, value: f32) -> Result<(), Refused> {
-        self.word(u64::from(value.to_bits()));
+        self.mix_word(u64::from(value.to_bits()));
         Ok(())
     }
 
     fn serialize_f64(self, value: f64) -> Result<(), Refused> {
-        self.word(value.to_bits());
+        self.mix_word(value.to_bits());
         Ok(())
     }
 
@@ -110,12 +110,12 @@ impl Serializer for &mut Rolling {
     }
 
     fn serialize_none(self) -> Result<(), Refused> {
-        self.word(0);
+        self.mix_word(0);
         Ok(())
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Refused> {
-        self.word(1);
+        self.mix_word(1);
         value.serialize(self)
     }
 
@@ -128,7 +128,7 @@ impl Serializer for &mut Rolling {
     }
 
     fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Result<(), Refused> {
-        self.word(u64::from(index));
+        self.mix_word(u64::from(index));
         Ok(())
     }
 
@@ -147,12 +147,12 @@ impl Serializer for &mut Rolling {
         _: &'static str,
         value: &T,
     ) -> Result<(), Refused> {
-        self.word(u64::from(index));
+        self.mix_word(u64::from(index));
         value.serialize(self)
     }
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Self, Refused> {
-        self.word(length.map_or(u64::MAX, |length| length as u64));
+        self.mix_word(length.map_or(u64::MAX, |length| length as u64));
         Ok(self)
     }
 
@@ -171,7 +171,7 @@ impl Serializer for &mut Rolling {
         _: &'static str,
         _: usize,
     ) -> Result<Self, Refused> {
-        self.word(u64::from(index));
+        self.mix_word(u64::from(index));
         Ok(self)
     }
 
@@ -190,7 +190,7 @@ impl Serializer for &mut Rolling {
         _: &'static str,
         _: usize,
     ) -> Result<Self, Refused> {
-        self.word(u64::from(index));
+        self.mix_word(u64::from(index));
         Ok(self)
     }
 
@@ -201,7 +201,7 @@ impl Serializer for &mut Rolling {
 
 macro_rules! elements {
     ($($trait:ident :: $method:ident),*) => {
-        $(impl ser::$trait for &mut Rolling {
+        $(impl ser::$trait for &mut RollingHash {
             type Ok = ();
             type Error = Refused;
 
@@ -223,7 +223,7 @@ elements! {
 
 macro_rules! fields {
     ($($trait:ident),*) => {
-        $(impl ser::$trait for &mut Rolling {
+        $(impl ser::$trait for &mut RollingHash {
             type Ok = ();
             type Error = Refused;
 
@@ -240,7 +240,7 @@ macro_rules! fields {
 
 fields!(SerializeStruct, SerializeStructVariant);
 
-impl ser::SerializeMap for &mut Rolling {
+impl ser::SerializeMap for &mut RollingHash {
     type Ok = ();
     type Error = Refused;
 
@@ -262,8 +262,8 @@ mod tests {
     use super::*;
 
     fn hash(value: &impl Serialize) -> u64 {
-        let mut rolling = Rolling::default();
-        rolling.mix(value);
+        let mut rolling = RollingHash::default();
+        rolling.mix_value(value);
         rolling.value()
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 
-use perjury_systems::context::Written;
+use perjury_systems::context::LogWrite;
 use perjury_systems::replica::{Durable, Lsn, Replica};
 use perjury_systems::wal::half_written;
 use rand_chacha::ChaCha8Rng;
 
-use super::chance::below;
+use super::chance::draw_below;
 
 /// One node's log. Records that were torn by a crash are not kept: reading a log cuts them off
 /// ([`perjury_systems::wal::scan`]), so what a node finds is the same as if they had never been written.
@@ -58,11 +58,11 @@ impl<R: Replica> Disk<R> {
         }
     }
 
-    pub(crate) fn write(&mut self, lsn: Lsn, what: Written<R>) {
+    pub(crate) fn write(&mut self, lsn: Lsn, what: LogWrite<R>) {
         self.written = lsn;
         match what {
-            Written::Record(record) => self.records.push_back((lsn, record)),
-            Written::Snapshot(bytes) => self.new_snapshots.push((lsn, bytes)),
+            LogWrite::Record(record) => self.records.push_back((lsn, record)),
+            LogWrite::Snapshot(bytes) => self.new_snapshots.push((lsn, bytes)),
         }
     }
 
@@ -74,7 +74,7 @@ impl<R: Replica> Disk<R> {
     }
 
     /// How many writes are not durable.
-    pub(crate) fn unsynced(&self) -> u64 {
+    pub(crate) fn count_unsynced(&self) -> u64 {
         self.written.0 - self.durable.0
     }
 
@@ -103,7 +103,7 @@ impl<R: Replica> Disk<R> {
 
     /// The node stops; of what was not durable, the first `kept` writes survive. Says how many were lost.
     pub(crate) fn crash(&mut self, kept: u64) -> u64 {
-        let lost = self.unsynced().saturating_sub(kept);
+        let lost = self.count_unsynced().saturating_sub(kept);
         let end = Lsn(self.written.0 - lost);
         let first_lost = self.records.partition_point(|(lsn, _)| *lsn <= end);
         self.torn = self.records.get(first_lost).map(|(_, record)| record.clone());
@@ -118,12 +118,12 @@ impl<R: Replica> Disk<R> {
     }
 
     /// A record rots: a durable one that is needed and is not the last (which would look torn). Says whether there is one.
-    pub(crate) fn rot(&mut self, rng: &mut ChaCha8Rng) -> bool {
+    pub(crate) fn corrupt_record(&mut self, rng: &mut ChaCha8Rng) -> bool {
         let after = self.snapshot.as_ref().map_or(Lsn(0), |(lsn, _)| *lsn);
         let from = self.records.partition_point(|(lsn, _)| *lsn <= after);
         let places = self.records.len().saturating_sub(from + 1);
         if places > 0 {
-            let place = from + below(rng, places as u64) as usize;
+            let place = from + draw_below(rng, places as u64) as usize;
             self.rotten = Some(self.records[place].0);
         }
         places > 0

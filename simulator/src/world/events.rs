@@ -8,7 +8,7 @@ use crate::script::ScriptedFaultKind;
 
 /// Something that will happen.
 #[derive(Debug)]
-pub(super) enum Planned<A> {
+pub(super) enum PlannedEvent<A> {
     Deliver {
         from: u16,
         to: u16,
@@ -60,21 +60,21 @@ pub(super) enum Planned<A> {
     Alarm(A),
 }
 
-impl<A> Planned<A> {
+impl<A> PlannedEvent<A> {
     /// The node (from 0) for which it waits while that is frozen.
     pub(super) fn concerns(&self) -> Option<u16> {
         match self {
-            Planned::Deliver { to: node, .. }
-            | Planned::Look { node }
-            | Planned::Disconnected { node, .. }
-            | Planned::Synced { node, .. }
-            | Planned::Ask { node, .. }
-            | Planned::Boot { node, .. } => Some(*node),
-            Planned::Clog
-            | Planned::Unstrike { .. }
-            | Planned::Permit { .. }
-            | Planned::Befall { .. }
-            | Planned::Alarm(_) => None,
+            PlannedEvent::Deliver { to: node, .. }
+            | PlannedEvent::Look { node }
+            | PlannedEvent::Disconnected { node, .. }
+            | PlannedEvent::Synced { node, .. }
+            | PlannedEvent::Ask { node, .. }
+            | PlannedEvent::Boot { node, .. } => Some(*node),
+            PlannedEvent::Clog
+            | PlannedEvent::Unstrike { .. }
+            | PlannedEvent::Permit { .. }
+            | PlannedEvent::Befall { .. }
+            | PlannedEvent::Alarm(_) => None,
         }
     }
 }
@@ -100,7 +100,7 @@ pub(crate) enum Note {
 
 /// What an event was.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Happened<A> {
+pub(crate) enum EventResult<A> {
     /// A node did something.
     Stepped(Node),
     /// Whoever watches is called.

@@ -7,14 +7,14 @@ use perjury_nemesis::{ClockFault, Node};
 use perjury_systems::driver::Driver;
 use perjury_systems::replica::{NodeId, Replica};
 
-use super::chance::below;
+use super::chance::draw_below;
 use super::turns::LockstepEvent;
-use super::{Happened, Keep, MILLISECOND, Note, Planned, Strike, Topic, World};
+use super::{CrashSurvival, EventResult, MILLISECOND, Note, PlannedEvent, Strike, Topic, World};
 use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
     /// A disk is damaged while its node is down, within what the protocol claims to survive.
-    pub(super) fn damage(&mut self, place: usize, damage: Strike) {
+    pub(super) fn damage_disk(&mut self, place: usize, damage: Strike) {
         let node = NodeId(place as u16 + 1);
         if !self.survives_a_lost_disk || !self.votes_without(Node(node.0)) {
             return;
@@ -39,7 +39,7 @@ impl<R: Replica, A> World<R, A> {
                 self.watch.wiped(node);
                 if let Some(turn_log) = &mut self.taps.turn_log {
                     turn_log
-                        .cues
+                        .events
                         .push((self.now, LockstepEvent::Wipe { node: Node(node.0) }));
                 }
                 self.describe(place, Topic::Fault, |_| "loses its disk".to_owned());
@@ -68,12 +68,12 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// A node is not started until it is unbarred.
-    pub(crate) fn bar(&mut self, node: Node) {
+    pub(crate) fn bar_node(&mut self, node: Node) {
         self.machine_mut(node).barred = true;
     }
 
     /// A node may be started again.
-    pub(crate) fn unbar(&mut self, node: Node) {
+    pub(crate) fn unbar_node(&mut self, node: Node) {
         self.machine_mut(node).barred = false;
     }
 
@@ -137,11 +137,11 @@ impl<R: Replica, A> World<R, A> {
     pub(crate) fn start(&mut self, node: Node, after: u64) {
         let boot = u64::from(self.weather.boot_ms) * MILLISECOND;
         let incarnation = self.machine(node).incarnation;
-        let takes = boot / 2 + below(&mut self.machine_mut(node).rng, boot);
+        let takes = boot / 2 + draw_below(&mut self.machine_mut(node).rng, boot);
         let at = self.now + after + takes;
         self.agenda.plan(
             at,
-            Planned::Boot {
+            PlannedEvent::Boot {
                 node: node.0 - 1,
                 incarnation,
             },
@@ -149,7 +149,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Kills a node's process, if it runs. Says how many writes were lost.
-    pub(crate) fn kill(&mut self, node: Node, keep: Keep) -> Option<u64> {
+    pub(crate) fn kill(&mut self, node: Node, keep: CrashSurvival) -> Option<u64> {
         let place = usize::from(node.0) - 1;
         self.machines[place].driver.as_ref()?;
         self.kill_at(place, keep);
@@ -159,13 +159,13 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    pub(super) fn kill_at(&mut self, place: usize, keep: Keep) {
+    pub(super) fn kill_at(&mut self, place: usize, keep: CrashSurvival) {
         let machine = &mut self.machines[place];
         let kept = match keep {
-            Keep::Nothing => 0,
-            Keep::Prefix => {
-                let unsynced = machine.disk.unsynced();
-                below(&mut machine.rng, unsynced + 1)
+            CrashSurvival::Nothing => 0,
+            CrashSurvival::Prefix => {
+                let unsynced = machine.disk.count_unsynced();
+                draw_below(&mut machine.rng, unsynced + 1)
             }
         };
         if let Some(recording) = &mut self.taps.recording {
@@ -178,7 +178,11 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// What befalls a machine in a script.
-    pub(super) fn befall<B>(&mut self, place: usize, what: ScriptedFaultKind) -> Happened<B> {
+    pub(super) fn apply_scripted_fault<B>(
+        &mut self,
+        place: usize,
+        what: ScriptedFaultKind,
+    ) -> EventResult<B> {
         match what {
             ScriptedFaultKind::Crash { keeps } if self.machines[place].driver.is_some() => {
                 self.end_process(place, keeps)
@@ -189,11 +193,11 @@ impl<R: Replica, A> World<R, A> {
             }
             ScriptedFaultKind::Stall { for_ns } => {
                 let until = self.now + for_ns;
-                self.stall(Node(place as u16 + 1), until);
+                self.stall_disk(Node(place as u16 + 1), until);
             }
             ScriptedFaultKind::Crash { .. } => {}
         }
-        Happened::Nothing
+        EventResult::Nothing
     }
 
     /// The process ends; of what was not durable, so many writes survive.
@@ -201,7 +205,7 @@ impl<R: Replica, A> World<R, A> {
         if let Some(turn_log) = &mut self.taps.turn_log {
             let node = Node(place as u16 + 1);
             turn_log
-                .cues
+                .events
                 .push((self.now, LockstepEvent::Kill { node, keeps: kept }));
         }
         let machine = &mut self.machines[place];
@@ -218,9 +222,11 @@ impl<R: Replica, A> World<R, A> {
         self.watch.stopped(NodeId(place as u16 + 1));
         for held in std::mem::take(&mut self.held[place]) {
             match held {
-                Planned::Ask { ticket, .. } => self.notes.push(Note::Reset { ticket }),
-                Planned::Boot { .. } | Planned::Disconnected { .. } => self.agenda.plan(self.now, held),
-                Planned::Deliver { letter, .. } => drop(self.letters.take(letter)),
+                PlannedEvent::Ask { ticket, .. } => self.notes.push(Note::Reset { ticket }),
+                PlannedEvent::Boot { .. } | PlannedEvent::Disconnected { .. } => {
+                    self.agenda.plan(self.now, held)
+                }
+                PlannedEvent::Deliver { letter, .. } => drop(self.letters.take(letter)),
                 _ => {}
             }
         }
@@ -234,17 +240,17 @@ impl<R: Replica, A> World<R, A> {
 
     /// Kills a node in the middle of its next step: some of what the step wants done is done. Nothing that was not
     /// durable survives.
-    pub(crate) fn doom(&mut self, node: Node) {
+    pub(crate) fn doom_node(&mut self, node: Node) {
         self.machine_mut(node).doomed = true;
     }
 
     /// How many writes of a node are not durable.
-    pub(crate) fn unsynced(&self, node: Node) -> u64 {
-        self.machine(node).disk.unsynced()
+    pub(crate) fn count_unsynced(&self, node: Node) -> u64 {
+        self.machine(node).disk.count_unsynced()
     }
 
     /// A node's disk stands still until `until`.
-    pub(crate) fn stall(&mut self, node: Node, until: u64) {
+    pub(crate) fn stall_disk(&mut self, node: Node, until: u64) {
         if let Some(recording) = &mut self.taps.recording {
             let for_ns = until - self.now;
             recording
@@ -274,7 +280,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// A node is killed, a record of its log rots, and it is started again. Says whether there was one that it needs.
     pub(crate) fn rot_disk(&mut self, node: Node) -> bool {
-        let ran = self.kill(node, Keep::Prefix).is_some();
+        let ran = self.kill(node, CrashSurvival::Prefix).is_some();
         if ran && let Some(recording) = &mut self.taps.recording {
             // The fault is in the plan that goes with the script.
             recording.mishaps.pop();
@@ -291,7 +297,7 @@ impl<R: Replica, A> World<R, A> {
             turn_log.obstacle = Some("a record of a log rots");
         }
         let machine = &mut self.machines[place];
-        machine.disk.rot(&mut machine.rng)
+        machine.disk.corrupt_record(&mut machine.rng)
     }
 
     /// What rotted on a node's disk can be read again.
@@ -319,14 +325,14 @@ impl<R: Replica, A> World<R, A> {
         self.view_changed = true;
         let now = self.now;
         let held = std::mem::take(&mut self.held[place]);
-        let timers = below(&mut self.machines[place].rng, held.len() as u64 + 1);
+        let timers = draw_below(&mut self.machines[place].rng, held.len() as u64 + 1);
         let mut planned_look = false;
         for (position, waits) in (0u64..).zip(held) {
             if position == timers {
                 planned_look = true;
                 self.look_now(place);
             }
-            if !matches!(waits, Planned::Look { .. }) {
+            if !matches!(waits, PlannedEvent::Look { .. }) {
                 self.agenda.plan(now, waits);
             }
         }
@@ -337,31 +343,32 @@ impl<R: Replica, A> World<R, A> {
 
     fn look_now(&mut self, place: usize) {
         self.machines[place].looks_at = self.now;
-        self.agenda.plan(self.now, Planned::Look { node: place as u16 });
+        self.agenda
+            .plan(self.now, PlannedEvent::Look { node: place as u16 });
     }
 
     /// How much came for a frozen node.
-    pub(crate) fn held(&self, node: Node) -> usize {
+    pub(crate) fn count_held(&self, node: Node) -> usize {
         self.held[usize::from(node.0) - 1].len()
     }
 
     /// Bends a node's clocks.
-    pub(crate) fn bend(&mut self, node: Node, bend: ClockFault) {
+    pub(crate) fn set_clock_fault(&mut self, node: Node, bend: ClockFault) {
         let now = self.now;
         let machine = self.machine_mut(node);
-        machine.clock.bend(now, bend);
-        self.replan(node);
+        machine.clock.set_fault(now, bend);
+        self.replan_timers(node);
     }
 
     /// Sets a node's clocks right. Says how many steps it did with them bent.
-    pub(crate) fn mend(&mut self, node: Node) -> u64 {
+    pub(crate) fn clear_clock_fault(&mut self, node: Node) -> u64 {
         let now = self.now;
-        self.machine_mut(node).clock.mend(now);
-        self.replan(node)
+        self.machine_mut(node).clock.clear_fault(now);
+        self.replan_timers(node)
     }
 
     /// A clock's rate changed, so timers run out at other times.
-    fn replan(&mut self, node: Node) -> u64 {
+    fn replan_timers(&mut self, node: Node) -> u64 {
         let place = usize::from(node.0) - 1;
         self.machines[place].looks_at = u64::MAX;
         self.plan_look(place);

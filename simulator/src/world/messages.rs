@@ -8,14 +8,14 @@ use perjury_systems::observation::Observation;
 use serde::Serialize;
 
 use super::network::Arrivals;
-use crate::datum::variant;
+use crate::datum::variant_name;
 
 /// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
 const MOST: usize = 2_000_000;
 
 /// Takes down every message. Whoever does not want them has none of this, and pays nothing.
 #[derive(Debug)]
-pub(crate) struct Post {
+pub(crate) struct MessageLog {
     pub(crate) messages: Messages,
     /// When whose disk began to make writes durable, in nanoseconds.
     pub(crate) syncs: Vec<(u64, Node)>,
@@ -25,9 +25,9 @@ pub(crate) struct Post {
     under_way: BTreeMap<(u64, u16, u16), u64>,
 }
 
-impl Default for Post {
+impl Default for MessageLog {
     fn default() -> Self {
-        Post {
+        MessageLog {
             messages: Messages::new(MOST),
             syncs: Vec::new(),
             observations: Vec::new(),
@@ -36,9 +36,9 @@ impl Default for Post {
     }
 }
 
-impl Post {
+impl MessageLog {
     /// A message leaves. Nodes are counted from 0.
-    pub(super) fn sent(
+    pub(super) fn on_sent(
         &mut self,
         now: u64,
         from: u16,
@@ -47,7 +47,7 @@ impl Post {
         arrivals: Arrivals,
         held_back: bool,
     ) {
-        let kind = self.messages.kind(variant(message));
+        let kind = self.messages.intern_kind(variant_name(message));
         let one = |arrived, fate| Message {
             at: now,
             arrived,
@@ -74,11 +74,11 @@ impl Post {
     }
 
     /// A message comes to a node, whether it runs or not. What waited for a frozen node counts from when it came.
-    pub(super) fn arrived(&mut self, now: u64, from: u16, to: u16, listens: bool) {
+    pub(super) fn on_arrived(&mut self, now: u64, from: u16, to: u16, listens: bool) {
         if let Some(number) = self.under_way.remove(&(now, from, to))
             && !listens
         {
-            self.messages.lose(number);
+            self.messages.mark_lost(number);
         }
     }
 }

@@ -33,22 +33,23 @@ use perjury_systems::replica::{Cluster, Event, MutantCounts, NodeId, Replica};
 use perjury_systems::skeleton::marks::Marks;
 use rand_chacha::ChaCha8Rng;
 
-use crate::datum::{Datum, in_words, variant};
+use crate::datum::{Datum, in_words, variant_name};
 use crate::script::Script;
 use agenda::Agenda;
 pub(crate) use chance::{
-    MILLION, below, between, exponential, exponential_of, happens, heavy_tailed, mixed, percent, pick,
+    MILLION, chance_percent, chance_ppm, draw_below, draw_between, draw_exponential, exponential_of,
+    hash_uniform, heavy_tailed, pick,
 };
 use clock::Clock;
-pub(crate) use digest::Rolling;
-use events::Planned;
-pub(crate) use events::{Happened, Note};
-pub(crate) use messages::Post;
+pub(crate) use digest::RollingHash;
+use events::PlannedEvent;
+pub(crate) use events::{EventResult, Note};
+pub(crate) use messages::MessageLog;
 use network::Network;
 pub(crate) use network::usual_delay;
 use node::Machine;
 pub(crate) use play::Play;
-pub use play::{Played, Recording};
+pub use play::{Recording, ScriptEffects};
 pub use scheduler::Scheduler;
 use slots::Slots;
 pub(crate) use transcript::Transcript;
@@ -64,7 +65,7 @@ const MICROSECOND: u64 = 1_000;
 
 /// How much of what was not durable survives a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Keep {
+pub(crate) enum CrashSurvival {
     Nothing,
     Prefix,
 }
@@ -82,7 +83,7 @@ pub(crate) struct Taps {
     /// The events to be described in full, and their descriptions.
     pub(crate) transcript: Option<Transcript>,
     /// The messages between nodes, if somebody wants them.
-    pub(crate) post: Option<Box<Post>>,
+    pub(crate) messages: Option<Box<MessageLog>>,
     /// What a script could be made of, if somebody wants it.
     pub(crate) recording: Option<Recording>,
     /// What processes can be led through, if somebody wants to.
@@ -99,10 +100,10 @@ pub(crate) struct World<R: Replica, A> {
     /// What it is in peace.
     calmed: Weather,
     calm: bool,
-    agenda: Agenda<Planned<A>>,
+    agenda: Agenda<PlannedEvent<A>>,
     machines: Vec<Machine<R>>,
     /// What came for a node while it was frozen.
-    held: Vec<Vec<Planned<A>>>,
+    held: Vec<Vec<PlannedEvent<A>>>,
     network: Network,
     /// The messages under way.
     letters: Slots<R::Message>,
@@ -121,7 +122,7 @@ pub(crate) struct World<R: Replica, A> {
     /// Whether who leads or who is up changed, until somebody takes note.
     pub(crate) view_changed: bool,
     /// Of everything that happened.
-    pub(crate) hash: Rolling,
+    pub(crate) hash: RollingHash,
     /// How many events there were.
     pub(crate) events: u64,
     pub(crate) taps: Taps,
@@ -141,13 +142,13 @@ impl<R: Replica, A> World<R, A> {
             .map(|number| {
                 let mut own = stream(seed, &format!("machine/{number}"));
                 let off = |rng: &mut ChaCha8Rng, most: u32| {
-                    below(rng, 2 * u64::from(most) + 1) as i64 - i64::from(most)
+                    draw_below(rng, 2 * u64::from(most) + 1) as i64 - i64::from(most)
                 };
                 // Most of the clocks are as fast or slow as they may be: there a missing margin shows.
                 let most = weather.drift_ppm.min(500_000);
                 let ppm = off(&mut own, 8 * most).clamp(-i64::from(most), i64::from(most));
                 let ahead_ms = off(&mut own, weather.offset_ms);
-                let segment = 1 << below(&mut own, 8);
+                let segment = 1 << draw_below(&mut own, 8);
                 Machine::new(Clock::new(ppm, ahead_ms), segment, own)
             })
             .collect();
@@ -155,7 +156,7 @@ impl<R: Replica, A> World<R, A> {
             now: 0,
             seed,
             weather,
-            calmed: weather.calmed(),
+            calmed: weather.without_faults(),
             calm: true,
             agenda: Agenda::default(),
             machines,
@@ -170,7 +171,7 @@ impl<R: Replica, A> World<R, A> {
             breach: None,
             survives_a_lost_disk: true,
             view_changed: false,
-            hash: Rolling::default(),
+            hash: RollingHash::default(),
             events: 0,
             taps: Taps::default(),
             play: None,
@@ -255,16 +256,16 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Calls whoever watches at `at`.
-    pub(crate) fn alarm(&mut self, at: u64, alarm: A) {
-        self.agenda.plan(at.max(self.now), Planned::Alarm(alarm));
+    pub(crate) fn set_alarm(&mut self, at: u64, alarm: A) {
+        self.agenda.plan(at.max(self.now), PlannedEvent::Alarm(alarm));
     }
 
     /// A client's request reaches a node at `at`.
-    pub(crate) fn ask(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
+    pub(crate) fn plan_request(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
         let node = node.0 - 1;
         self.agenda.plan(
             at,
-            Planned::Ask {
+            PlannedEvent::Ask {
                 node,
                 ticket,
                 request: Box::new(request),
@@ -273,7 +274,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// From now on the weather is as bad as it is. Until then a cluster may find its first leader in peace.
-    pub(crate) fn storm(&mut self) {
+    pub(crate) fn begin_bad_weather(&mut self) {
         self.calm = false;
         self.network.calm = false;
         if self.weather.clog_every_ms > 0 {
@@ -282,7 +283,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// The weather is fair from now on, no trigger strikes any more, and what triggers broke is healed.
-    pub(crate) fn calm(&mut self) {
+    pub(crate) fn end_bad_weather(&mut self) {
         self.calm = true;
         self.network.calm_down();
         // Its time to agree counts from now, so no connection may stay stuck behind a packet that a fault delayed.
@@ -307,104 +308,106 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Follows a script from now on.
-    pub(crate) fn follow(&mut self, script: &Script) {
+    pub(crate) fn follow_script(&mut self, script: &Script) {
         self.play = Some(Play::new(script, self.machines.len()));
         for (timer, firing) in script.timers.iter().enumerate() {
             let node = firing.node.0 - 1;
             // A timer that is due goes off a nanosecond after it may.
             let at = self.now + firing.at_ns.saturating_sub(1);
-            self.agenda.plan(at, Planned::Permit { timer, node });
+            self.agenda.plan(at, PlannedEvent::Permit { timer, node });
         }
         for mishap in &script.mishaps {
             let (node, what) = (mishap.node.0 - 1, mishap.what);
             let at = self.now + mishap.at_ns;
-            self.agenda.plan(at, Planned::Befall { node, what });
+            self.agenda.plan(at, PlannedEvent::Befall { node, what });
         }
     }
 
     /// The next event, in full; none if nothing is planned any more.
-    pub(crate) fn next(&mut self) -> Option<Happened<A>> {
+    pub(crate) fn next(&mut self) -> Option<EventResult<A>> {
         let (at, planned) = self.agenda.next()?;
         debug_assert!(at >= self.now, "time never goes back");
         self.now = at;
         self.events += 1;
         self.traces.clear();
-        self.hash.word(at);
+        self.hash.mix_word(at);
         if let Some(node) = planned.concerns() {
             if self.machines[usize::from(node)].paused {
                 self.held[usize::from(node)].push(planned);
-                return Some(Happened::Nothing);
+                return Some(EventResult::Nothing);
             }
-            self.hash.word(u64::from(node));
+            self.hash.mix_word(u64::from(node));
         }
         Some(match planned {
-            Planned::Deliver {
+            PlannedEvent::Deliver {
                 from,
                 to,
                 life,
                 nth,
                 letter,
             } => self.deliver((from, to), (life, nth), letter),
-            Planned::Look { node } => self.look_at_timers(usize::from(node)),
-            Planned::Disconnected { node, peer } => self.disconnected(usize::from(node), usize::from(peer)),
-            Planned::Synced {
+            PlannedEvent::Look { node } => self.look_at_timers(usize::from(node)),
+            PlannedEvent::Disconnected { node, peer } => {
+                self.on_disconnected(usize::from(node), usize::from(peer))
+            }
+            PlannedEvent::Synced {
                 node,
                 incarnation,
                 lsn,
-            } => self.synced(usize::from(node), incarnation, lsn),
-            Planned::Ask {
+            } => self.on_synced(usize::from(node), incarnation, lsn),
+            PlannedEvent::Ask {
                 node,
                 ticket,
                 request,
-            } => self.asked(usize::from(node), ticket, *request),
-            Planned::Boot { node, incarnation } => self.boot(usize::from(node), incarnation),
-            Planned::Clog => {
+            } => self.on_request(usize::from(node), ticket, *request),
+            PlannedEvent::Boot { node, incarnation } => self.boot(usize::from(node), incarnation),
+            PlannedEvent::Clog => {
                 self.clog();
-                Happened::Nothing
+                EventResult::Nothing
             }
-            Planned::Unstrike { trigger, node } => {
+            PlannedEvent::Unstrike { trigger, node } => {
                 self.unstrike(trigger, Node(node + 1));
-                Happened::Nothing
+                EventResult::Nothing
             }
-            Planned::Permit { timer, node } => {
+            PlannedEvent::Permit { timer, node } => {
                 let place = usize::from(node);
                 if let Some(play) = &mut self.play {
-                    play.permit(place, timer);
+                    play.permit_timer(place, timer);
                 }
                 self.plan_look(place);
-                Happened::Nothing
+                EventResult::Nothing
             }
-            Planned::Befall { node, what } => self.befall(usize::from(node), what),
-            Planned::Alarm(alarm) => Happened::Alarm(alarm),
+            PlannedEvent::Befall { node, what } => self.apply_scripted_fault(usize::from(node), what),
+            PlannedEvent::Alarm(alarm) => EventResult::Alarm(alarm),
         })
     }
 
-    fn deliver(&mut self, (from, to): (u16, u16), (life, nth): (u32, u32), letter: u32) -> Happened<A> {
+    fn deliver(&mut self, (from, to): (u16, u16), (life, nth): (u32, u32), letter: u32) -> EventResult<A> {
         let Some(message) = self.letters.take(letter) else {
-            return Happened::Nothing;
+            return EventResult::Nothing;
         };
         let place = usize::from(to);
         let machine = &self.machines[place];
         let same = machine.incarnation == life || !self.network.connected;
         let listens = machine.driver.is_some() && same;
-        if let Some(post) = &mut self.taps.post {
-            post.arrived(self.now, from, to, listens);
+        if let Some(post) = &mut self.taps.messages {
+            post.on_arrived(self.now, from, to, listens);
         }
         if !listens {
             if self.network.connected {
                 self.disconnect(usize::from(from), place);
             }
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         self.delivered += 1;
         if let Some(play) = &mut self.play {
-            play.arrived(self.now, usize::from(from), place, variant(&message));
+            play.on_arrived(self.now, usize::from(from), place, variant_name(&message));
         }
         let from = NodeId(from + 1);
         self.describe(place, Topic::Received(Node(from.0)), |_| in_words(&message));
         if self.taps.turn_log.is_some() {
-            let (from, name) = (Node(from.0), variant(&message));
-            self.cue(place, TurnKind::Message { from, name, nth });
+            let (from, name) = (Node(from.0), variant_name(&message));
+            self.log_turn(place, TurnKind::Message { from, name, nth });
         }
         self.step(place, |driver, clocks, out| {
             driver.step(Event::Message { from, message }, clocks, out);
@@ -415,27 +418,27 @@ impl<R: Replica, A> World<R, A> {
         if self.calm {
             return;
         }
-        self.network.clog(self.now);
-        let wait = exponential(&mut self.rng, u64::from(self.weather.clog_every_ms) * MILLISECOND);
-        self.agenda.plan(self.now + wait, Planned::Clog);
+        self.network.clog_links(self.now);
+        let wait = draw_exponential(&mut self.rng, u64::from(self.weather.clog_every_ms) * MILLISECOND);
+        self.agenda.plan(self.now + wait, PlannedEvent::Clog);
     }
 
     /// Links suffer from a fault: a cut, or mistreated packets.
-    pub(crate) fn afflict(&mut self, fault: u32, link: Link, packets: Option<Packets>) {
+    pub(crate) fn impair_link(&mut self, fault: u32, link: Link, packets: Option<Packets>) {
         let (from, to) = ends(link);
-        self.network.afflict(fault, from, to, packets);
+        self.network.impair_link(fault, from, to, packets);
     }
 
     /// How many packets of a link a fault has hit.
-    pub(crate) fn hits(&self, fault: u32, link: Link) -> u64 {
+    pub(crate) fn count_hits(&self, fault: u32, link: Link) -> u64 {
         let (from, to) = ends(link);
-        self.network.hits(fault, from, to)
+        self.network.count_hits(fault, from, to)
     }
 
     /// A link does not suffer from a fault any more.
-    pub(crate) fn relieve(&mut self, fault: u32, link: Link) {
+    pub(crate) fn restore_link(&mut self, fault: u32, link: Link) {
         let (from, to) = ends(link);
-        self.network.relieve(fault, from, to);
+        self.network.restore_link(fault, from, to);
     }
 
     /// Describes what a node does in this event, if that is wanted.
@@ -487,7 +490,7 @@ fn ends(link: Link) -> (usize, usize) {
 }
 
 /// All links from and to a node.
-fn around(node: Node, nodes: impl Iterator<Item = Node>) -> Vec<Link> {
+fn links_around(node: Node, nodes: impl Iterator<Item = Node>) -> Vec<Link> {
     nodes
         .filter(|other| *other != node)
         .flat_map(|other| {

@@ -3,7 +3,7 @@
 use perjury_nemesis::{Packets, stream};
 use rand_chacha::ChaCha8Rng;
 
-use super::chance::{below, between, exponential, happens, heavy_tailed};
+use super::chance::{chance_ppm, draw_below, draw_between, draw_exponential, heavy_tailed};
 use super::scheduler::Order;
 use super::weather::Weather;
 
@@ -42,11 +42,11 @@ struct Line {
 }
 
 impl Line {
-    fn drawn(weather: &Weather, rng: &mut ChaCha8Rng) -> Self {
-        let slowness = 1000 + below(rng, 1000 * u64::from(weather.spread.max(1) - 1) + 1);
+    fn draw(weather: &Weather, rng: &mut ChaCha8Rng) -> Self {
+        let slowness = 1000 + draw_below(rng, 1000 * u64::from(weather.spread.max(1) - 1) + 1);
         Line {
             slowness,
-            heavy: weather.heavy_percent > 0 && below(rng, 100) < u64::from(weather.heavy_percent),
+            heavy: weather.heavy_percent > 0 && draw_below(rng, 100) < u64::from(weather.heavy_percent),
             ..Line::default()
         }
     }
@@ -61,25 +61,25 @@ impl Line {
     }
 
     /// What a packet takes besides the least.
-    fn exceeds(&self, rng: &mut ChaCha8Rng, mean: u64) -> u64 {
+    fn extra_delay(&self, rng: &mut ChaCha8Rng, mean: u64) -> u64 {
         if self.heavy {
             heavy_tailed(rng, mean)
         } else {
-            exponential(rng, mean)
+            draw_exponential(rng, mean)
         }
     }
 }
 
 /// How long a packet takes on a link of some cluster, in nanoseconds, if nothing befalls it.
 pub(crate) fn usual_delay(weather: &Weather, rng: &mut ChaCha8Rng) -> u64 {
-    let line = Line::drawn(weather, rng);
+    let line = Line::draw(weather, rng);
     let (least, jitter) = line.latency(weather);
-    least + line.exceeds(rng, jitter)
+    least + line.extra_delay(rng, jitter)
 }
 
 /// A node is to be told that its connection with another one broke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Broken {
+pub(crate) struct BrokenConnection {
     pub(crate) at: u64,
     pub(crate) node: usize,
     pub(crate) peer: usize,
@@ -99,7 +99,7 @@ pub(crate) struct Network {
     /// Nodes talk over connections.
     pub(crate) connected: bool,
     /// Who is to be told of a connection that broke.
-    pub(crate) broken: Vec<Broken>,
+    pub(crate) broken: Vec<BrokenConnection>,
     /// Nothing is lost, doubled, held back or clogged, but for faults.
     pub(crate) calm: bool,
     rng: ChaCha8Rng,
@@ -116,13 +116,13 @@ impl Network {
     pub(crate) fn new(nodes: usize, weather: Weather, connected: bool, seed: u64) -> Self {
         let mut rng = stream(seed, "network");
         let lines = (0..nodes * nodes)
-            .map(|_| Line::drawn(&weather, &mut rng))
+            .map(|_| Line::draw(&weather, &mut rng))
             .collect();
         Network {
             nodes,
             lines,
             weather,
-            calmed: weather.calmed(),
+            calmed: weather.without_faults(),
             connected,
             broken: Vec::new(),
             calm: true,
@@ -152,7 +152,7 @@ impl Network {
     }
 
     /// Links from `from` to `to` (counted from 0) suffer from a fault: a cut, or mistreated packets.
-    pub(crate) fn afflict(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
+    pub(crate) fn impair_link(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
         self.line(from, to).afflictions.push(ActiveLinkFault {
             fault,
             packets,
@@ -161,7 +161,7 @@ impl Network {
     }
 
     /// How many packets of a link a fault has hit so far.
-    pub(crate) fn hits(&self, fault: u32, from: usize, to: usize) -> u64 {
+    pub(crate) fn count_hits(&self, fault: u32, from: usize, to: usize) -> u64 {
         let line = &self.lines[from * self.nodes + to];
         line.afflictions
             .iter()
@@ -171,19 +171,19 @@ impl Network {
     }
 
     /// A link does not suffer from a fault any more.
-    pub(crate) fn relieve(&mut self, fault: u32, from: usize, to: usize) {
+    pub(crate) fn restore_link(&mut self, fault: u32, from: usize, to: usize) {
         self.line(from, to).afflictions.retain(|one| one.fault != fault);
     }
 
     /// Some links become slow for a while, each from its own moment on and for its own time.
-    pub(crate) fn clog(&mut self, now: u64) {
+    pub(crate) fn clog_links(&mut self, now: u64) {
         let longest = u64::from(self.weather.clog_ms) * MILLISECOND;
         // From one link to all of them, few being as likely as many.
-        let share = between(&mut self.rng, 1, 100);
+        let share = draw_between(&mut self.rng, 1, 100);
         for line in &mut self.lines {
-            if below(&mut self.rng, 100) < share {
-                let from = now + below(&mut self.rng, longest / 2);
-                line.clogged = (from, from + below(&mut self.rng, longest));
+            if draw_below(&mut self.rng, 100) < share {
+                let from = now + draw_below(&mut self.rng, longest / 2);
+                line.clogged = (from, from + draw_below(&mut self.rng, longest));
             }
         }
     }
@@ -191,7 +191,7 @@ impl Network {
     /// A connection breaks: each of both ends is told, after everything of that connection that still reaches it and
     /// before anything of the next one. What an end sends until then is lost.
     pub(crate) fn disconnect(&mut self, now: u64, one: usize, other: usize) {
-        let noticed = self.weather.slowed(NOTICED);
+        let noticed = self.weather.scale_time(NOTICED);
         for (node, peer) in [(one, other), (other, one)] {
             let last_arrival = self.line(peer, node).last_arrival;
             let line = self.line(node, peer);
@@ -199,11 +199,11 @@ impl Network {
                 // Nothing of a later connection is under way to it.
                 continue;
             }
-            let at = last_arrival.max(now) + between(&mut self.rng, 1, noticed);
+            let at = last_arrival.max(now) + draw_between(&mut self.rng, 1, noticed);
             self.line(peer, node).last_arrival = at;
             let line = self.line(node, peer);
             (line.broken, line.told_at) = (true, at);
-            self.broken.push(Broken { at, node, peer });
+            self.broken.push(BrokenConnection { at, node, peer });
         }
     }
 
@@ -242,14 +242,14 @@ impl Network {
         let line = &mut lines[from * *nodes + to];
         let conditions = if *calm { &*calmed } else { &*weather };
         let (least, jitter) = line.latency(conditions);
-        let mut arrival = now + least + line.exceeds(rng, jitter);
+        let mut arrival = now + least + line.extra_delay(rng, jitter);
         let mut dropped = false;
         let mut copies = 1;
         if !*calm {
-            dropped = happens(rng, weather.loss_ppm);
-            copies += u32::from(happens(rng, weather.duplicate_ppm));
-            if happens(rng, weather.reorder_ppm) {
-                arrival += below(rng, u64::from(weather.reorder_ms) * MILLISECOND);
+            dropped = chance_ppm(rng, weather.loss_ppm);
+            copies += u32::from(chance_ppm(rng, weather.duplicate_ppm));
+            if chance_ppm(rng, weather.reorder_ppm) {
+                arrival += draw_below(rng, u64::from(weather.reorder_ms) * MILLISECOND);
                 *held_back = true;
             }
         }
@@ -259,7 +259,7 @@ impl Network {
                 dropped = true;
                 continue;
             };
-            let mut percent = |share: u8| below(rng, 100) < u64::from(share);
+            let mut percent = |share: u8| draw_below(rng, 100) < u64::from(share);
             let (gone, doubled, overtaken) = (
                 percent(packets.loss_percent),
                 percent(packets.duplicate_percent),
@@ -270,13 +270,13 @@ impl Network {
             copies += u32::from(doubled);
             arrival += delay;
             if overtaken {
-                arrival += weather.slowed(OVERTAKEN_AFTER) + delay;
+                arrival += weather.scale_time(OVERTAKEN_AFTER) + delay;
             }
             affliction.hits += u64::from(gone || doubled || overtaken || delay > 0);
             *held_back |= overtaken || delay > 0;
         }
         if !*calm {
-            arrival = order.arrival(now, from, to, least + jitter, arrival);
+            arrival = order.draw_arrival(now, from, to, least + jitter, arrival);
         }
         let (clogged_from, clogged_until) = line.clogged;
         if (clogged_from..clogged_until).contains(&now) {
@@ -299,12 +299,12 @@ impl Network {
             return [None, None];
         }
         // Nothing is drawn where there are none.
-        if !*calm && weather.echo_ppm > 0 && !*connected && happens(rng, weather.echo_ppm) {
-            let later = below(rng, (u64::from(weather.echo_ms) * MILLISECOND).max(1));
+        if !*calm && weather.echo_ppm > 0 && !*connected && chance_ppm(rng, weather.echo_ppm) {
+            let later = draw_below(rng, (u64::from(weather.echo_ms) * MILLISECOND).max(1));
             return [Some(arrival), Some(arrival + later)];
         }
-        let second =
-            (copies > 1).then(|| arrival + exponential(rng, jitter + weather.slowed(100 * MICROSECOND)));
+        let second = (copies > 1)
+            .then(|| arrival + draw_exponential(rng, jitter + weather.scale_time(100 * MICROSECOND)));
         [Some(arrival), second]
     }
 }
@@ -322,14 +322,17 @@ mod tests {
     #[test]
     fn a_cut_link_delivers_nothing_and_counts_what_it_dropped() {
         let mut network = network(Weather::FAIR, false);
-        network.afflict(4, 0, 1, None);
+        network.impair_link(4, 0, 1, None);
         assert!((0..10).all(|now| network.send(now, 0, 1) == [None, None]));
         assert!(
             network.send(10, 1, 0)[0].is_some(),
             "the other direction is whole"
         );
-        assert_eq!((network.hits(4, 0, 1), network.hits(4, 1, 0)), (10, 0));
-        network.relieve(4, 0, 1);
+        assert_eq!(
+            (network.count_hits(4, 0, 1), network.count_hits(4, 1, 0)),
+            (10, 0)
+        );
+        network.restore_link(4, 0, 1);
         assert!(network.send(11, 0, 1)[0].is_some());
     }
 
@@ -363,7 +366,7 @@ mod tests {
             match happens {
                 Happens::Send => {
                     if sent[end] % 50 == 7 {
-                        network.clog(now);
+                        network.clog_links(now);
                     }
                     let [arrival, again] = network.send(now, end, 1 - end);
                     assert_eq!(again, None, "nothing comes twice");
@@ -389,7 +392,7 @@ mod tests {
                     told[end] += 1;
                 }
             }
-            for Broken { at, node, peer } in network.broken.drain(..) {
+            for BrokenConnection { at, node, peer } in network.broken.drain(..) {
                 assert!(at > now && peer == 1 - node);
                 agenda.plan(at, (node, Happens::Told));
             }
@@ -425,7 +428,7 @@ mod tests {
         let (mut latest, mut begun_later) = (0, 0);
         for round in 0..50 {
             let now = round * 3_000 * MILLISECOND;
-            network.clog(now);
+            network.clog_links(now);
             let mut delay = |after: u64| {
                 let [Some(arrival), None] = network.send(now + after, 0, 1) else {
                     panic!("dropped")

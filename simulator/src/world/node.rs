@@ -74,7 +74,7 @@ impl<R: Replica> Machine<R> {
     }
 
     /// Lets the driver do something. A panic of the protocol is caught: the process is dead then, with these words.
-    pub(crate) fn drive(
+    pub(crate) fn run_driver(
         &mut self,
         now: u64,
         out: &mut Vec<Output<R>>,
@@ -90,7 +90,7 @@ impl<R: Replica> Machine<R> {
     }
 
     /// Takes note of what the replica claims to be. Says whether that is news.
-    pub(crate) fn look(&mut self) -> bool {
+    pub(crate) fn update_claim(&mut self) -> bool {
         let claim = self.driver.as_ref().and_then(|driver| driver.replica().leads());
         std::mem::replace(&mut self.claim, claim) != claim
     }

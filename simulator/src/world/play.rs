@@ -9,7 +9,7 @@ const MICROSECOND: u64 = 1_000;
 
 /// What of a script took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Played {
+pub struct ScriptEffects {
     /// For each delivery, whether it reached a process that ran.
     pub deliveries: Vec<bool>,
     /// For each timer, whether it went off.
@@ -22,7 +22,7 @@ pub(crate) struct Play {
     lanes: Vec<Lane>,
     /// The timers that may go off, for each node.
     permits: Vec<Vec<usize>>,
-    pub(crate) played: Played,
+    pub(crate) played: ScriptEffects,
 }
 
 /// The messages of one name from one node to another.
@@ -68,7 +68,7 @@ impl Play {
         Play {
             lanes,
             permits: vec![Vec::new(); nodes],
-            played: Played {
+            played: ScriptEffects {
                 deliveries: vec![false; script.deliveries.len()],
                 timers: vec![false; script.timers.len()],
             },
@@ -103,7 +103,7 @@ impl Play {
     }
 
     /// A message reaches a process.
-    pub(crate) fn arrived(&mut self, now: u64, from: usize, to: usize, message: &str) {
+    pub(crate) fn on_arrived(&mut self, now: u64, from: usize, to: usize, message: &str) {
         let Some(lane) = self.lane(from, to, message) else {
             return;
         };
@@ -114,17 +114,17 @@ impl Play {
     }
 
     /// A node's next timer may go off.
-    pub(crate) fn permit(&mut self, node: usize, timer: usize) {
+    pub(crate) fn permit_timer(&mut self, node: usize, timer: usize) {
         self.permits[node].push(timer);
     }
 
     /// Whether a timer of this node may go off.
-    pub(crate) fn permits(&self, node: usize) -> bool {
+    pub(crate) fn permits_timer(&self, node: usize) -> bool {
         !self.permits[node].is_empty()
     }
 
     /// A timer of this node goes off.
-    pub(crate) fn fired(&mut self, node: usize) {
+    pub(crate) fn on_fired(&mut self, node: usize) {
         if !self.permits[node].is_empty() {
             let timer = self.permits[node].remove(0);
             self.played.timers[timer] = true;
@@ -146,7 +146,13 @@ pub struct Recording {
 
 impl Recording {
     /// A message leaves. Says which one of its name it is on its link.
-    pub(crate) fn sent(&mut self, from: usize, to: usize, message: &'static str, arrivals: Arrivals) -> u32 {
+    pub(crate) fn on_sent(
+        &mut self,
+        from: usize,
+        to: usize,
+        message: &'static str,
+        arrivals: Arrivals,
+    ) -> u32 {
         let same = |(a, b, name, _): &&mut (usize, usize, &'static str, u32)| {
             *a == from && *b == to && *name == message
         };

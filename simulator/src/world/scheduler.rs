@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::World;
-use super::chance::{below, exponential};
+use super::chance::{draw_below, draw_exponential};
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -82,7 +82,7 @@ impl Scheduler {
 
 impl<R: Replica, A> World<R, A> {
     /// Leaves the order of messages to this scheduler.
-    pub(crate) fn schedule(&mut self, scheduler: Scheduler) {
+    pub(crate) fn set_scheduler(&mut self, scheduler: Scheduler) {
         self.network.order = Order::new(scheduler, self.machines.len(), self.seed);
     }
 }
@@ -118,7 +118,7 @@ impl Order {
             Scheduler::Timed => Order::Timed,
             Scheduler::Random => Order::Random { rng },
             Scheduler::Pct(changes) => Order::Pct(Chains {
-                changes: (0..changes).map(|_| below(&mut rng, MESSAGES)).collect(),
+                changes: (0..changes).map(|_| draw_below(&mut rng, MESSAGES)).collect(),
                 rng,
                 waits: Vec::new(),
                 coming: (0..nodes).map(|_| BinaryHeap::new()).collect(),
@@ -129,10 +129,10 @@ impl Order {
     }
 
     /// When a message arrives that leaves now and that the link would deliver at `timed`, taking `mean` on average.
-    pub(crate) fn arrival(&mut self, now: u64, from: usize, to: usize, mean: u64, timed: u64) -> u64 {
+    pub(crate) fn draw_arrival(&mut self, now: u64, from: usize, to: usize, mean: u64, timed: u64) -> u64 {
         match self {
             Order::Timed => timed,
-            Order::Random { rng } => now + 1 + exponential(rng, mean),
+            Order::Random { rng } => now + 1 + draw_exponential(rng, mean),
             Order::Pct(chains) => chains.arrival(now, from, to, timed),
         }
     }
@@ -147,14 +147,14 @@ impl Chains {
             self.current[from] = Some(chain);
         }
         let chain = self.current[from].take().unwrap_or_else(|| {
-            self.waits.push(Some(below(&mut self.rng, LONGEST_WAIT)));
+            self.waits.push(Some(draw_below(&mut self.rng, LONGEST_WAIT)));
             self.waits.len() - 1
         });
         if self.changes.contains(&self.sent) {
             self.waits[chain] = None;
         }
         self.sent += 1;
-        let wait = self.waits[chain].unwrap_or_else(|| below(&mut self.rng, LOST_PRIORITY_WAIT));
+        let wait = self.waits[chain].unwrap_or_else(|| draw_below(&mut self.rng, LOST_PRIORITY_WAIT));
         let arrival = timed + wait;
         self.coming[to].push(Reverse((arrival, chain)));
         arrival
@@ -180,14 +180,14 @@ mod tests {
         let mut now = 0;
         let mut waits = Vec::new();
         for turn in 0..6 {
-            let arrival = order.arrival(now, turn % 2, 1 - turn % 2, 0, now + 10);
+            let arrival = order.draw_arrival(now, turn % 2, 1 - turn % 2, 0, now + 10);
             waits.push(arrival - now);
             now = arrival;
         }
         assert!(waits.iter().all(|wait| *wait == waits[0]), "{waits:?}");
         // One more goes on it; a second message of the same node begins another.
-        order.arrival(now, 0, 1, 0, now);
-        order.arrival(now, 0, 1, 0, now);
+        order.draw_arrival(now, 0, 1, 0, now);
+        order.draw_arrival(now, 0, 1, 0, now);
         let Order::Pct(chains) = &order else { panic!("pct") };
         assert_eq!(chains.waits.len(), 2);
     }
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn chance_lets_a_later_message_overtake_an_earlier_one_half_of_the_time() {
         let mut order = Order::new(Scheduler::Random, 2, 7);
-        let mut arrival = || order.arrival(0, 0, 1, MILLISECOND, 0);
+        let mut arrival = || order.draw_arrival(0, 0, 1, MILLISECOND, 0);
         let overtaken = (0..2_000).filter(|_| arrival() > arrival()).count();
         assert!((900..1_100).contains(&overtaken), "{overtaken}");
     }

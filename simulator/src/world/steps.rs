@@ -11,40 +11,40 @@ use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 
-use super::chance::{MILLION, below, heavy_tailed_of, mixed};
-use super::network::Broken;
+use super::chance::{MILLION, draw_below, hash_uniform, heavy_tailed_of};
+use super::network::BrokenConnection;
 use super::node::Machine;
-use super::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect};
-use super::{Happened, Keep, MICROSECOND, MILLISECOND, Note, Planned, Strike, Topic, World};
-use crate::datum::{Datum, in_words, variant};
+use super::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect_hash};
+use super::{CrashSurvival, EventResult, MICROSECOND, MILLISECOND, Note, PlannedEvent, Strike, Topic, World};
+use crate::datum::{Datum, in_words, variant_name};
 use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
-    pub(super) fn look_at_timers(&mut self, place: usize) -> Happened<A> {
+    pub(super) fn look_at_timers(&mut self, place: usize) -> EventResult<A> {
         let now = self.now;
         let machine = &mut self.machines[place];
         // A look that was planned for an earlier incarnation, or that a nearer one replaced.
         if machine.looks_at != now || machine.driver.is_none() {
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         machine.looks_at = u64::MAX;
         let due = machine.driver.as_ref().and_then(Driver::next_timer);
-        if due.is_none_or(|due| machine.clock.when(due) > now) {
+        if due.is_none_or(|due| machine.clock.time_showing(due) > now) {
             self.plan_look(place);
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
-        if self.play.as_ref().is_some_and(|play| !play.permits(place)) {
-            return Happened::Nothing;
+        if self.play.as_ref().is_some_and(|play| !play.permits_timer(place)) {
+            return EventResult::Nothing;
         }
         self.describe(place, Topic::Work, |_| "a timer runs out".to_owned());
         if let Some(play) = &mut self.play {
-            play.fired(place);
+            play.on_fired(place);
         }
         if let Some(recording) = &mut self.taps.recording {
             recording.timers.push((now, Node(place as u16 + 1)));
         }
-        self.cue(place, TurnKind::Timers);
-        self.step(place, Driver::fire)
+        self.log_turn(place, TurnKind::Timers);
+        self.step(place, Driver::fire_due_timers)
     }
 
     /// The connection of two nodes breaks.
@@ -54,65 +54,65 @@ impl<R: Replica, A> World<R, A> {
     }
 
     fn plan_disconnected(&mut self) {
-        for Broken { at, node, peer } in self.network.broken.drain(..) {
+        for BrokenConnection { at, node, peer } in self.network.broken.drain(..) {
             let (node, peer) = (node as u16, peer as u16);
-            self.agenda.plan(at, Planned::Disconnected { node, peer });
+            self.agenda.plan(at, PlannedEvent::Disconnected { node, peer });
         }
     }
 
-    pub(super) fn disconnected(&mut self, place: usize, peer: usize) -> Happened<A> {
+    pub(super) fn on_disconnected(&mut self, place: usize, peer: usize) -> EventResult<A> {
         self.network.note_disconnect_seen(self.now, place, peer);
         if self.machines[place].driver.is_none() {
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         let peer = NodeId(peer as u16 + 1);
         self.describe(place, Topic::Work, |_| {
             format!("loses its connection with {peer}")
         });
-        self.cue(place, TurnKind::Disconnected { peer });
+        self.log_turn(place, TurnKind::Disconnected { peer });
         self.step(place, |driver, clocks, out| {
-            driver.disconnected(peer, clocks, out)
+            driver.on_disconnected(peer, clocks, out)
         })
     }
 
-    pub(super) fn synced(&mut self, place: usize, incarnation: u32, lsn: Lsn) -> Happened<A> {
+    pub(super) fn on_synced(&mut self, place: usize, incarnation: u32, lsn: Lsn) -> EventResult<A> {
         let now = self.now;
         let machine = &mut self.machines[place];
         if machine.incarnation != incarnation || machine.driver.is_none() {
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         if machine.disk.stalled_until > now {
             let node = place as u16;
             let at = machine.disk.stalled_until;
             self.agenda.plan(
                 at,
-                Planned::Synced {
+                PlannedEvent::Synced {
                     node,
                     incarnation,
                     lsn,
                 },
             );
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         if std::mem::take(&mut machine.disk.fails_sync) {
             // What it said is not to be trusted any more, so it stops and is not asked again (Rebello et al., ATC 2020).
             self.describe(place, Topic::Fault, |_| "has an fsync that fails".to_owned());
-            self.kill_at(place, Keep::Prefix);
-            return Happened::Nothing;
+            self.kill_at(place, CrashSurvival::Prefix);
+            return EventResult::Nothing;
         }
         machine.disk.end_sync(lsn);
         self.describe(place, Topic::Synced, |_| {
             format!("its log is durable up to {}", lsn.0)
         });
-        self.cue(place, TurnKind::Durable { lsn });
-        self.step(place, |driver, clocks, out| driver.durable(lsn, clocks, out))
+        self.log_turn(place, TurnKind::Durable { lsn });
+        self.step(place, |driver, clocks, out| driver.on_durable(lsn, clocks, out))
     }
 
-    pub(super) fn asked(&mut self, place: usize, ticket: u64, request: Request) -> Happened<A> {
+    pub(super) fn on_request(&mut self, place: usize, ticket: u64, request: Request) -> EventResult<A> {
         let machine = &mut self.machines[place];
         if machine.driver.is_none() {
             self.notes.push(Note::Refused { ticket });
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         let id = RequestId(machine.next_request);
         machine.next_request += 1;
@@ -122,18 +122,18 @@ impl<R: Replica, A> World<R, A> {
         });
         if self.taps.turn_log.is_some() {
             let request = request.clone();
-            self.cue(place, TurnKind::Request { ticket, request });
+            self.log_turn(place, TurnKind::Request { ticket, request });
         }
         self.step(place, |driver, clocks, out| {
             driver.step(Event::Request { id, request }, clocks, out);
         })
     }
 
-    pub(super) fn boot<B>(&mut self, place: usize, incarnation: u32) -> Happened<B> {
+    pub(super) fn boot<B>(&mut self, place: usize, incarnation: u32) -> EventResult<B> {
         let now = self.now;
         let machine = &mut self.machines[place];
         if machine.driver.is_some() || machine.dead || machine.barred || machine.incarnation != incarnation {
-            return Happened::Nothing;
+            return EventResult::Nothing;
         }
         machine.clock.restart(now, incarnation);
         machine.incarnation += 1;
@@ -143,7 +143,7 @@ impl<R: Replica, A> World<R, A> {
         if machine.disk.is_rotten() {
             if !R::starts_from_damaged_log(&self.cluster) {
                 // It refuses to start, as it should, until the record is restored.
-                return Happened::Nothing;
+                return EventResult::Nothing;
             }
             machine.disk.end_at_damage();
             // The replica itself cannot count this: there is none yet.
@@ -169,7 +169,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Fault, |_| {
             format!("starts with {} durable writes", durable.end.0)
         });
-        self.cue(place, TurnKind::Boot);
+        self.log_turn(place, TurnKind::Boot);
         let cluster = &self.cluster;
         let mut out = std::mem::take(&mut self.out);
         out.clear();
@@ -184,7 +184,7 @@ impl<R: Replica, A> World<R, A> {
                 self.notes.push(Note::Booted { node: Node(me.0) });
                 self.after_step(place)
             }
-            Err(_) => self.died(place, "panicked when it started".to_owned()),
+            Err(_) => self.on_died(place, "panicked when it started".to_owned()),
         }
     }
 
@@ -192,34 +192,34 @@ impl<R: Replica, A> World<R, A> {
         &mut self,
         place: usize,
         what: impl FnOnce(&mut Driver<R>, Clocks, &mut Vec<Output<R>>),
-    ) -> Happened<A> {
+    ) -> EventResult<A> {
         self.out.clear();
-        match self.machines[place].drive(self.now, &mut self.out, what) {
+        match self.machines[place].run_driver(self.now, &mut self.out, what) {
             Ok(()) => self.after_step(place),
-            Err(reason) => self.died(place, reason),
+            Err(reason) => self.on_died(place, reason),
         }
     }
 
-    pub(super) fn died<B>(&mut self, place: usize, reason: String) -> Happened<B> {
+    pub(super) fn on_died<B>(&mut self, place: usize, reason: String) -> EventResult<B> {
         self.out.clear();
         if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn) {
             turn.dies = true;
         }
-        self.kill_at(place, Keep::Prefix);
+        self.kill_at(place, CrashSurvival::Prefix);
         if let Some(recording) = &mut self.taps.recording {
             recording.mishaps.pop();
         }
         self.machines[place].dead = true;
         let node = Node(place as u16 + 1);
         self.notes.push(Note::Died { node, reason });
-        Happened::Nothing
+        EventResult::Nothing
     }
 
     /// Carries out what a step wants done, unless the node is struck in the middle of it.
-    pub(super) fn after_step<B>(&mut self, place: usize) -> Happened<B> {
+    pub(super) fn after_step<B>(&mut self, place: usize) -> EventResult<B> {
         let node = Node(place as u16 + 1);
         self.observe(place);
-        self.cued(place);
+        self.log_effect(place);
         while let Some(lie) = self.machines[place].driver.as_mut().and_then(Driver::take_lie) {
             self.describe_step(place, || (Datum::new(&lie), None));
         }
@@ -228,16 +228,16 @@ impl<R: Replica, A> World<R, A> {
         let mut doom = None;
         if self.machines[place].doomed && !out.is_empty() {
             let machine = &mut self.machines[place];
-            doom = Some(below(&mut machine.rng, out.len() as u64 + 1));
+            doom = Some(draw_below(&mut machine.rng, out.len() as u64 + 1));
         }
         let mut alive = true;
         let mut damage = None;
         let mut keep = if doom.is_some() {
-            Keep::Nothing
+            CrashSurvival::Nothing
         } else {
-            Keep::Prefix
+            CrashSurvival::Prefix
         };
-        let watched = self.triggers.watches(self.now);
+        let watched = self.triggers.wake_due(self.now);
         for output in &mut out {
             if doom == Some(carried_out) {
                 alive = false;
@@ -245,7 +245,7 @@ impl<R: Replica, A> World<R, A> {
             let strike = if watched { self.strikes(node, output) } else { None };
             if let Some((_, Strike::KillBefore)) = strike {
                 alive = false;
-                keep = Keep::Nothing;
+                keep = CrashSurvival::Nothing;
             }
             if let Some((trigger, Strike::CutOff | Strike::CutOffLeader)) = strike {
                 self.cut_off(trigger);
@@ -295,24 +295,24 @@ impl<R: Replica, A> World<R, A> {
                 recording.mishaps.pop();
             }
             if let Some(damage) = damage {
-                self.damage(place, damage);
+                self.damage_disk(place, damage);
                 if self.machines[place].disk.is_rotten() {
                     // Whoever reads a damaged log carelessly starts all the same.
                     self.start(node, 0);
                 }
             }
-            return Happened::Stepped(node);
+            return EventResult::Stepped(node);
         }
         self.begin_sync(place);
-        if !self.traces.is_empty() && self.machines[place].look() {
+        if !self.traces.is_empty() && self.machines[place].update_claim() {
             self.view_changed = true;
         }
         self.plan_look_if_armed(place);
-        Happened::Stepped(node)
+        EventResult::Stepped(node)
     }
 
     /// Takes down that a node is about to do something, if somebody wants to know.
-    pub(super) fn cue(&mut self, place: usize, what: TurnKind) {
+    pub(super) fn log_turn(&mut self, place: usize, what: TurnKind) {
         if let Some(turn_log) = &mut self.taps.turn_log {
             let turn = Turn {
                 node: Node(place as u16 + 1),
@@ -322,16 +322,16 @@ impl<R: Replica, A> World<R, A> {
                 effect: 0,
                 dies: false,
             };
-            turn_log.cues.push((self.now, LockstepEvent::Turn(turn)));
+            turn_log.events.push((self.now, LockstepEvent::Turn(turn)));
         }
     }
 
     /// Takes down what it wants done.
-    fn cued(&mut self, place: usize) {
+    fn log_effect(&mut self, place: usize) {
         if let Some(turn) = self.taps.turn_log.as_mut().and_then(TurnLog::last_turn)
             && let Some(driver) = &self.machines[place].driver
         {
-            turn.effect = effect(&self.out, driver.replica());
+            turn.effect = effect_hash(&self.out, driver.replica());
         }
     }
 
@@ -357,8 +357,8 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Has the invariants checked in full, which is slow.
-    pub(crate) fn checkpoint(&mut self) {
-        let replicas = replicas(&self.machines);
+    pub(crate) fn check_everything(&mut self) {
+        let replicas = running_replicas(&self.machines);
         if self.breach.is_none() {
             self.breach = self.watch.full(&replicas).err();
         }
@@ -376,20 +376,20 @@ impl<R: Replica, A> World<R, A> {
 
     /// Whether it is.
     pub(crate) fn at_rest(&mut self) -> Result<(), Breach> {
-        self.watch.at_rest(&replicas(&self.machines))
+        self.watch.at_rest(&running_replicas(&self.machines))
     }
 
     fn carry_out(&mut self, place: usize, output: &mut Output<R>) {
         // Whatever it is, all of it is moved out, so that it can go straight to where it is kept.
         match std::mem::replace(output, Output::Release(Lsn(0))) {
             Output::Write { lsn, what } => {
-                self.hash.word(lsn.0);
+                self.hash.mix_word(lsn.0);
                 self.machines[place].disk.write(lsn, what);
             }
             Output::Release(before) => self.machines[place].disk.release(before),
             Output::Send { to, message } => self.send(place, to, message),
             Output::Reply { id, response } => {
-                self.hash.mix(&response);
+                self.hash.mix_value(&response);
                 self.describe(place, Topic::Work, |_| {
                     format!("answers: {}", in_words(&response.result))
                 });
@@ -398,8 +398,8 @@ impl<R: Replica, A> World<R, A> {
                 }
             }
             Output::Trace(trace) => {
-                self.hash.mix(&trace);
-                if let Some(post) = &mut self.taps.post
+                self.hash.mix_value(&trace);
+                if let Some(post) = &mut self.taps.messages
                     && let Some(seen) = R::observation(&trace)
                 {
                     post.observations.push((self.now, Node(place as u16 + 1), seen));
@@ -410,18 +410,18 @@ impl<R: Replica, A> World<R, A> {
     }
 
     fn send(&mut self, place: usize, to: NodeId, message: R::Message) {
-        self.hash.word(u64::from(to.0));
-        self.hash.mix(&message);
+        self.hash.mix_word(u64::from(to.0));
+        self.hash.mix_value(&message);
         let target = usize::from(to.0).wrapping_sub(1);
         if target >= self.machines.len() || target == place {
             return;
         }
         let arrivals = match &mut self.play {
-            Some(play) => play.send(self.now, place, target, variant(&message)),
+            Some(play) => play.send(self.now, place, target, variant_name(&message)),
             None => self.network.send(self.now, place, target),
         };
         let nth = match &mut self.taps.recording {
-            Some(recording) => recording.sent(place, target, variant(&message), arrivals),
+            Some(recording) => recording.on_sent(place, target, variant_name(&message), arrivals),
             None => 0,
         };
         let topic = if arrivals == [None, None] {
@@ -431,14 +431,14 @@ impl<R: Replica, A> World<R, A> {
         };
         self.describe(place, topic(Node(to.0)), |_| in_words(&message));
         let (from, to) = (place as u16, target as u16);
-        if let Some(post) = &mut self.taps.post {
-            post.sent(self.now, from, to, &message, arrivals, self.network.held_back);
+        if let Some(post) = &mut self.taps.messages {
+            post.on_sent(self.now, from, to, &message, arrivals, self.network.held_back);
         }
         self.plan_disconnected();
         let life = self.machines[target].incarnation;
         let mut deliver = |at, message| {
             let letter = self.letters.put(message);
-            let planned = Planned::Deliver {
+            let planned = PlannedEvent::Deliver {
                 from,
                 to,
                 life,
@@ -463,7 +463,7 @@ impl<R: Replica, A> World<R, A> {
         let Some(lsn) = machine.disk.begin_sync() else {
             return;
         };
-        if let Some(post) = &mut self.taps.post {
+        if let Some(post) = &mut self.taps.messages {
             post.syncs.push((self.now, Node(place as u16 + 1)));
         }
         let weather = if self.calm { &self.calmed } else { &self.weather };
@@ -471,7 +471,7 @@ impl<R: Replica, A> World<R, A> {
         machine.syncs += 1;
         self.fsyncs += 1;
         let which = (u64::from(machine.incarnation) << 32) + machine.syncs;
-        let drawn = |what| mixed([self.seed, place as u64, which, what]);
+        let drawn = |what| hash_uniform([self.seed, place as u64, which, what]);
         let mut takes =
             weather.fsync_us * MICROSECOND + heavy_tailed_of(drawn(0), weather.fsync_jitter_us * MICROSECOND);
         if !self.calm && weather.stall_ppm > 0 && drawn(1) % MILLION < u64::from(weather.stall_ppm) {
@@ -485,7 +485,7 @@ impl<R: Replica, A> World<R, A> {
         let (node, incarnation) = (place as u16, machine.incarnation);
         self.agenda.plan(
             at,
-            Planned::Synced {
+            PlannedEvent::Synced {
                 node,
                 incarnation,
                 lsn,
@@ -501,7 +501,7 @@ impl<R: Replica, A> World<R, A> {
         };
         let armed = driver.newly_armed();
         let none_planned = machine.looks_at == u64::MAX;
-        if none_planned || armed.is_some_and(|due| machine.clock.when(due) < machine.looks_at) {
+        if none_planned || armed.is_some_and(|due| machine.clock.time_showing(due) < machine.looks_at) {
             self.plan_look(place);
         }
     }
@@ -509,23 +509,23 @@ impl<R: Replica, A> World<R, A> {
     /// Makes sure that somebody looks when the node's next timer runs out. A look that comes too early is planned
     /// anew, so that a timer that is put off over and over again costs one look a period.
     pub(super) fn plan_look(&mut self, place: usize) {
-        if self.play.as_ref().is_some_and(|play| !play.permits(place)) {
+        if self.play.as_ref().is_some_and(|play| !play.permits_timer(place)) {
             return;
         }
         let machine = &mut self.machines[place];
         let Some(due) = machine.driver.as_ref().and_then(Driver::next_timer) else {
             return;
         };
-        let at = machine.clock.when(due).max(self.now + 1);
+        let at = machine.clock.time_showing(due).max(self.now + 1);
         if at < machine.looks_at {
             machine.looks_at = at;
-            self.agenda.plan(at, Planned::Look { node: place as u16 });
+            self.agenda.plan(at, PlannedEvent::Look { node: place as u16 });
         }
     }
 }
 
 /// The nodes that run.
-fn replicas<R: Replica>(machines: &[Machine<R>]) -> BTreeMap<NodeId, &R> {
+fn running_replicas<R: Replica>(machines: &[Machine<R>]) -> BTreeMap<NodeId, &R> {
     let numbered = (1..).map(NodeId).zip(machines);
     numbered
         .filter_map(|(node, machine)| Some((node, machine.driver.as_ref()?.replica())))

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use perjury_nemesis::{Link, Node};
-use perjury_systems::context::{Output, Written};
+use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::replica::Replica;
 use serde::{Deserialize, Serialize};
 
-use super::{MILLISECOND, Note, Planned, Topic, World, around};
-use crate::datum::variant;
+use super::{MILLISECOND, Note, PlannedEvent, Topic, World, links_around};
+use crate::datum::variant_name;
 
 /// Faults of triggers have numbers of their own, above those of plans.
 const TRIGGER_FAULTS: u32 = 1 << 31;
@@ -56,14 +56,14 @@ pub enum TriggerOn {
 }
 
 impl TriggerOn {
-    fn is(&self, doing: Doing) -> bool {
+    fn is(&self, doing: NodeAction) -> bool {
         match (self, doing) {
-            (TriggerOn::Append, Doing::Append)
-            | (TriggerOn::Snapshot, Doing::Snapshot)
-            | (TriggerOn::Reply, Doing::Reply) => true,
-            (TriggerOn::Send, Doing::Send(_)) => true,
-            (TriggerOn::Message(name), Doing::Send(sent)) => name == sent,
-            (TriggerOn::Step(name), Doing::Step(recorded)) => name == recorded,
+            (TriggerOn::Append, NodeAction::Append)
+            | (TriggerOn::Snapshot, NodeAction::Snapshot)
+            | (TriggerOn::Reply, NodeAction::Reply) => true,
+            (TriggerOn::Send, NodeAction::Send(_)) => true,
+            (TriggerOn::Message(name), NodeAction::Send(sent)) => name == sent,
+            (TriggerOn::Step(name), NodeAction::Step(recorded)) => name == recorded,
             _ => false,
         }
     }
@@ -138,7 +138,7 @@ impl fmt::Display for Trigger {
 
 /// What a node is about to do, as triggers tell it apart.
 #[derive(Clone, Copy, Debug)]
-enum Doing {
+enum NodeAction {
     Append,
     Snapshot,
     Reply,
@@ -148,16 +148,16 @@ enum Doing {
     Step(&'static str),
 }
 
-impl Doing {
+impl NodeAction {
     fn of<R: Replica>(output: &Output<R>) -> Option<Self> {
         Some(match output {
             Output::Write { what, .. } => match what {
-                Written::Record(_) => Doing::Append,
-                Written::Snapshot(_) => Doing::Snapshot,
+                LogWrite::Record(_) => NodeAction::Append,
+                LogWrite::Snapshot(_) => NodeAction::Snapshot,
             },
-            Output::Reply { .. } => Doing::Reply,
-            Output::Send { message, .. } => Doing::Send(variant(message)),
-            Output::Trace(trace) => Doing::Step(variant(trace)),
+            Output::Reply { .. } => NodeAction::Reply,
+            Output::Send { message, .. } => NodeAction::Send(variant_name(message)),
+            Output::Trace(trace) => NodeAction::Step(variant_name(trace)),
             Output::Release(_) => return None,
         })
     }
@@ -165,7 +165,7 @@ impl Doing {
 
 /// A trigger with how often its event was seen.
 #[derive(Clone, Debug)]
-struct Armed {
+struct ArmedTrigger {
     trigger: Trigger,
     armed_at: u64,
     seen: u32,
@@ -174,9 +174,9 @@ struct Armed {
     struck_node: Option<Node>,
 }
 
-impl Armed {
+impl ArmedTrigger {
     fn new(trigger: Trigger, armed_at: u64) -> Self {
-        Armed {
+        ArmedTrigger {
             trigger,
             armed_at,
             seen: 0,
@@ -186,7 +186,7 @@ impl Armed {
     }
 
     /// Whether the trigger strikes now, when a node does this.
-    fn strikes(&mut self, now: u64, node: Node, doing: Doing) -> bool {
+    fn strikes_now(&mut self, now: u64, node: Node, doing: NodeAction) -> bool {
         if self.struck || now < self.armed_at || self.trigger.node.is_some_and(|whose| whose != node) {
             return false;
         }
@@ -200,7 +200,7 @@ impl Armed {
 /// The triggers of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Triggers {
-    armed: Vec<Armed>,
+    armed: Vec<ArmedTrigger>,
     /// Those whose time has not come, the next one last; and those that may strike, in order.
     sleeping: Vec<usize>,
     watching: Vec<usize>,
@@ -215,7 +215,7 @@ impl Triggers {
         self.armed.extend(
             triggers
                 .iter()
-                .map(|one| Armed::new(one.clone(), now + one.after_ms * MILLISECOND)),
+                .map(|one| ArmedTrigger::new(one.clone(), now + one.after_ms * MILLISECOND)),
         );
         self.sleeping.extend(first..self.armed.len());
         // The first to be armed is the last, to be taken first.
@@ -224,7 +224,7 @@ impl Triggers {
     }
 
     /// Lets triggers whose time has come watch. Says whether any does.
-    pub(super) fn watches(&mut self, now: u64) -> bool {
+    pub(super) fn wake_due(&mut self, now: u64) -> bool {
         let before = self.watching.len();
         while let Some(place) = self.sleeping.pop_if(|place| self.armed[*place].armed_at <= now) {
             self.watching.push(place);
@@ -242,7 +242,7 @@ impl Triggers {
     }
 
     /// The first trigger that strikes when a node does this; it watches no more.
-    fn take_striking(&mut self, now: u64, node: Node, doing: Doing) -> Option<usize> {
+    fn take_striking(&mut self, now: u64, node: Node, doing: NodeAction) -> Option<usize> {
         // Most of what nodes do, nobody waits for.
         if !self.watched.iter().any(|on| on.is(doing)) {
             return None;
@@ -251,7 +251,7 @@ impl Triggers {
         let first = self
             .watching
             .iter()
-            .position(|place| triggers[*place].strikes(now, node, doing))?;
+            .position(|place| triggers[*place].strikes_now(now, node, doing))?;
         Some(self.watching.remove(first))
     }
 }
@@ -270,7 +270,7 @@ impl<R: Replica, A> World<R, A> {
 
     pub(super) fn strikes(&mut self, node: Node, output: &Output<R>) -> Option<(usize, Strike)> {
         let now = self.now;
-        let doing = Doing::of(output)?;
+        let doing = NodeAction::of(output)?;
         let struck = self.triggers.take_striking(now, node, doing)?;
         let Trigger { strike, heal_ms, .. } = self.triggers.armed[struck].trigger;
         let node = match strike {
@@ -288,7 +288,7 @@ impl<R: Replica, A> World<R, A> {
         let at = now + heal_ms * MILLISECOND;
         self.agenda.plan(
             at,
-            Planned::Unstrike {
+            PlannedEvent::Unstrike {
                 trigger: struck,
                 node: node.0 - 1,
             },
@@ -303,7 +303,7 @@ impl<R: Replica, A> World<R, A> {
         let side: Vec<Node> = self.nodes().filter(inside).collect();
         let outside = |link: &Link| !(inside(&link.from) && inside(&link.to));
         side.into_iter()
-            .flat_map(|one| around(one, self.nodes()))
+            .flat_map(|one| links_around(one, self.nodes()))
             .filter(outside)
             .collect()
     }
@@ -313,7 +313,7 @@ impl<R: Replica, A> World<R, A> {
             return;
         };
         for link in self.links_cut_by(trigger, node) {
-            self.afflict(TRIGGER_FAULTS + trigger as u32, link, None);
+            self.impair_link(TRIGGER_FAULTS + trigger as u32, link, None);
         }
     }
 
@@ -335,7 +335,7 @@ impl<R: Replica, A> World<R, A> {
             Strike::Pause => self.resume(node),
             Strike::CutOff | Strike::CutOffLeader => {
                 for link in self.links_cut_by(trigger, node) {
-                    self.relieve(TRIGGER_FAULTS + trigger as u32, link);
+                    self.restore_link(TRIGGER_FAULTS + trigger as u32, link);
                 }
             }
         }

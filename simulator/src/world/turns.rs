@@ -6,17 +6,17 @@ use std::collections::BTreeSet;
 use perjury_nemesis::Node;
 use perjury_runner::Input;
 use perjury_systems::api::Request;
-use perjury_systems::context::{Output, Written};
+use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::Clocks;
 use perjury_systems::replica::{Lsn, NodeId, Replica};
 
-use super::Rolling;
+use super::RollingHash;
 
 /// A run, to be done again by others. Times are in nanoseconds since the start.
 #[derive(Debug, Default)]
 pub struct TurnLog {
     /// What happens, in order, and when.
-    pub cues: Vec<(u64, LockstepEvent)>,
+    pub events: Vec<(u64, LockstepEvent)>,
     /// What real processes cannot do of it.
     pub obstacle: Option<&'static str>,
     /// Attempts that a node has answered, and whose client was not told yet.
@@ -56,7 +56,7 @@ pub struct Turn {
     pub what: TurnKind,
     /// Of what it wants done only the first so many things are done, since it is killed in the middle; none for all.
     pub done: Option<u64>,
-    /// A hash of all that it wants done and of the state that it is in then ([`effect`]).
+    /// A hash of all that it wants done and of the state that it is in then ([`effect_hash`]).
     pub effect: u64,
     /// It panics.
     pub dies: bool,
@@ -101,21 +101,21 @@ impl TurnLog {
     /// How many turns there are.
     pub fn turns(&self) -> usize {
         let turns = self
-            .cues
+            .events
             .iter()
             .filter(|(_, cue)| matches!(cue, LockstepEvent::Turn(_)));
         turns.count()
     }
 
     pub(crate) fn last_turn(&mut self) -> Option<&mut Turn> {
-        self.cues.iter_mut().rev().find_map(|(_, cue)| match cue {
+        self.events.iter_mut().rev().find_map(|(_, cue)| match cue {
             LockstepEvent::Turn(turn) => Some(turn),
             _ => None,
         })
     }
 
     /// A node has answered an attempt.
-    pub(crate) fn replied(&mut self, attempt: u64) {
+    pub(crate) fn on_replied(&mut self, attempt: u64) {
         self.replied.insert(attempt);
     }
 
@@ -127,35 +127,35 @@ impl TurnLog {
     pub(crate) fn record_input(&mut self, at: u64, input: &Input) {
         let replied = matches!(input, Input::Answer { attempt, .. } if self.replied.remove(attempt));
         let input = input.clone();
-        self.cues.push((at, LockstepEvent::Input { input, replied }));
+        self.events.push((at, LockstepEvent::Input { input, replied }));
     }
 }
 
 /// A hash of all that a node wants done and of the state that it is in. The same in every environment.
-pub fn effect<R: Replica>(outputs: &[Output<R>], replica: &R) -> u64 {
-    let mut hash = Rolling::default();
+pub fn effect_hash<R: Replica>(outputs: &[Output<R>], replica: &R) -> u64 {
+    let mut hash = RollingHash::default();
     for output in outputs {
         match output {
             Output::Write { lsn, what } => {
-                hash.word(lsn.0);
+                hash.mix_word(lsn.0);
                 match what {
-                    Written::Record(record) => hash.mix(record),
-                    Written::Snapshot(bytes) => hash.mix(bytes),
+                    LogWrite::Record(record) => hash.mix_value(record),
+                    LogWrite::Snapshot(bytes) => hash.mix_value(bytes),
                 }
             }
-            Output::Release(before) => hash.word(before.0),
+            Output::Release(before) => hash.mix_word(before.0),
             Output::Send { to, message } => {
-                hash.word(u64::from(to.0));
-                hash.mix(message);
+                hash.mix_word(u64::from(to.0));
+                hash.mix_value(message);
             }
             Output::Reply { id, response } => {
-                hash.word(id.0);
-                hash.mix(response);
+                hash.mix_word(id.0);
+                hash.mix_value(response);
             }
-            Output::Trace(trace) => hash.mix(trace),
+            Output::Trace(trace) => hash.mix_value(trace),
         }
     }
-    hash.mix(&without_addresses(&format!("{replica:?}")));
+    hash.mix_value(&without_addresses(&format!("{replica:?}")));
     hash.value()
 }
 

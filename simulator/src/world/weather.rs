@@ -90,8 +90,8 @@ impl Weather {
     };
 
     /// The same machines while nothing is to go wrong: no slower than usual.
-    pub(crate) fn calmed(&self) -> Weather {
-        let fair = |time_us| self.slowed(time_us);
+    pub(crate) fn without_faults(&self) -> Weather {
+        let fair = |time_us| self.scale_time(time_us);
         Weather {
             latency_us: self.latency_us.min(fair(Weather::FAIR.latency_us)),
             jitter_us: self.jitter_us.min(fair(Weather::FAIR.jitter_us)),
@@ -109,7 +109,7 @@ impl Weather {
     }
 
     /// A time that is usually so long, in any unit.
-    pub(crate) fn slowed(&self, usual: u64) -> u64 {
+    pub(crate) fn scale_time(&self, usual: u64) -> u64 {
         usual * u64::from(self.slowness)
     }
 }

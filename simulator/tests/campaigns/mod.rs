@@ -9,7 +9,7 @@ use perjury_simulator::{Campaign, RunOptions, Setup, Swarm, Tally, run};
 use perjury_systems::registry::{self, System};
 
 fn bundled(system: &str) -> &'static System {
-    registry::system(system).expect("a bundled system")
+    registry::find_system(system).expect("a bundled system")
 }
 
 /// A number that whoever looks for rare alarms gives.
@@ -38,7 +38,10 @@ pub fn campaign(system: &str, runs: u64) -> Campaign {
 pub fn campaign_against(bug: &str, runs: u64) -> Campaign {
     let (system, _) = bug.split_once('/').expect("a system before it");
     let mut campaign = campaign(system, runs);
-    campaign.swarm = Swarm::for_mutant(campaign.swarm.base, registry::mutant(bug).expect("it is planted"));
+    campaign.swarm = Swarm::for_mutant(
+        campaign.swarm.base,
+        registry::find_mutant(bug).expect("it is planted"),
+    );
     campaign
 }
 
@@ -62,7 +65,7 @@ pub fn never_accused(mut campaign: Campaign, unreached: usize) -> Tally {
     println!("{} {costs:?}", campaign.swarm.base.system);
     assert_eq!(tally.costs.overspent, Vec::<String>::new());
     let marks = bundled(&campaign.swarm.base.system).marks;
-    let left = tally.unreached(marks.iter().map(|mark| mark.name));
+    let left = tally.unreached_marks(marks.iter().map(|mark| mark.name));
     assert!(left.len() <= unreached, "{left:?}");
     tally
 }
@@ -93,7 +96,7 @@ pub fn never_accused_under(system: &str, nemeses: &[&str]) {
 pub fn same_every_time(system: &str) {
     let swarm = campaign(system, 1).swarm;
     for seed in 0..6 {
-        let setup = swarm.setup(seed).expect("drawn");
+        let setup = swarm.draw_setup(seed).expect("drawn");
         assert_eq!(compare(&setup), Ok(None), "{system} seed {seed}");
     }
 }

@@ -2,16 +2,16 @@
 //! over, and the others until it is. So whoever counts all accounts at once finds no transfer half done, as an auditor who
 //! has the books closed.
 
-use super::coordinator::Asked;
+use super::coordinator::TransactionRequest;
 use super::requests::unavailable;
 use super::{Commit, Cx};
 use crate::api::MicroOp;
 
 impl Commit {
     /// Takes in a transaction that a client wants.
-    pub(super) fn enqueue(&mut self, asked: Asked, cx: &mut Cx) {
+    pub(super) fn enqueue_request(&mut self, asked: TransactionRequest, cx: &mut Cx) {
         if self.settings.isolates() {
-            return self.begin(asked, None, cx);
+            return self.begin_transaction(asked, None, cx);
         }
         let patience = if self.has_broker() {
             // Everybody's books have to be closed first.
@@ -23,7 +23,7 @@ impl Commit {
     }
 
     /// Begins what may begin, in order.
-    pub(super) fn admit(&mut self, cx: &mut Cx) {
+    pub(super) fn admit_waiting(&mut self, cx: &mut Cx) {
         if self.has_broker() && self.me == self.coordinator {
             self.deliver(cx);
         }
@@ -41,7 +41,7 @@ impl Commit {
                 return;
             }
             if let Some((_, asked)) = self.queue.pop_front() {
-                self.begin(asked, None, cx);
+                self.begin_transaction(asked, None, cx);
             }
         }
         if self.open.is_empty() && self.queue.is_empty() {
@@ -62,7 +62,7 @@ impl Commit {
     }
 }
 
-impl Asked {
+impl TransactionRequest {
     pub(super) fn only_reads(&self) -> bool {
         self.parts.iter().all(|part| matches!(part, MicroOp::Read { .. }))
     }

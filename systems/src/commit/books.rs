@@ -22,7 +22,7 @@ pub(super) struct Books {
 
 /// A producer's books are closed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Closed {
+pub(super) struct ClosedBooks {
     round: u64,
     /// Until then; they open by themselves, so that nobody waits for a broker that is gone.
     pub(super) until: Duration,
@@ -92,7 +92,7 @@ impl Commit {
         if round > self.state.last_closed {
             self.write(Record::Closed(round), cx);
             let until = cx.now + self.books_last();
-            self.closed = Some(Closed {
+            self.closed = Some(ClosedBooks {
                 round,
                 until,
                 told: false,
@@ -109,7 +109,7 @@ impl Commit {
             && self.orders.is_empty()
             && self.next_event().is_none()
         {
-            self.closed = Some(Closed { told: true, ..closed });
+            self.closed = Some(ClosedBooks { told: true, ..closed });
             cx.send(self.coordinator, Message::Closed { round: closed.round });
         }
     }

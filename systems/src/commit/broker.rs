@@ -44,7 +44,7 @@ impl Commit {
         let next: Vec<Tx> = self.state.sagas.keys().filter(first).copied().collect();
         for tx in next {
             if let Entry::Vacant(entry) = self.runs.entry(tx) {
-                entry.insert(Run::resumed(cx.now));
+                entry.insert(Run::after_restart(cx.now));
                 self.ask_for_step(tx, cx);
             }
         }

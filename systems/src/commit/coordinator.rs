@@ -16,7 +16,7 @@ use crate::skeleton::rules::Gate;
 
 /// What a client wants done, at once or not at all.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub(super) struct TransactionRequest {
     pub(super) id: RequestId,
     pub(super) parts: Arc<[MicroOp]>,
     /// How often it was tried, this time included.
@@ -26,7 +26,7 @@ pub(super) struct Asked {
 /// A transaction that is not decided.
 #[derive(Clone, Debug)]
 pub(super) struct Undecided {
-    pub(super) asked: Asked,
+    pub(super) asked: TransactionRequest,
     /// Each participant, with its vote if it has voted.
     votes: BTreeMap<NodeId, Option<Vote>>,
     /// What each participant is told again when it is over.
@@ -46,17 +46,17 @@ enum Vote {
 
 impl Commit {
     /// Whose a row is: the number that its name ends in says so; without one the first participant's.
-    pub(super) fn owner(&self, key: &str) -> NodeId {
+    pub(super) fn owner_of(&self, key: &str) -> NodeId {
         let name = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
         let number: usize = key[name.len()..].parse().unwrap_or(0);
         self.participants[number % self.participants.len()]
     }
 
     /// What each participant is to do, in the order in which they first come up.
-    pub(super) fn steps(&self, parts: &[MicroOp]) -> Steps {
+    pub(super) fn steps_by_participant(&self, parts: &[MicroOp]) -> Steps {
         let mut steps: Steps = Vec::new();
         for part in parts {
-            let owner = self.owner(part.key());
+            let owner = self.owner_of(part.key());
             match steps.iter_mut().find(|(node, _)| *node == owner) {
                 Some((_, parts)) => parts.push(part.clone()),
                 None => steps.push((owner, vec![part.clone()])),
@@ -67,7 +67,7 @@ impl Commit {
 
     /// Begins a transaction, in a saga with its first step, otherwise by asking all participants to vote. `last` is the
     /// attempt before, if there was one.
-    pub(super) fn begin(&mut self, asked: Asked, last: Option<Tx>, cx: &mut Cx) {
+    pub(super) fn begin_transaction(&mut self, asked: TransactionRequest, last: Option<Tx>, cx: &mut Cx) {
         self.number += 1;
         let fresh = Tx {
             life: self.state.life,
@@ -75,7 +75,7 @@ impl Commit {
             node: 0,
         };
         let tx = last.map_or(fresh, |last| self.rules.name_of_retry(last, fresh));
-        let steps = self.steps(&asked.parts);
+        let steps = self.steps_by_participant(&asked.parts);
         let participants: Vec<NodeId> = steps.iter().map(|(node, _)| *node).collect();
         cx.trace(Trace::Began {
             tx,
@@ -150,7 +150,7 @@ impl Commit {
                 tx,
                 participant: from,
             });
-            self.count(tx, cx);
+            self.count_votes(tx, cx);
         }
     }
 
@@ -159,7 +159,7 @@ impl Commit {
             return self.step_refused(from, tx, why, cx);
         }
         if self.vote(from, tx, Vote::No(why)) {
-            self.count(tx, cx);
+            self.count_votes(tx, cx);
         }
     }
 
@@ -176,7 +176,7 @@ impl Commit {
     }
 
     /// Decides if the votes do.
-    fn count(&mut self, tx: Tx, cx: &mut Cx) {
+    fn count_votes(&mut self, tx: Tx, cx: &mut Cx) {
         let Some(open) = self.open.get_mut(&tx).filter(|open| open.due.is_some()) else {
             return;
         };
@@ -247,8 +247,8 @@ impl Commit {
             // Somebody's books were open again.
             self.open_books(cx);
         }
-        match open.map(|open| self.conclude(open, commit, because)) {
-            Some(Ok((id, result))) if gate == Gate::Durable => self.answer(id, result, cx),
+        match open.map(|open| self.conclude_transaction(open, commit, because)) {
+            Some(Ok((id, result))) if gate == Gate::Durable => self.answer_client(id, result, cx),
             Some(Ok((id, result))) => self.answer_now(id, result, cx),
             Some(Err(asked)) => self.try_later(tx, asked, cx),
             None => {}
@@ -256,12 +256,12 @@ impl Commit {
     }
 
     /// What the client is told; or that the transaction is worth another attempt.
-    fn conclude(
+    fn conclude_transaction(
         &self,
         open: Undecided,
         commit: bool,
         because: Because,
-    ) -> Result<(RequestId, Result<Reply, Failure>), Asked> {
+    ) -> Result<(RequestId, Result<Reply, Failure>), TransactionRequest> {
         let id = open.asked.id;
         if commit {
             return Ok((id, Ok(self.read(open))));
@@ -269,7 +269,7 @@ impl Commit {
         match refusal(because) {
             Some(failure) => Ok((id, Err(failure))),
             None if open.asked.attempt < self.settings.attempts => Err(open.asked),
-            None => Ok((id, Err(unavailable(None, hindrance(because))))),
+            None => Ok((id, Err(unavailable(None, describe_hindrance(because))))),
         }
     }
 
@@ -282,7 +282,7 @@ impl Commit {
             }
         }
         let parts = open.asked.parts.iter().map(|part| {
-            let values = read.get_mut(&self.owner(part.key()));
+            let values = read.get_mut(&self.owner_of(part.key()));
             values.and_then(Iterator::next).unwrap_or_default()
         });
         Reply {
@@ -292,23 +292,24 @@ impl Commit {
     }
 
     /// Tries again what others were in the way of, after a pause of random length.
-    fn try_later(&mut self, tx: Tx, asked: Asked, cx: &mut Cx) {
+    fn try_later(&mut self, tx: Tx, asked: TransactionRequest, cx: &mut Cx) {
         let longest = self.settings.retry.as_micros() as u64;
         let pause = Duration::from_micros(cx.rng.random_range(0..=longest));
         let attempt = asked.attempt + 1;
-        self.later.push((cx.now + pause, tx, Asked { attempt, ..asked }));
+        self.later
+            .push((cx.now + pause, tx, TransactionRequest { attempt, ..asked }));
     }
 
     /// Begins anew what is due.
     pub(super) fn try_again(&mut self, cx: &mut Cx) {
-        let due = |(at, ..): &(Duration, Tx, Asked)| *at <= cx.now;
+        let due = |(at, ..): &(Duration, Tx, TransactionRequest)| *at <= cx.now;
         let (due, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.later).into_iter().partition(due);
         self.later = later;
         for (_, last, asked) in due {
             if self.settings.isolates() {
-                self.begin(asked, Some(last), cx);
+                self.begin_transaction(asked, Some(last), cx);
             } else {
-                self.enqueue(asked, cx);
+                self.enqueue_request(asked, cx);
             }
         }
     }
@@ -329,7 +330,7 @@ pub(super) fn refusal(because: Because) -> Option<Failure> {
 }
 
 /// What was in the way, in words.
-pub(super) fn hindrance(because: Because) -> &'static str {
+pub(super) fn describe_hindrance(because: Because) -> &'static str {
     match because {
         Because::Refused(..) => "another transaction has one of the rows in use",
         _ => "a participant did not answer in time",

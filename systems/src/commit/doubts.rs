@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::announcement::{back_off, send_outcome};
 use super::settings::{Scheme, Termination};
-use super::telling::{back_off, outcome};
-use super::types::{Because, Message, Record, Stage, Trace, Tx};
+use super::types::{Because, BranchStage, Message, Record, Trace, Tx};
 use super::{Commit, Cx};
 use crate::replica::{Lsn, NodeId};
 
@@ -26,7 +26,7 @@ pub(super) struct Doubt {
     /// 3PC: this is the coordinator, and all voted yes.
     agreed: bool,
     /// How far the others are that do not know either.
-    answers: BTreeMap<NodeId, Stage>,
+    answers: BTreeMap<NodeId, BranchStage>,
 }
 
 impl Doubt {
@@ -45,7 +45,7 @@ impl Doubt {
     }
 
     /// One that was there before a restart.
-    pub(super) fn restarted(now: Duration) -> Self {
+    pub(super) fn after_restart(now: Duration) -> Self {
         Doubt {
             restarted: true,
             ..Doubt::new(now, Duration::ZERO)
@@ -53,19 +53,19 @@ impl Doubt {
     }
 
     /// How long it lasted, if that was long enough to ask.
-    pub(super) fn lasted(&self, now: Duration) -> Option<Duration> {
+    pub(super) fn duration_if_long(&self, now: Duration) -> Option<Duration> {
         self.asked.then(|| now.saturating_sub(self.since))
     }
 }
 
 impl Commit {
     /// How far this node's own branch is; none if it has none, as the coordinator.
-    fn own_stage(&self, tx: Tx) -> Option<Stage> {
+    fn own_stage(&self, tx: Tx) -> Option<BranchStage> {
         self.state.branches.get(&tx).map(|branch| branch.stage)
     }
 
     /// All participants of a transaction, as far as this node knows.
-    fn party(&self, tx: Tx) -> Vec<NodeId> {
+    fn participants_of(&self, tx: Tx) -> Vec<NodeId> {
         if self.state.halves.contains_key(&tx) {
             return vec![NodeId(tx.node)];
         }
@@ -95,7 +95,7 @@ impl Commit {
                 _ => alone,
             };
             if let Some(commit) = decided {
-                self.settle(tx, commit, cx);
+                self.settle_branch(tx, commit, cx);
                 continue;
             }
             if !std::mem::replace(&mut doubt.asked, true) {
@@ -120,7 +120,7 @@ impl Commit {
         let mut asked = match termination {
             Termination::Wait => return,
             Termination::Coordinator => Vec::new(),
-            Termination::Cooperative => self.party(tx),
+            Termination::Cooperative => self.participants_of(tx),
         };
         asked.push(self.coordinator);
         for node in asked.into_iter().filter(|node| *node != self.me) {
@@ -144,16 +144,16 @@ impl Commit {
         }
         match self.own_stage(tx) {
             None => {
-                self.bar(tx, cx);
-                cx.send(from, outcome(tx, false, &[]));
+                self.bar_transaction(tx, cx);
+                cx.send(from, send_outcome(tx, false, &[]));
             }
             Some(stage) => self.tell_stage(from, tx, stage, cx),
         }
     }
 
-    fn tell_stage(&self, to: NodeId, tx: Tx, stage: Stage, cx: &mut Cx) {
+    fn tell_stage(&self, to: NodeId, tx: Tx, stage: BranchStage, cx: &mut Cx) {
         let message = match stage.is_over() {
-            true => outcome(tx, stage == Stage::Committed, &[]),
+            true => send_outcome(tx, stage == BranchStage::Committed, &[]),
             false => Message::Uncertain { tx, stage },
         };
         cx.send(to, message);
@@ -166,11 +166,11 @@ impl Commit {
             None => (self.settings.presumes_abort() && !self.open.contains_key(&tx)).then_some(false),
         };
         if let Some(commit) = commit {
-            cx.send(from, outcome(tx, commit, &[]));
+            cx.send(from, send_outcome(tx, commit, &[]));
         }
     }
 
-    pub(super) fn on_uncertain(&mut self, from: NodeId, tx: Tx, stage: Stage, cx: &mut Cx) {
+    pub(super) fn on_uncertain(&mut self, from: NodeId, tx: Tx, stage: BranchStage, cx: &mut Cx) {
         if let Some(doubt) = self.doubts.get_mut(&tx) {
             doubt.answers.insert(from, stage);
             if self.settings.scheme == Scheme::Mq && self.rules.undecided_happens() {
@@ -198,9 +198,9 @@ impl Commit {
 
     /// Somebody wants everybody to be ready to commit, or to abort. Who is ready for one is never ready for the other
     /// (Skeen 1982).
-    pub(super) fn on_move(&mut self, from: NodeId, tx: Tx, to: Stage, cx: &mut Cx) {
+    pub(super) fn on_move(&mut self, from: NodeId, tx: Tx, to: BranchStage, cx: &mut Cx) {
         match self.own_stage(tx) {
-            Some(Stage::Prepared) => {
+            Some(BranchStage::Prepared) => {
                 self.move_to(tx, to, cx);
                 self.tell_stage(from, tx, to, cx);
             }
@@ -209,10 +209,10 @@ impl Commit {
         }
     }
 
-    fn move_to(&mut self, tx: Tx, stage: Stage, cx: &mut Cx) {
+    fn move_to(&mut self, tx: Tx, stage: BranchStage, cx: &mut Cx) {
         self.write(Record::Moved { tx, stage }, cx);
         cx.trace(match stage {
-            Stage::PreCommitted => Trace::PreCommitted { tx },
+            BranchStage::PreCommitted => Trace::PreCommitted { tx },
             _ => Trace::PreAborted { tx },
         });
         if let Some(doubt) = self.doubts.get_mut(&tx) {
@@ -226,21 +226,21 @@ impl Commit {
     /// time to answer; the textbook takes the others for crashed then.
     fn decide_together(&mut self, tx: Tx, late: bool, cx: &mut Cx) {
         let own = self.own_stage(tx);
-        let party = self.party(tx);
+        let party = self.participants_of(tx);
         let Some(doubt) = self.doubts.get(&tx) else {
             return;
         };
-        let stages: Vec<Stage> = doubt.answers.values().copied().chain(own).collect();
+        let stages: Vec<BranchStage> = doubt.answers.values().copied().chain(own).collect();
         if stages.is_empty() || doubt.moved > cx.durable() {
             return;
         }
         let to_commit = self.rules.commit_quorum(party.len());
         let to_abort = self.rules.abort_quorum(party.len(), to_commit);
-        let at = |stage: Stage| stages.iter().filter(|at| **at == stage).count();
+        let at = |stage: BranchStage| stages.iter().filter(|at| **at == stage).count();
         let (waiting, commits, aborts) = (
-            at(Stage::Prepared),
-            at(Stage::PreCommitted),
-            at(Stage::PreAborted),
+            at(BranchStage::Prepared),
+            at(BranchStage::PreCommitted),
+            at(BranchStage::PreAborted),
         );
         if !self.settings.quorum {
             // Whoever has not answered by now is taken for crashed: if any that is left knows that all agreed, they commit.
@@ -255,19 +255,19 @@ impl Commit {
         } else if !late || doubt.agreed {
             // Whoever has not answered may still do so; the coordinator asks again.
         } else if commits > 0 && commits + waiting >= to_commit {
-            self.move_all(tx, Stage::PreCommitted, party, cx);
+            self.move_all(tx, BranchStage::PreCommitted, party, cx);
         } else if waiting + aborts >= to_abort {
-            self.move_all(tx, Stage::PreAborted, party, cx);
+            self.move_all(tx, BranchStage::PreAborted, party, cx);
         }
     }
 
-    fn move_all(&mut self, tx: Tx, stage: Stage, party: Vec<NodeId>, cx: &mut Cx) {
-        if self.own_stage(tx) == Some(Stage::Prepared) {
+    fn move_all(&mut self, tx: Tx, stage: BranchStage, party: Vec<NodeId>, cx: &mut Cx) {
+        if self.own_stage(tx) == Some(BranchStage::Prepared) {
             self.move_to(tx, stage, cx);
         }
         for node in party.into_iter().filter(|node| *node != self.me) {
             let message = match stage {
-                Stage::PreCommitted => Message::PreCommit { tx },
+                BranchStage::PreCommitted => Message::PreCommit { tx },
                 _ => Message::PreAbort { tx },
             };
             cx.send(node, message);
@@ -283,13 +283,13 @@ impl Commit {
             };
             return self.decide(tx, commit, because, cx);
         }
-        self.settle(tx, commit, cx);
+        self.settle_branch(tx, commit, cx);
         for node in party
             .into_iter()
             .chain([self.coordinator])
             .filter(|node| *node != self.me)
         {
-            cx.send(node, outcome(tx, commit, &[]));
+            cx.send(node, send_outcome(tx, commit, &[]));
         }
     }
 }

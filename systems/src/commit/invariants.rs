@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::narration::list;
+use super::narration::list_nodes;
 use super::types::{Trace, Tx};
 use super::{Commit, State};
 use crate::invariants::{self, Breach, Judge};
@@ -36,14 +36,14 @@ const SOON: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     transactions: BTreeMap<Tx, Fact>,
-    doubts: BTreeMap<Tx, Doubted>,
+    doubts: BTreeMap<Tx, DoubtRecord>,
     /// How often each node has started.
     lives: BTreeMap<NodeId, u32>,
 }
 
 /// A transaction that somebody voted for and did not know the outcome of.
 #[derive(Clone, Debug, Default)]
-struct Doubted {
+struct DoubtRecord {
     by: BTreeSet<NodeId>,
     held_ms: u64,
 }
@@ -133,7 +133,7 @@ impl Fact {
             Some(missing) if done().next().is_some() => {
                 let what = format!(
                     "transaction {tx} ended in effect at {} and not at {missing}",
-                    list(done())
+                    list_nodes(done())
                 );
                 Err(Breach::new(WHOLE, *missing, what).about(tx))
             }
@@ -203,7 +203,7 @@ impl Facts {
     }
 
     /// How long participants were blocked.
-    fn blocked(&self) -> Option<String> {
+    fn describe_blocking(&self) -> Option<String> {
         let (tx, longest) = self.doubts.iter().max_by_key(|(_, doubted)| doubted.held_ms)?;
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
         let all = self.doubts.values().map(|doubted| doubted.held_ms).sum();
@@ -211,7 +211,7 @@ impl Facts {
             "Blocked for {}: {} had voted yes on transaction {tx} and could not know its outcome; rows of {} transactions were held \
              like this, for {} in all.",
             seconds(longest.held_ms),
-            list(&longest.by),
+            list_nodes(&longest.by),
             self.doubts.len(),
             seconds(all),
         ))
@@ -242,7 +242,7 @@ impl Judge<Trace> for Facts {
     }
 
     fn measured(&self) -> Option<String> {
-        self.blocked()
+        self.describe_blocking()
     }
 }
 
@@ -255,7 +255,7 @@ impl invariants::Invariants<Commit> for Facts {
     }
 
     fn measured(&self) -> Option<String> {
-        self.blocked()
+        self.describe_blocking()
     }
 
     fn rests_within(&self) -> Option<Duration> {

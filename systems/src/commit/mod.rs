@@ -27,6 +27,7 @@ use crate::replica::{
 };
 
 mod admission;
+mod announcement;
 mod books;
 mod broker;
 mod coordinator;
@@ -42,7 +43,6 @@ pub mod rules;
 mod saga;
 pub mod settings;
 mod state;
-mod telling;
 #[cfg(test)]
 mod tests;
 pub mod types;
@@ -52,14 +52,14 @@ pub use settings::{SCHEME, Scheme, Settings};
 pub use state::State;
 pub use types::{Message, Record, Timer, Trace, Tx};
 
-use books::{Books, Closed};
-use coordinator::{Asked, Undecided};
+use announcement::Announcement;
+use books::{Books, ClosedBooks};
+use coordinator::{TransactionRequest, Undecided};
 use doubts::Doubt;
 use orders::Order;
 use requests::Reader;
 use rules::Rules;
 use saga::Run;
-use telling::Telling;
 
 type Cx = Context<Commit>;
 
@@ -100,11 +100,11 @@ pub struct Commit {
     /// Sagas under way.
     runs: BTreeMap<Tx, Run>,
     /// Those that are tried again, and when; each with the name of the attempt before.
-    later: Vec<(Duration, Tx, Asked)>,
+    later: Vec<(Duration, Tx, TransactionRequest)>,
     /// Those that wait until others are over, each with until when it may.
-    queue: VecDeque<(Duration, Asked)>,
+    queue: VecDeque<(Duration, TransactionRequest)>,
     /// Decisions that some participant may not know.
-    telling: BTreeMap<Tx, Telling>,
+    telling: BTreeMap<Tx, Announcement>,
     /// When they are looked through for those that are due.
     retell_at: Option<Duration>,
     /// Transactions whose outcome this node does not know, though it has to.
@@ -118,7 +118,7 @@ pub struct Commit {
     /// The broker wants the books closed.
     books: Option<Books>,
     /// This producer's are.
-    closed: Option<Closed>,
+    closed: Option<ClosedBooks>,
     /// Clients that wait for a row.
     readers: Vec<Reader>,
     /// When the timer runs out.
@@ -172,12 +172,12 @@ impl Replica for Commit {
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Retry) => {
                 self.planned = None;
-                self.look(cx);
+                self.run_due_work(cx);
             }
             Event::Durable(_) => {}
         }
         self.keep_books(cx);
-        self.admit(cx);
+        self.admit_waiting(cx);
         self.snapshot_when_due(cx);
         self.plan(cx);
     }
@@ -220,13 +220,13 @@ impl Commit {
             } => self.on_prepare(tx, floor, parts, participants, cx),
             Message::Yes { tx, read } => self.on_yes(from, tx, read, cx),
             Message::No { tx, why } => self.on_no(from, tx, why, cx),
-            Message::PreCommit { tx } => self.on_move(from, tx, types::Stage::PreCommitted, cx),
-            Message::PreAbort { tx } => self.on_move(from, tx, types::Stage::PreAborted, cx),
+            Message::PreCommit { tx } => self.on_move(from, tx, types::BranchStage::PreCommitted, cx),
+            Message::PreAbort { tx } => self.on_move(from, tx, types::BranchStage::PreAborted, cx),
             Message::Commit { tx } => self.on_outcome(tx, true, Vec::new(), cx),
             Message::Abort { tx, parts } => self.on_outcome(tx, false, parts, cx),
             Message::Done { tx } => self.on_done(from, tx, cx),
             Message::Publish { tx, steps } => self.on_publish(from, tx, steps, cx),
-            Message::Published { tx } => self.published(tx, cx),
+            Message::Published { tx } => self.on_published(tx, cx),
             Message::Half { tx, steps } => self.on_half(from, tx, steps, cx),
             Message::Kept { tx } => self.on_kept(tx, cx),
             Message::Close { round } => self.on_close(round, cx),
@@ -238,7 +238,7 @@ impl Commit {
     }
 
     /// Does everything that is due.
-    fn look(&mut self, cx: &mut Cx) {
+    fn run_due_work(&mut self, cx: &mut Cx) {
         self.count_the_silent(cx);
         self.go_on_with_sagas(cx);
         self.try_again(cx);
@@ -249,7 +249,7 @@ impl Commit {
         self.go_on_with_orders(cx);
         self.ask_to_close(cx);
         if self.relaying.is_some_and(|at| at <= cx.now) {
-            self.relay(true, cx);
+            self.relay_next_event(true, cx);
         }
     }
 

@@ -12,7 +12,7 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
             let open = [&in_doubt[..], unfinished].concat();
             let predicate = match open.len() {
                 0 => "comes up, with no unfinished transaction on its disk".to_owned(),
-                1..=4 => format!("comes up, with {} unfinished on its disk", list(&open)),
+                1..=4 => format!("comes up, with {} unfinished on its disk", list_nodes(&open)),
                 many => format!("comes up, with {many} unfinished transactions on its disk"),
             };
             return Some(Narration {
@@ -26,13 +26,14 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
             tx,
             format!(
                 "begins to deliver the event of transaction {tx} to {}",
-                list(participants)
+                list_nodes(participants)
             ),
         ),
-        Trace::Began { tx, participants } => {
-            (tx, format!("begins transaction {tx} with {}", list(participants)))
-        }
-        Trace::Prepared { tx, rows } => (tx, format!("votes yes on {tx} and locks {}", list(rows))),
+        Trace::Began { tx, participants } => (
+            tx,
+            format!("begins transaction {tx} with {}", list_nodes(participants)),
+        ),
+        Trace::Prepared { tx, rows } => (tx, format!("votes yes on {tx} and locks {}", list_nodes(rows))),
         Trace::Refused { tx, why } => (tx, format!("refuses {tx}: {}", explain_refusal(*why))),
         Trace::Decided { tx, commit, because } => {
             let verb = if *commit { "commit" } else { "abort" };
@@ -43,10 +44,10 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
         }
         Trace::PreCommitted { tx } => (tx, format!("pre-commits {tx}")),
         Trace::PreAborted { tx } => (tx, format!("pre-aborts {tx}")),
-        Trace::Tried { tx, rows } => (tx, format!("accepts the try of {tx} on {}", list(rows))),
+        Trace::Tried { tx, rows } => (tx, format!("accepts the try of {tx} on {}", list_nodes(rows))),
         Trace::Confirmed { tx } => (tx, format!("confirms {tx}")),
         Trace::Cancelled { tx } => (tx, format!("cancels {tx}")),
-        Trace::Executed { tx, rows } => (tx, format!("applies its step of {tx} to {}", list(rows))),
+        Trace::Executed { tx, rows } => (tx, format!("applies its step of {tx} to {}", list_nodes(rows))),
         Trace::Compensated { tx } => (tx, format!("compensates its step of {tx}")),
         Trace::Committed { tx } => (tx, format!("commits {tx}")),
         Trace::Aborted { tx } => (tx, format!("aborts {tx}")),
@@ -82,7 +83,7 @@ fn explain_decision(because: Because) -> String {
 }
 
 /// `n2, n3 and n4`.
-pub(super) fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
+pub(super) fn list_nodes<T: Display>(items: impl IntoIterator<Item = T>) -> String {
     let words: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     match words.split_last() {
         Some((last, before)) if !before.is_empty() => format!("{} and {last}", before.join(", ")),

@@ -12,8 +12,8 @@ use rand::RngExt;
 
 use super::requests::unavailable;
 use super::settings::Scheme;
-use super::types::{Because, Event, Message, Record, Stage, Steps, Trace, Tx};
-use super::work::work;
+use super::types::{Because, BranchStage, Event, Message, Record, Steps, Trace, Tx};
+use super::work::evaluate_parts;
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::RequestId;
@@ -37,8 +37,8 @@ pub(super) struct Order {
 
 impl Commit {
     /// Begins a local transaction.
-    pub(super) fn order(&mut self, client: RequestId, parts: &[MicroOp], cx: &mut Cx) {
-        let mut steps = self.steps(parts);
+    pub(super) fn begin_order(&mut self, client: RequestId, parts: &[MicroOp], cx: &mut Cx) {
+        let mut steps = self.steps_by_participant(parts);
         let (_, own) = steps.remove(0);
         let spends = |part: &MicroOp| matches!(part, MicroOp::Add { amount: ..0, .. } | MicroOp::Read { .. });
         if steps.iter().flat_map(|(_, parts)| parts).any(spends) {
@@ -163,7 +163,7 @@ impl Commit {
         let Some(order) = self.orders.get(&tx).cloned() else {
             return;
         };
-        if let Err(why) = work(&order.own, |key| self.state.row(key)) {
+        if let Err(why) = evaluate_parts(&order.own, |key| self.state.read_row(key)) {
             let because = Because::Refused(self.me, why);
             let failure = super::coordinator::refusal(because);
             let failure = failure.unwrap_or_else(|| unavailable(None, "a row is in use"));
@@ -204,13 +204,13 @@ impl Commit {
             value: nothing.into(),
             version: 0,
         };
-        self.answer(order.client, Ok(reply), cx);
-        self.relay(false, cx);
+        self.answer_client(order.client, Ok(reply), cx);
+        self.relay_next_event(false, cx);
     }
 
     /// Publishes the first event that the broker does not have, or says that it is not only half a message any more.
     /// `again`: also if that was done already, and came to nothing.
-    pub(super) fn relay(&mut self, again: bool, cx: &mut Cx) {
+    pub(super) fn relay_next_event(&mut self, again: bool, cx: &mut Cx) {
         if self.relaying.is_some() && !again {
             return;
         }
@@ -225,7 +225,7 @@ impl Commit {
             };
             cx.send(self.coordinator, message);
             if !self.rules.awaits_broker() {
-                self.published(tx, cx);
+                self.on_published(tx, cx);
             }
         }
     }
@@ -237,11 +237,11 @@ impl Commit {
     }
 
     /// The broker has it.
-    pub(super) fn published(&mut self, tx: Tx, cx: &mut Cx) {
+    pub(super) fn on_published(&mut self, tx: Tx, cx: &mut Cx) {
         if self.state.outbox.contains_key(&tx) {
             self.write(Record::Relayed(tx), cx);
             self.relaying = None;
-            self.relay(false, cx);
+            self.relay_next_event(false, cx);
         }
     }
 
@@ -252,7 +252,7 @@ impl Commit {
         let message = if published {
             Message::Commit { tx }
         } else if self.orders.contains_key(&tx) || self.state.outbox.contains_key(&tx) {
-            let stage = Stage::Prepared;
+            let stage = BranchStage::Prepared;
             Message::Uncertain { tx, stage }
         } else {
             Message::Abort {

@@ -4,8 +4,8 @@ use rand::RngExt;
 
 use super::doubts::Doubt;
 use super::settings::Scheme;
-use super::types::{Because, Branch, Key, Kind, Message, Record, Refusal, Settling, Stage, Trace, Tx};
-use super::work::work;
+use super::types::{Because, Branch, BranchStage, Key, Kind, Message, Record, Refusal, Settling, Trace, Tx};
+use super::work::evaluate_parts;
 use super::{Commit, Cx};
 use crate::api::{MicroOp, Value};
 use crate::replica::NodeId;
@@ -13,7 +13,7 @@ use crate::skeleton::rules::Gate;
 
 impl Commit {
     /// What it means to prepare these parts.
-    fn kind(&self, parts: &[MicroOp]) -> Kind {
+    fn branch_kind(&self, parts: &[MicroOp]) -> Kind {
         let reads = parts.iter().all(|part| matches!(part, MicroOp::Read { .. }));
         match self.settings.scheme {
             Scheme::Tcc if !reads && self.rules.freezes() => Kind::Reserve,
@@ -115,19 +115,19 @@ impl Commit {
 
     /// What the parts come to, if nobody is in the way.
     fn prepare(&self, parts: Vec<MicroOp>, participants: Vec<NodeId>) -> Result<Branch, Refusal> {
-        let kind = self.kind(&parts);
+        let kind = self.branch_kind(&parts);
         if kind == Kind::Hold && self.settings.isolates() {
             for part in &parts {
                 let writes = !matches!(part, MicroOp::Read { .. });
-                let holder = self.state.holder(part.key(), writes);
+                let holder = self.state.lock_holder(part.key(), writes);
                 if self.rules.is_held(holder.is_some()) {
                     return Err(Refusal::Locked);
                 }
             }
         }
-        let worked = work(&parts, |key| match kind {
-            Kind::Reserve => self.state.free(key),
-            _ => self.state.row(key),
+        let worked = evaluate_parts(&parts, |key| match kind {
+            Kind::Reserve => self.state.unfrozen_value(key),
+            _ => self.state.read_row(key),
         })?;
         let only_read = |key: &&Key| !worked.writes.iter().any(|(written, _)| written == *key);
         let reads = parts
@@ -138,13 +138,13 @@ impl Commit {
             .collect();
         let writes: Vec<(Key, Value)> = match kind {
             Kind::Restore => {
-                let before = |(key, _): &(Key, Value)| (key.clone(), self.state.row(key));
+                let before = |(key, _): &(Key, Value)| (key.clone(), self.state.read_row(key));
                 worked.writes.iter().map(before).collect()
             }
             _ => worked.writes,
         };
         Ok(Branch {
-            stage: Stage::Prepared,
+            stage: BranchStage::Prepared,
             kind,
             parts: if kind == Kind::Hold { Vec::new() } else { parts },
             reads,
@@ -163,11 +163,11 @@ impl Commit {
             return self.decide(tx, commit, Because::Others, cx);
         }
         match self.state.branches.get(&tx).map(|branch| branch.stage) {
-            Some(Stage::Aborted) if commit => {}
-            Some(Stage::Committed) if !commit => {}
+            Some(BranchStage::Aborted) if commit => {}
+            Some(BranchStage::Committed) if !commit => {}
             Some(stage) => {
                 if !stage.is_over() || self.rules.does_again(commit) {
-                    self.settle(tx, commit, cx);
+                    self.settle_branch(tx, commit, cx);
                 }
             }
             None if commit => {}
@@ -184,21 +184,21 @@ impl Commit {
             return;
         }
         if self.rules.takes_back_what_it_never_did(!parts.is_empty()) {
-            let kind = self.kind(&parts);
+            let kind = self.branch_kind(&parts);
             let branch = Branch {
-                stage: Stage::Prepared,
+                stage: BranchStage::Prepared,
                 kind,
                 parts,
                 ..Branch::default()
             };
             self.state.branches.insert(tx, branch);
-            return self.settle(tx, false, cx);
+            return self.settle_branch(tx, false, cx);
         }
-        self.bar(tx, cx);
+        self.bar_transaction(tx, cx);
     }
 
     /// Makes sure that it never votes yes on this. What is before the floor is barred already.
-    pub(super) fn bar(&mut self, tx: Tx, cx: &mut Cx) {
+    pub(super) fn bar_transaction(&mut self, tx: Tx, cx: &mut Cx) {
         if tx >= self.state.floor && self.rules.bars() {
             self.write_outcome(tx, false, cx);
             cx.trace(Trace::Barred { tx });
@@ -218,7 +218,7 @@ impl Commit {
     }
 
     /// Does what it prepared, or takes it back.
-    pub(super) fn settle(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
+    pub(super) fn settle_branch(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
         let kind = self
             .state
             .branches
@@ -232,7 +232,11 @@ impl Commit {
             (Kind::Reserve | Kind::Check, false) => Trace::Cancelled { tx },
             (Kind::Execute | Kind::Restore, _) => Trace::Compensated { tx },
         });
-        if let Some(held) = self.doubts.remove(&tx).and_then(|doubt| doubt.lasted(cx.now)) {
+        if let Some(held) = self
+            .doubts
+            .remove(&tx)
+            .and_then(|doubt| doubt.duration_if_long(cx.now))
+        {
             cx.trace(Trace::Resolved {
                 tx,
                 held_ms: held.as_millis() as u64,

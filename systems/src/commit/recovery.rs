@@ -56,14 +56,14 @@ impl Commit {
         }
         if node.settings.isolates() {
             let open = node.state.open_branches();
-            node.doubts = open.map(|(tx, _)| (tx, Doubt::restarted(cx.now))).collect();
+            node.doubts = open.map(|(tx, _)| (tx, Doubt::after_restart(cx.now))).collect();
         }
         if me == node.coordinator {
             node.resume(cx);
         } else if node.has_broker() {
             // Names of orders that were lost with the last life are not used again.
             node.write(Record::Life(node.state.life + 1), cx);
-            node.relay(false, cx);
+            node.relay_next_event(false, cx);
         }
         node.plan(cx);
         node
@@ -79,7 +79,7 @@ impl Commit {
             match logged.commit {
                 Some(commit) => self.keep_telling(tx, commit, &logged.branches, cx.now),
                 None if self.settings.scheme == Scheme::ThreePhase => {
-                    self.doubts.insert(tx, Doubt::restarted(cx.now));
+                    self.doubts.insert(tx, Doubt::after_restart(cx.now));
                 }
                 None => {
                     cx.trace(Trace::Decided {
@@ -93,11 +93,11 @@ impl Commit {
         }
         if self.has_broker() {
             let halves = self.state.halves.keys();
-            self.doubts = halves.map(|tx| (*tx, Doubt::restarted(cx.now))).collect();
+            self.doubts = halves.map(|tx| (*tx, Doubt::after_restart(cx.now))).collect();
             return self.deliver(cx);
         }
         let sagas = self.state.sagas.keys();
-        self.runs = sagas.map(|tx| (*tx, Run::resumed(cx.now))).collect();
+        self.runs = sagas.map(|tx| (*tx, Run::after_restart(cx.now))).collect();
     }
 
     /// Changes what has to be remembered, and writes the change down.

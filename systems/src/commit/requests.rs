@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::coordinator::Asked;
+use super::coordinator::TransactionRequest;
 use super::types::Key;
 use super::{Commit, Cx};
 use crate::api::{Command, Failure, MicroOp, Reply, Request, Response, Value};
@@ -39,9 +39,9 @@ impl Commit {
         }
         let reads = parts.iter().all(|part| matches!(part, MicroOp::Read { .. }));
         if self.has_broker() && !reads {
-            let producer = self.owner(parts[0].key());
+            let producer = self.owner_of(parts[0].key());
             if producer == self.me {
-                return self.order(id, &parts, cx);
+                return self.begin_order(id, &parts, cx);
             }
             let failure = unavailable(Some(producer), "another node owns the first row");
             return self.answer_now(id, Err(failure), cx);
@@ -53,12 +53,12 @@ impl Commit {
         if self.open.len() + self.runs.len() + self.later.len() + self.queue.len() >= MAX_WAITING {
             return self.answer_now(id, Err(unavailable(None, "too many transactions are open")), cx);
         }
-        let asked = Asked {
+        let asked = TransactionRequest {
             id,
             parts: parts.into(),
             attempt: 1,
         };
-        self.enqueue(asked, cx);
+        self.enqueue_request(asked, cx);
     }
 
     fn refuse(&self, id: RequestId, reason: &str, cx: &mut Cx) {
@@ -67,7 +67,7 @@ impl Commit {
     }
 
     fn read_row(&mut self, id: RequestId, key: Key, cx: &mut Cx) {
-        let owner = self.owner(&key);
+        let owner = self.owner_of(&key);
         if owner != self.me {
             let failure = unavailable(Some(owner), "another node owns that row");
             return self.answer_now(id, Err(failure), cx);
@@ -86,13 +86,13 @@ impl Commit {
         for reader in std::mem::take(&mut self.readers) {
             if self
                 .rules
-                .is_held(self.state.holder(&reader.key, false).is_some())
+                .is_held(self.state.lock_holder(&reader.key, false).is_some())
             {
                 self.readers.push(reader);
                 continue;
             }
-            let value = self.state.row(&reader.key);
-            self.answer(reader.id, Ok(Reply { value, version: 0 }), cx);
+            let value = self.state.read_row(&reader.key);
+            self.answer_client(reader.id, Ok(Reply { value, version: 0 }), cx);
         }
     }
 
@@ -103,7 +103,7 @@ impl Commit {
                 self.readers.push(reader);
                 continue;
             }
-            let reason = match self.state.holder(&reader.key, false) {
+            let reason = match self.state.lock_holder(&reader.key, false) {
                 Some(tx) => format!(
                     "transaction {tx} holds {}, and its outcome is not known here",
                     reader.key
@@ -115,7 +115,7 @@ impl Commit {
     }
 
     /// Answers once everything written so far is durable.
-    pub(super) fn answer(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
+    pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         cx.reply(id, self.response(result));
     }
 

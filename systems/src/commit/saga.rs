@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use super::coordinator::{Asked, hindrance, refusal};
+use super::announcement::back_off;
+use super::coordinator::{TransactionRequest, describe_hindrance, refusal};
 use super::requests::unavailable;
-use super::telling::back_off;
 use super::types::{Because, Message, Record, Refusal, Saga, Steps, Trace, Tx};
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
@@ -28,7 +28,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn resumed(now: Duration) -> Self {
+    pub(super) fn after_restart(now: Duration) -> Self {
         Run {
             client: None,
             parts: 0,
@@ -56,7 +56,7 @@ fn pays_in((_, parts): &(NodeId, Vec<MicroOp>)) -> bool {
 }
 
 impl Commit {
-    pub(super) fn begin_saga(&mut self, tx: Tx, asked: Asked, mut steps: Steps, cx: &mut Cx) {
+    pub(super) fn begin_saga(&mut self, tx: Tx, asked: TransactionRequest, mut steps: Steps, cx: &mut Cx) {
         // What it read may be undone before its client sees it, and what it overwrote could not be put back.
         let odd = |part: &MicroOp| matches!(part, MicroOp::Read { .. } | MicroOp::Write { .. });
         if asked.parts.iter().any(odd) {
@@ -76,11 +76,11 @@ impl Commit {
             at: 0,
             back: false,
         };
-        self.proceed(tx, saga, cx);
+        self.advance_saga(tx, saga, cx);
     }
 
     /// Writes down how far a saga is, and goes on with it.
-    fn proceed(&mut self, tx: Tx, saga: Saga, cx: &mut Cx) {
+    fn advance_saga(&mut self, tx: Tx, saga: Saga, cx: &mut Cx) {
         let is_over = saga.is_over();
         let past_pivot = !saga.back && saga.at >= pivot(&saga.steps);
         let record = Record::Saga { tx, saga };
@@ -98,7 +98,7 @@ impl Commit {
                 value: nothing.into(),
                 version: 0,
             };
-            self.answer(id, Ok(reply), cx);
+            self.answer_client(id, Ok(reply), cx);
         }
         if is_over {
             return self.finish(tx, cx);
@@ -119,7 +119,7 @@ impl Commit {
     }
 
     /// The step that a saga is at: forward the next one, on the way back the last one that is not compensated.
-    fn current(&self, tx: Tx) -> Option<&(NodeId, Vec<MicroOp>)> {
+    fn current_step(&self, tx: Tx) -> Option<&(NodeId, Vec<MicroOp>)> {
         let saga = self.state.sagas.get(&tx)?;
         let place = if saga.back {
             self.rules.next_to_compensate(saga.at, saga.steps.len())
@@ -132,7 +132,7 @@ impl Commit {
     pub(super) fn ask_for_step(&mut self, tx: Tx, cx: &mut Cx) {
         // What was written down last before a restart may be that it is over.
         let is_over = self.state.sagas.get(&tx).is_none_or(Saga::is_over);
-        let Some((node, parts)) = self.current(tx).filter(|_| !is_over).cloned() else {
+        let Some((node, parts)) = self.current_step(tx).filter(|_| !is_over).cloned() else {
             return self.finish(tx, cx);
         };
         let has_broker = self.has_broker();
@@ -158,7 +158,8 @@ impl Commit {
     /// Whether this participant is at it, in this direction.
     fn is_at(&self, from: NodeId, tx: Tx, back: bool) -> bool {
         let saga = self.state.sagas.get(&tx);
-        saga.is_some_and(|saga| saga.back == back) && self.current(tx).is_some_and(|(node, _)| *node == from)
+        saga.is_some_and(|saga| saga.back == back)
+            && self.current_step(tx).is_some_and(|(node, _)| *node == from)
     }
 
     /// A step is done.
@@ -167,7 +168,7 @@ impl Commit {
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()
         {
             saga.at += 1;
-            self.proceed(tx, saga, cx);
+            self.advance_saga(tx, saga, cx);
         }
     }
 
@@ -177,7 +178,7 @@ impl Commit {
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()
         {
             saga.at -= 1;
-            self.proceed(tx, saga, cx);
+            self.advance_saga(tx, saga, cx);
         }
     }
 
@@ -203,10 +204,10 @@ impl Commit {
         saga.back = true;
         saga.at = saga.steps.len();
         let client = self.runs.get_mut(&tx).and_then(|run| run.client.take());
-        self.proceed(tx, saga, cx);
+        self.advance_saga(tx, saga, cx);
         if let Some(id) = client {
-            let failure = refusal(because).unwrap_or_else(|| unavailable(None, hindrance(because)));
-            self.answer(id, Err(failure), cx);
+            let failure = refusal(because).unwrap_or_else(|| unavailable(None, describe_hindrance(because)));
+            self.answer_client(id, Err(failure), cx);
         }
     }
 
@@ -229,7 +230,7 @@ impl Commit {
                 } else {
                     let mut saga = saga.clone();
                     saga.at -= 1;
-                    self.proceed(tx, saga, cx);
+                    self.advance_saga(tx, saga, cx);
                 }
             } else if saga.is_over() {
                 self.finish(tx, cx);

@@ -50,20 +50,20 @@ settings! { "2pc":
             "wait" = Termination::Wait),
         "Whom a participant asks that voted yes and has heard no more: everybody, the coordinator, or nobody, where the \
          coordinator presumes nothing and repeats what it decided.");
-    doubt_timeout: Duration = setting!("doubt-timeout-ms", 100, milliseconds(1, 60_000),
+    doubt_timeout: Duration = setting!("doubt-timeout-ms", 100, parse_milliseconds(1, 60_000),
         "How long a participant that voted yes waits to be told the outcome before it asks.");
-    vote_timeout: Duration = setting!("vote-timeout-ms", 200, milliseconds(1, 60_000),
+    vote_timeout: Duration = setting!("vote-timeout-ms", 200, parse_milliseconds(1, 60_000),
         "How long the coordinator waits for participants to answer.");
-    retry: Duration = setting!("retry-ms", 40, milliseconds(1, 60_000),
+    retry: Duration = setting!("retry-ms", 40, parse_milliseconds(1, 60_000),
         "Between two attempts to tell somebody, or to ask.");
-    attempts: u64 = setting!("attempts", 3, number(1, 100),
+    attempts: u64 = setting!("attempts", 3, parse_number(1, 100),
         "How often something is tried that others were in the way of, or to which somebody did not answer.");
-    silence_percent: u64 = setting!("silence-percent", 0, number(0, 90),
+    silence_percent: u64 = setting!("silence-percent", 0, parse_number(0, 90),
         "How many of a hundred requests participants leave unanswered, as if they were overloaded.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
-    snapshot_every: u64 = setting!("snapshot-every", 20_000, number(0, 1_000_000_000),
+    snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
         "The whole state is written anew after so many records; 0 for never.");
-    work: Duration = setting!("work-ms", 5, milliseconds(0, 60_000),
+    work: Duration = setting!("work-ms", 5, parse_milliseconds(0, 60_000),
         "How long a local transaction takes at most.");
     quorum: bool = setting!("quorum", "on", words("on" = true, "off" = false),
         "Whether a majority of the participants has to be ready to commit, so that partitions cannot contradict each \

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::types::{Branch, Event, Key, Kind, Logged, Record, Saga, Settling, Stage, Steps, Tx};
+use super::types::{
+    Branch, BranchStage, Event, Key, Kind, LoggedDecision, Record, Saga, Settling, Steps, Tx,
+};
 use super::work::{apply, compensate};
 use crate::api::{MicroOp, Value};
 
@@ -14,7 +16,7 @@ pub struct State {
     /// How often the coordinator has started.
     pub life: u64,
     /// What the coordinator has to remember.
-    pub log: BTreeMap<Tx, Logged>,
+    pub log: BTreeMap<Tx, LoggedDecision>,
     /// The sagas that are not over.
     pub sagas: BTreeMap<Tx, Saga>,
     /// How many events this node has published, or has to.
@@ -44,14 +46,14 @@ impl State {
                 let branches = branches.clone();
                 self.log.insert(
                     *tx,
-                    Logged {
+                    LoggedDecision {
                         commit: None,
                         branches,
                     },
                 );
             }
             Record::Decided { tx, commit, branches } => {
-                let logged = Logged {
+                let logged = LoggedDecision {
                     commit: Some(*commit),
                     branches: branches.clone(),
                 };
@@ -126,7 +128,11 @@ impl State {
             }
         }
         if what != Settling::Rows {
-            branch.stage = if commit { Stage::Committed } else { Stage::Aborted };
+            branch.stage = if commit {
+                BranchStage::Committed
+            } else {
+                BranchStage::Aborted
+            };
             // The vote is never repeated from now on.
             branch.read = Vec::new();
         }
@@ -138,7 +144,7 @@ impl State {
             Kind::Hold => self.rows.extend(branch.writes.iter().cloned()),
             Kind::Reserve => {
                 for (account, amount) in withdrawals(&branch.parts) {
-                    self.thaw(account, amount);
+                    self.unfreeze(account, amount);
                 }
                 let spent = |part: &&MicroOp| !matches!(part, MicroOp::Add { amount: ..0, .. });
                 let rest: Vec<MicroOp> = branch.parts.iter().filter(spent).cloned().collect();
@@ -154,7 +160,7 @@ impl State {
             Kind::Hold | Kind::Check => {}
             Kind::Reserve => {
                 for (account, amount) in withdrawals(&branch.parts) {
-                    self.thaw(account, amount);
+                    self.unfreeze(account, amount);
                     self.pay(account, amount);
                 }
             }
@@ -169,7 +175,7 @@ impl State {
     }
 
     /// As a table would do it that has no place for less than nothing.
-    fn thaw(&mut self, account: &Key, amount: i64) {
+    fn unfreeze(&mut self, account: &Key, amount: i64) {
         let frozen = self.frozen.entry(account.clone()).or_default();
         *frozen = (*frozen - amount).max(0);
         if *frozen == 0 {
@@ -189,7 +195,7 @@ impl State {
     }
 
     /// Who holds a row against whoever wants to read it, or to write it.
-    pub(super) fn holder(&self, key: &Key, writes: bool) -> Option<Tx> {
+    pub(super) fn lock_holder(&self, key: &Key, writes: bool) -> Option<Tx> {
         let holds = |branch: &Branch| {
             branch.writes.iter().any(|(held, _)| held == key) || (writes && branch.reads.contains(key))
         };
@@ -199,7 +205,7 @@ impl State {
     }
 
     /// What a row holds; frozen money is still there.
-    pub(super) fn row(&self, key: &Key) -> Value {
+    pub(super) fn read_row(&self, key: &Key) -> Value {
         match (self.rows.get(key), self.frozen.get(key)) {
             (Some(Value::Int(free)), Some(frozen)) => Value::Int(free + frozen),
             (found, _) => found.cloned().unwrap_or_default(),
@@ -207,7 +213,7 @@ impl State {
     }
 
     /// The same without what is frozen.
-    pub(super) fn free(&self, key: &Key) -> Value {
+    pub(super) fn unfrozen_value(&self, key: &Key) -> Value {
         self.rows.get(key).cloned().unwrap_or_default()
     }
 }

@@ -3,10 +3,10 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::types::Stage;
+use super::types::BranchStage;
 use super::*;
 use crate::api::{Command, MicroOp, Request};
-use crate::context::{Output, Written};
+use crate::context::{LogWrite, Output};
 use crate::driver::Driver;
 use crate::replica::RequestId;
 
@@ -52,7 +52,7 @@ impl Node {
         for output in &self.out {
             if let Output::Write {
                 lsn,
-                what: Written::Record(record),
+                what: LogWrite::Record(record),
             } = output
                 && *lsn > self.disk.end
             {
@@ -61,7 +61,7 @@ impl Node {
             }
         }
         self.driver
-            .durable(self.disk.end, Default::default(), &mut self.out);
+            .on_durable(self.disk.end, Default::default(), &mut self.out);
     }
 
     fn has_sent(&self, wanted: impl Fn(&Message) -> bool) -> bool {
@@ -102,7 +102,7 @@ fn no_abort_names_a_transaction_whose_name_a_restart_could_give_out_again() {
         node.driver
             .step(Event::Request { id, request }, Default::default(), &mut node.out);
         for now in (1..=4).map(Duration::from_secs) {
-            node.driver.fire((now, now), &mut node.out);
+            node.driver.fire_due_timers((now, now), &mut node.out);
         }
         let is_abort = |message: &Message| matches!(message, Message::Abort { .. });
         assert!(!node.has_sent(is_abort), "{scheme:?}");
@@ -131,12 +131,12 @@ fn a_participant_counts_itself_towards_a_quorum_only_once_its_stage_is_durable()
     );
     node.sync();
     node.receive(1, Message::PreCommit { tx });
-    for expected in [Stage::PreCommitted, Stage::Committed] {
+    for expected in [BranchStage::PreCommitted, BranchStage::Committed] {
         node.receive(
             3,
             Message::Uncertain {
                 tx,
-                stage: Stage::PreCommitted,
+                stage: BranchStage::PreCommitted,
             },
         );
         assert_eq!(node.driver.replica().state().branches[&tx].stage, expected);
@@ -166,7 +166,7 @@ fn a_saga_pays_in_last_and_does_not_take_that_back_for_silence() {
     };
     node.receive(3, Message::Yes { tx, read: Vec::new() });
     for now in (1..=9).map(Duration::from_secs) {
-        node.driver.fire((now, now), &mut node.out);
+        node.driver.fire_due_timers((now, now), &mut node.out);
     }
     let saga = &node.driver.replica().state().sagas[&tx];
     assert_eq!((saga.at, saga.back), (1, false));

@@ -47,7 +47,7 @@ pub enum Refusal {
 
 /// How far a participant is with its branch of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Stage {
+pub enum BranchStage {
     /// It voted yes, and may not decide by itself any more. Of a saga: the step is done.
     Prepared,
     /// 3PC: it knows that all voted yes.
@@ -61,10 +61,10 @@ pub enum Stage {
     Committed,
 }
 
-impl Stage {
+impl BranchStage {
     /// Whether it is over there.
     pub fn is_over(self) -> bool {
-        matches!(self, Stage::Aborted | Stage::Committed)
+        matches!(self, BranchStage::Aborted | BranchStage::Committed)
     }
 }
 
@@ -157,7 +157,7 @@ pub enum Message {
     Uncertain {
         tx: Tx,
         /// How far it is.
-        stage: Stage,
+        stage: BranchStage,
     },
 }
 
@@ -165,7 +165,7 @@ pub enum Message {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Branch {
     /// How far it is.
-    pub stage: Stage,
+    pub stage: BranchStage,
     /// What it means to prepare it.
     pub kind: Kind,
     /// What it is to do, where that is no matter of new values alone.
@@ -222,7 +222,7 @@ impl Saga {
 
 /// What the coordinator has written down of a transaction that is not over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Logged {
+pub struct LoggedDecision {
     /// What was decided, if anything was.
     pub commit: Option<bool>,
     /// The participants, and what each was to do where it is told that again.
@@ -291,7 +291,7 @@ pub enum Record {
     Moved {
         tx: Tx,
         /// How far.
-        stage: Stage,
+        stage: BranchStage,
     },
     /// A participant knows the outcome, or makes sure that it will never vote yes.
     Settled {

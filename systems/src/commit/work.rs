@@ -7,14 +7,14 @@ use crate::api::{MicroOp, Value};
 
 /// What some parts come to: what each read, and what the rows hold afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Worked {
+pub(super) struct PartResults {
     pub(super) read: Vec<Value>,
     pub(super) writes: Vec<(Key, Value)>,
 }
 
 /// Works out what parts come to, one after the other. No account may be overdrawn.
-pub(super) fn work(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> Result<Worked, Refusal> {
-    let mut worked = Worked::default();
+pub(super) fn evaluate_parts(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> Result<PartResults, Refusal> {
+    let mut worked = PartResults::default();
     for part in parts {
         let key = part.key();
         let written = worked.writes.iter().position(|(written, _)| written == key);
@@ -23,7 +23,7 @@ pub(super) fn work(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> Result<Wor
             worked.read.push(found);
             continue;
         }
-        let new = changed(part, found).ok_or(Refusal::Invalid)?;
+        let new = apply_part(part, found).ok_or(Refusal::Invalid)?;
         if matches!((part, &new), (MicroOp::Add { amount: ..0, .. }, Value::Int(..0))) {
             return Err(Refusal::Overdrawn);
         }
@@ -37,7 +37,7 @@ pub(super) fn work(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> Result<Wor
 }
 
 /// What one part makes of a row; none if the row cannot be changed like this.
-fn changed(part: &MicroOp, found: Value) -> Option<Value> {
+fn apply_part(part: &MicroOp, found: Value) -> Option<Value> {
     Some(match (part, found) {
         (MicroOp::Read { .. }, found) => found,
         (MicroOp::Write { value, .. }, _) => value.clone(),
@@ -57,7 +57,7 @@ fn changed(part: &MicroOp, found: Value) -> Option<Value> {
 pub(super) fn apply(parts: &[MicroOp], rows: &mut BTreeMap<Key, Value>) {
     for part in parts.iter().filter(|part| !matches!(part, MicroOp::Read { .. })) {
         let found = rows.get(part.key()).cloned().unwrap_or_default();
-        if let Some(new) = changed(part, found) {
+        if let Some(new) = apply_part(part, found) {
             rows.insert(part.key().clone(), new);
         }
     }
@@ -112,15 +112,18 @@ mod tests {
         };
         let read = MicroOp::Read { key: "rich".into() };
         let parts = [add("rich", -4), add("rich", -6), read, add("poor", 1)];
-        let worked = work(&parts, row).expect("it can be done");
+        let worked = evaluate_parts(&parts, row).expect("it can be done");
         assert_eq!(worked.read[2], Value::Int(0));
         assert_eq!(
             worked.writes,
             [("rich".into(), Value::Int(0)), ("poor".into(), Value::Int(1))]
         );
-        assert_eq!(work(&[add("rich", -11)], row), Err(Refusal::Overdrawn));
-        assert_eq!(work(&[add("poor", -1)], row), Err(Refusal::Overdrawn));
-        assert_eq!(work(&[add("rich", i64::MAX)], row), Err(Refusal::Invalid));
+        assert_eq!(evaluate_parts(&[add("rich", -11)], row), Err(Refusal::Overdrawn));
+        assert_eq!(evaluate_parts(&[add("poor", -1)], row), Err(Refusal::Overdrawn));
+        assert_eq!(
+            evaluate_parts(&[add("rich", i64::MAX)], row),
+            Err(Refusal::Invalid)
+        );
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use super::marks::Place;
 use super::settings::Exchange;
 use super::types::{Entry, Message, Span, Timer, Trace, Versions};
-use super::{Cx, Gossip, Held};
+use super::{Cx, Gossip, StoredEntry};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -31,7 +31,7 @@ impl Gossip {
         for peer in self.draw(self.settings.partners, cx) {
             if exchange == Exchange::Push {
                 let all = self
-                    .within(&Span::default())
+                    .entries_within(&Span::default())
                     .map(|(key, held)| (Arc::clone(key), held.entry.clone()));
                 self.send_entries(peer, all.collect(), cx);
                 continue;
@@ -50,7 +50,7 @@ impl Gossip {
     /// The versions of all keys, in spans that fit into a message.
     fn build_digest(&self) -> Vec<(Span, Versions)> {
         let all = self
-            .within(&Span::default())
+            .entries_within(&Span::default())
             .map(|(key, held)| (Arc::clone(key), held.entry.tag));
         let (mut all, mut digest, mut after) = (all.peekable(), Vec::new(), None);
         loop {
@@ -72,7 +72,10 @@ impl Gossip {
     }
 
     /// What it holds of these keys, as far as it is compared.
-    fn within<'g>(&'g self, span: &Span) -> impl Iterator<Item = (&'g Arc<str>, &'g Held)> + use<'g> {
+    fn entries_within<'g>(
+        &'g self,
+        span: &Span,
+    ) -> impl Iterator<Item = (&'g Arc<str>, &'g StoredEntry)> + use<'g> {
         let after = span.after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let until = span.until.clone();
         self.entries
@@ -98,7 +101,7 @@ impl Gossip {
     ) {
         let (mut entries, mut wanted) = (Vec::new(), Vec::new());
         let mut known = known.iter().peekable();
-        for (key, held) in self.within(span) {
+        for (key, held) in self.entries_within(span) {
             while let Some((missing, _)) = known.next_if(|(other, _)| other < key) {
                 wanted.push(Arc::clone(missing));
             }

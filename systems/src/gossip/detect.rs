@@ -54,12 +54,12 @@ impl Gossip {
     }
 
     /// What this node believes of a member.
-    pub fn health(&self, node: NodeId) -> Health {
+    pub fn health_of(&self, node: NodeId) -> Health {
         self.doubts.get(&node).map_or(Health::Alive, |doubt| doubt.health)
     }
 
     pub(super) fn set_health(&mut self, peer: NodeId, health: Health, cx: &mut Cx) {
-        if self.health(peer) == health {
+        if self.health_of(peer) == health {
             return;
         }
         let doubt = self.doubts.entry(peer).or_default();
@@ -77,7 +77,7 @@ impl Gossip {
     pub(super) fn list_members(&self) -> Value {
         let mut groups = ["alive", "suspected", "failed"].map(|name| vec![Value::Text(name.into())]);
         for node in self.roster.members() {
-            groups[self.health(node) as usize].push(Value::Int(node.0.into()));
+            groups[self.health_of(node) as usize].push(Value::Int(node.0.into()));
         }
         Vec::from(groups.map(Value::from)).into()
     }

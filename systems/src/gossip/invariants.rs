@@ -43,7 +43,7 @@ const NOTHING_LOST: (&str, &str) = ("C-CONV", "nothing is lost, and nothing come
 const CONVERGENCE: (&str, &str) = ("C-CONV", "convergence");
 const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 
-fn told(tag: Tag) -> String {
+fn describe_tag(tag: Tag) -> String {
     format!("version {}.{}", tag.counter, tag.node)
 }
 
@@ -91,7 +91,11 @@ impl Judge<Trace> for Facts {
             Trace::Ignored { key, tag, held } if held < tag => {
                 return broken(
                     JOIN,
-                    format!("it was sent {} of {key}, and kept {}", told(*tag), told(*held)),
+                    format!(
+                        "it was sent {} of {key}, and kept {}",
+                        describe_tag(*tag),
+                        describe_tag(*held)
+                    ),
                 );
             }
             Trace::Spread { messages } if *messages > self.settings.fanout as u64 => {
@@ -126,13 +130,17 @@ impl Judge<Trace> for Facts {
                 let held = self.held.entry(node).or_default();
                 let before = held.insert(Arc::clone(key), *tag);
                 if let Some(before) = before.filter(|before| before >= tag) {
-                    let what = format!("it held {} of {key}, and holds {} now", told(before), told(*tag));
+                    let what = format!(
+                        "it held {} of {key}, and holds {} now",
+                        describe_tag(before),
+                        describe_tag(*tag)
+                    );
                     return broken(MONOTONE, what);
                 }
                 let version = (Arc::clone(key), *tag);
                 let known = *self.values.entry(version.clone()).or_insert(*value);
                 if known != *value {
-                    let what = format!("{} of {key} has another value than elsewhere", told(*tag));
+                    let what = format!("{} of {key} has another value than elsewhere", describe_tag(*tag));
                     return broken(ONE_VALUE, what);
                 }
                 if from.is_none() {
@@ -178,7 +186,7 @@ impl Judge<Trace> for Facts {
         match invented.min() {
             None => Ok(()),
             Some((key, tag)) => {
-                let what = format!("nobody gave out {} of {key}", told(*tag));
+                let what = format!("nobody gave out {} of {key}", describe_tag(*tag));
                 Err(Breach::new(ONE_VALUE, tag.node, what))
             }
         }
@@ -384,11 +392,11 @@ impl invariants::Invariants<Gossip> for Invariants {
                 if held >= Some(*tag) || (held.is_none() && *removes) {
                     continue;
                 }
-                let held = held.map_or("nothing".to_owned(), told);
+                let held = held.map_or("nothing".to_owned(), describe_tag);
                 let what = if *removes {
-                    format!("{key} was removed by {}, and it holds {held}", told(*tag))
+                    format!("{key} was removed by {}, and it holds {held}", describe_tag(*tag))
                 } else {
-                    format!("{} of {key} was written, and it holds {held}", told(*tag))
+                    format!("{} of {key} was written, and it holds {held}", describe_tag(*tag))
                 };
                 return Err(Breach::new(NOTHING_LOST, *node, what));
             }
@@ -406,8 +414,11 @@ impl invariants::Invariants<Gossip> for Invariants {
                 if let Some((key, entry)) = differs {
                     let held = there
                         .entry(key)
-                        .map_or("nothing".to_owned(), |entry| told(entry.tag));
-                    let what = format!("it holds {held} of {key}, and another node {}", told(entry.tag));
+                        .map_or("nothing".to_owned(), |entry| describe_tag(entry.tag));
+                    let what = format!(
+                        "it holds {held} of {key}, and another node {}",
+                        describe_tag(entry.tag)
+                    );
                     return Err(Breach::new(CONVERGENCE, *at, what));
                 }
             }

@@ -39,13 +39,13 @@ impl Gossip {
         let doubted: Vec<NodeId> = self.doubts.keys().copied().collect();
         let silent = self.suspects().count();
         for node in doubted {
-            if self.health(node) == Health::Alive && self.is_silent(&self.doubts[&node]) {
+            if self.health_of(node) == Health::Alive && self.is_silent(&self.doubts[&node]) {
                 self.set_health(node, Health::Suspected, cx);
             }
             self.count_reports(node, silent, cx);
         }
         let last_pong = |node: &NodeId| self.last_pongs[usize::from(node.0)];
-        let trusted = |node: &NodeId| self.health(*node) == Health::Alive;
+        let trusted = |node: &NodeId| self.health_of(*node) == Health::Alive;
         // A silent member always has the oldest pong, and would keep the others from being pinged.
         let sample = self
             .draw(SAMPLE, cx)
@@ -76,16 +76,16 @@ impl Gossip {
         targets.dedup();
         for node in self.next_doubted() {
             if !targets.contains(&node) {
-                self.ping(node, Vec::new(), cx);
+                self.send_ping(node, Vec::new(), cx);
             }
         }
         for node in targets {
             let about = self.gossip_section(cx);
-            self.ping(node, about, cx);
+            self.send_ping(node, about, cx);
         }
     }
 
-    fn ping(&mut self, node: NodeId, about: Vec<(NodeId, Health)>, cx: &mut Cx) {
+    fn send_ping(&mut self, node: NodeId, about: Vec<(NodeId, Health)>, cx: &mut Cx) {
         self.doubts
             .entry(node)
             .or_default()

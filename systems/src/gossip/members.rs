@@ -280,7 +280,7 @@ impl Gossip {
             self.send_roster(drawn, true, cx);
         }
         let owner = self.roster.owner;
-        let vacant = !self.roster.is_member(owner.node) || self.health(owner.node) == Health::Failed;
+        let vacant = !self.roster.is_member(owner.node) || self.health_of(owner.node) == Health::Failed;
         if vacant && self.roster.is_member(self.me) {
             let epoch = owner.epoch.saturating_add(1);
             self.roster.owner = Claim { epoch, node: self.me };

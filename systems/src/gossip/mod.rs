@@ -66,7 +66,7 @@ const OWNER_KEY: &str = "_owner";
 
 /// What a node holds of a key.
 #[derive(Clone, Debug)]
-pub(crate) struct Held {
+pub(crate) struct StoredEntry {
     entry: Entry,
     /// When the node came to hold it.
     since: Duration,
@@ -90,7 +90,7 @@ pub struct Gossip {
     life: u32,
     /// The greatest counter of a version that the node has heard of (Lamport, 1978).
     clock: u64,
-    entries: BTreeMap<Arc<str>, Held>,
+    entries: BTreeMap<Arc<str>, StoredEntry>,
     rumours: BTreeMap<Arc<str>, Rumour>,
     spreading: bool,
     /// Members that have not had their turn to be told rumours.
@@ -137,7 +137,7 @@ impl Replica for Gossip {
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Durable(lsn) => self.swim.unsynced = self.swim.unsynced.filter(|at| *at > lsn),
             Event::Request { id, request } => self.request(id, request, cx),
-            Event::Timer(Timer::Spread) => self.spread(cx),
+            Event::Timer(Timer::Spread) => self.spread_rumours(cx),
             Event::Timer(Timer::Compare) => self.compare(cx),
             Event::Timer(Timer::Ping) => self.begin_period(cx),
             Event::Timer(Timer::Indirect) => self.probe_indirectly(cx),
@@ -326,7 +326,7 @@ impl Gossip {
             life: self.life,
         };
         let entry = Entry::new(&key, tag, value);
-        self.hold(&key, entry, None, cx);
+        self.store_entry(&key, entry, None, cx);
         self.begin_rumour(&key, tag, None);
         Reply {
             value: Value::Nil,
@@ -335,7 +335,7 @@ impl Gossip {
     }
 
     /// Holds this from now on, whatever it held.
-    fn hold(&mut self, key: &Arc<str>, entry: Entry, from: Option<NodeId>, cx: &mut Cx) {
+    fn store_entry(&mut self, key: &Arc<str>, entry: Entry, from: Option<NodeId>, cx: &mut Cx) {
         self.clock = self.clock.max(entry.tag.counter);
         self.digest_is_stale = true;
         self.records += 1;
@@ -352,7 +352,7 @@ impl Gossip {
             from,
         });
         let removed = entry.value == Value::Nil;
-        let held = Held {
+        let held = StoredEntry {
             entry,
             since: cx.now,
             cooled: false,
@@ -364,7 +364,7 @@ impl Gossip {
     }
 
     /// Takes what another node holds, if it is newer. Says whether it is.
-    fn take(&mut self, from: NodeId, key: &Arc<str>, mut entry: Entry, cx: &mut Cx) -> bool {
+    fn merge_entry(&mut self, from: NodeId, key: &Arc<str>, mut entry: Entry, cx: &mut Cx) -> bool {
         if self.settings.bit_flips_ppm > 0 && cx.rng.random_ratio(self.settings.bit_flips_ppm, 1_000_000) {
             let bit = cx.rng.random_range(0..32);
             match &mut entry.value {
@@ -385,7 +385,7 @@ impl Gossip {
         }
         let newer = self.rules.takes(tag, mine);
         if newer {
-            self.hold(key, entry, Some(from), cx);
+            self.store_entry(key, entry, Some(from), cx);
         } else if let Some(held) = mine {
             self.rules.reach(Place::OlderIgnored as u8);
             cx.trace(Trace::Ignored {
@@ -399,7 +399,7 @@ impl Gossip {
 
     fn take_all(&mut self, from: NodeId, entries: Vec<(Arc<str>, Entry)>, cx: &mut Cx) {
         for (key, entry) in entries {
-            if self.take(from, &key, entry, cx) {
+            if self.merge_entry(from, &key, entry, cx) {
                 self.rules.reach(Place::Mended as u8);
                 // Who compares hears of what is newest; a rumour of something older is over.
                 self.rumours.remove(&key);
@@ -410,7 +410,7 @@ impl Gossip {
     /// Forgets removals that were kept for long enough.
     fn forget_removals(&mut self, cx: &mut Cx) {
         let (now, retention) = (cx.now, self.settings.retention);
-        let over = |held: &Held| {
+        let over = |held: &StoredEntry| {
             let age = now.saturating_sub(held.since);
             held.entry.value == Value::Nil && !self.rules.keeps_removal(age, retention)
         };

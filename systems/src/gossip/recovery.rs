@@ -11,7 +11,7 @@ use super::members::Roster;
 use super::settings::{Detector, Settings};
 use super::swim::Swim;
 use super::types::{Entry, Record, Timer, Trace};
-use super::{Cx, Gossip, Held, mutants};
+use super::{Cx, Gossip, StoredEntry, mutants};
 use crate::replica::{Cluster, Durable, NodeId};
 
 /// What a snapshot holds.
@@ -100,7 +100,7 @@ impl Gossip {
 
     fn put_back(&mut self, key: Arc<str>, entry: Entry, since: Duration) {
         self.clock = self.clock.max(entry.tag.counter);
-        let held = Held {
+        let held = StoredEntry {
             entry,
             since,
             cooled: false,

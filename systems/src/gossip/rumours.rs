@@ -36,7 +36,7 @@ impl Gossip {
     }
 
     /// Tells what is new.
-    pub(super) fn spread(&mut self, cx: &mut Cx) {
+    pub(super) fn spread_rumours(&mut self, cx: &mut Cx) {
         self.spreading = false;
         if self.rumours.is_empty() {
             return;
@@ -78,7 +78,7 @@ impl Gossip {
         let mut rumours = Vec::with_capacity(entries.len());
         for (key, entry) in entries {
             let tag = entry.tag;
-            let new = self.take(from, &key, entry, cx);
+            let new = self.merge_entry(from, &key, entry, cx);
             if new {
                 self.begin_rumour(&key, tag, Some(from));
             }

@@ -38,36 +38,36 @@ pub enum Detector {
 settings! { "gossip":
     rumours: bool = setting!("rumours", "on", words("on" = true, "off" = false),
         "Tell others at once what is new.");
-    round: Duration = setting!("round-ms", 50, milliseconds(1, 3_600_000),
+    round: Duration = setting!("round-ms", 50, parse_milliseconds(1, 3_600_000),
         "Between two rounds in which a node tells its rumours.");
-    fanout: usize = setting!("fanout", 3, number(1, 64), "How many others a node tells its rumours in a round.");
+    fanout: usize = setting!("fanout", 3, parse_number(1, 64), "How many others a node tells its rumours in a round.");
     prefers_untold: bool = setting!("peers", "untold", words("untold" = true, "uniform" = false),
         "Whom a node tells its rumours: random members that have not had their turn, or any random members.");
-    enough: u32 = setting!("enough", 2, number(1, 64),
+    enough: u32 = setting!("enough", 2, parse_number(1, 64),
         "How many others have to know a rumour already for a node to stop telling it.");
     exchange: Exchange = setting!("exchange", "push-pull",
         words("push" = Exchange::Push, "pull" = Exchange::Pull, "push-pull" = Exchange::PushPull, "off" = Exchange::Off),
         "How nodes compare what they hold: one sends it, one asks for what is newer, or both.");
-    anti_entropy: Duration = setting!("anti-entropy-ms", 500, milliseconds(1, 3_600_000),
+    anti_entropy: Duration = setting!("anti-entropy-ms", 500, parse_milliseconds(1, 3_600_000),
         "Between two comparisons of a node with others.");
-    partners: usize = setting!("partners", 1, number(1, 64), "With how many others a node compares at a time.");
-    batch: usize = setting!("batch", 1000, number(1, 1_000_000), "The most keys in a message; more take several messages.");
-    retention: Duration = setting!("retention-ms", 864_000_000, milliseconds(1, 864_000_000_000),
+    partners: usize = setting!("partners", 1, parse_number(1, 64), "With how many others a node compares at a time.");
+    batch: usize = setting!("batch", 1000, parse_number(1, 1_000_000), "The most keys in a message; more take several messages.");
+    retention: Duration = setting!("retention-ms", 864_000_000, parse_milliseconds(1, 864_000_000_000),
         "How long a removed key is remembered. A node that is cut off for longer brings it back.");
-    bit_flips_ppm: u32 = setting!("bit-flips-ppm", 0, number(0, 20_000),
+    bit_flips_ppm: u32 = setting!("bit-flips-ppm", 0, parse_number(0, 20_000),
         "Entries in a million that arrive with a flipped bit: a faulty network card, which checksums must catch.");
     detector: Detector = setting!("detector", "majority", words("majority" = Detector::Majority, "swim" = Detector::Swim),
         "How failed members are found: by the reports of a majority, as in Redis Cluster, or by SWIM.");
     ping_all: bool = setting!("ping-all", "off", words("on" = true, "off" = false),
         "With detector=majority, ping every member twice a time-out and report on a tenth of them, as Redis does.");
-    section: usize = setting!("section", 3, number(2, 64), "Random members that each ping and its answer report on.");
-    indirect_probes: usize = setting!("indirect-probes", 3, number(0, 64),
+    section: usize = setting!("section", 3, parse_number(2, 64), "Random members that each ping and its answer report on.");
+    indirect_probes: usize = setting!("indirect-probes", 3, parse_number(0, 64),
         "With detector=swim, how many members are asked to probe one that does not answer.");
-    ping: Duration = setting!("ping-ms", 100, milliseconds(1, 3_600_000),
+    ping: Duration = setting!("ping-ms", 100, parse_milliseconds(1, 3_600_000),
         "Between two rounds in which a node asks others whether they are there.");
-    node_timeout: Duration = setting!("node-timeout-ms", 1000, milliseconds(1, 3_600_000),
+    node_timeout: Duration = setting!("node-timeout-ms", 1000, parse_milliseconds(1, 3_600_000),
         "How long a node may be silent until it is suspected; with detector=swim, how long it has to refute a suspicion.");
-    snapshot_every: u64 = setting!("snapshot-every", 20_000, number(0, 1_000_000_000),
+    snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
         "A snapshot after so many records; 0 for never.");
 }
 

@@ -46,7 +46,7 @@ impl Gossip {
         Update {
             node,
             incarnation,
-            health: self.health(node),
+            health: self.health_of(node),
         }
     }
 
@@ -153,7 +153,7 @@ impl Gossip {
     fn piggyback(&mut self, to: NodeId, cx: &mut Cx) -> Vec<Update> {
         let mut nodes = vec![self.me, to];
         // News would be wasted on a member that is probably dead.
-        if self.health(to) == Health::Alive {
+        if self.health_of(to) == Health::Alive {
             let mut news: Vec<_> = self.swim.news.iter_mut().collect();
             news.sort_by_key(|(_, sent)| **sent);
             for (node, sent) in news.into_iter().take(PIGGYBACKED) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::coordinator::elements;
+use super::coordinator::merged_elements;
 use super::settings::{ReadMode, Versions};
 use super::types::{Kind, Message, Ticket, Trace, Version, is_removed};
 use super::{Cx, Nwr};
@@ -11,7 +11,7 @@ use crate::replica::{NodeId, RequestId};
 
 impl Nwr {
     /// Tells the client that it is done, and who took part.
-    pub(super) fn succeed(&mut self, ticket: Ticket, cx: &mut Cx) {
+    pub(super) fn reply_success(&mut self, ticket: Ticket, cx: &mut Cx) {
         let (epoch, me) = (self.view.epoch, self.me);
         let Some(operation) = self.operations.get(&ticket) else {
             return;
@@ -20,8 +20,12 @@ impl Nwr {
             return;
         }
         let reads = operation.kind == Kind::Read;
-        let (of, before) = self.holders(&operation.key);
-        let of = if reads { self.readers(&operation.key) } else { of };
+        let (of, before) = self.write_replicas(&operation.key);
+        let of = if reads {
+            self.read_replicas(&operation.key)
+        } else {
+            of
+        };
         let before = if reads { Vec::new() } else { before };
         let counted = if reads {
             &operation.answers
@@ -47,7 +51,11 @@ impl Nwr {
             stored,
         };
         let reply = Reply {
-            value: if reads { shown(&operation.cell) } else { Value::Nil },
+            value: if reads {
+                shown_value(&operation.cell)
+            } else {
+                Value::Nil
+            },
             version: operation.tag().filter(|_| ordered).map_or(0, |tag| tag.counter),
         };
         let id = operation.id;
@@ -85,7 +93,7 @@ impl Nwr {
             return;
         };
         let epoch = self.view.epoch;
-        let (of, _) = self.holders(&operation.key);
+        let (of, _) = self.write_replicas(&operation.key);
         if operation.kind == Kind::Read {
             let all = of.iter().all(|node| operation.has_answered(*node, epoch));
             if all || self.settings.reads == ReadMode::Abd {
@@ -124,13 +132,13 @@ impl Nwr {
     }
 
     /// It makes no sense.
-    pub(super) fn refuse(&self, id: RequestId, reason: &str, cx: &mut Cx) {
+    pub(super) fn refuse_request(&self, id: RequestId, reason: &str, cx: &mut Cx) {
         let reason = reason.to_owned();
         self.fail(id, Failure::Invalid { reason }, cx);
     }
 
     /// Surely not applied; another node may do it.
-    pub(super) fn away(&self, id: RequestId, reason: &str, cx: &mut Cx) {
+    pub(super) fn reply_unavailable(&self, id: RequestId, reason: &str, cx: &mut Cx) {
         let failure = Failure::Unavailable {
             leader: None,
             reason: reason.to_owned(),
@@ -140,12 +148,12 @@ impl Nwr {
 }
 
 /// What a reader is shown of what stands side by side: all elements of sets, or else the newest value.
-fn shown(cell: &[Version]) -> Value {
+fn shown_value(cell: &[Version]) -> Value {
     let set = |version: &Version| matches!(version.value, Value::List(_) | Value::Nil);
     match cell {
         [.., last] if cell.len() == 1 || !cell.iter().all(set) => last.value.clone(),
         [] => Value::Nil,
         removed if is_removed(removed) => Value::Nil,
-        several => elements(several).into(),
+        several => merged_elements(several).into(),
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::marks::Place;
-use super::operations::{Counted, Operation, Stage};
-use super::rules::quorums::{Heard, Met, Short};
+use super::operations::{CountedReplica, Operation, OperationStage};
+use super::rules::quorums::{Heard, Met, PartialWriteAnswer};
 use super::settings::{ReadMode, Versions};
-use super::types::{Cell, Clock, Epoch, Kind, Message, Ticket, Trace, Version, View, newest};
+use super::types::{Cell, Clock, Epoch, Kind, Message, Ticket, Trace, Version, View, newest_tag};
 use super::{Cx, Nwr};
 use crate::api::{Command, Failure, MicroOp, Request, RequestOptions, Tag, Value};
 use crate::replica::{NodeId, RequestId};
@@ -21,23 +21,23 @@ impl Nwr {
             Command::Read { key } => (key, Kind::Read, Value::Nil),
             Command::Write { key, value } => (key, Kind::Write, value),
             Command::Delete { key } => (key, Kind::Write, Value::Nil),
-            Command::Txn(parts) => match added(parts) {
+            Command::Txn(parts) => match as_single_append(parts) {
                 Some((key, value)) if self.settings.versions == Versions::Vector => (key, Kind::Add, value),
-                Some(_) => return self.refuse(id, "additions to a set need versions=vector", cx),
-                None => return self.refuse(id, "a store of quorums has no transactions", cx),
+                Some(_) => return self.refuse_request(id, "additions to a set need versions=vector", cx),
+                None => return self.refuse_request(id, "a store of quorums has no transactions", cx),
             },
             Command::Cas { .. } => {
-                return self.refuse(id, "comparing and setting needs consensus, not quorums", cx);
+                return self.refuse_request(id, "comparing and setting needs consensus, not quorums", cx);
             }
             Command::Reconfigure(change) => return self.reconfigure(id, change, cx),
-            Command::Transfer { .. } => return self.refuse(id, "there is no leader", cx),
+            Command::Transfer { .. } => return self.refuse_request(id, "there is no leader", cx),
         };
-        let Some((w, r)) = self.quorums(request.wish) else {
+        let Some((w, r)) = self.quorum_sizes(request.wish) else {
             let n = self.settings.n;
-            return self.refuse(id, &format!("w and r go from 1 to n, which is {n}"), cx);
+            return self.refuse_request(id, &format!("w and r go from 1 to n, which is {n}"), cx);
         };
         if self.operations.len() >= MAX_OPERATIONS {
-            return self.away(id, "too many requests are waiting", cx);
+            return self.reply_unavailable(id, "too many requests are waiting", cx);
         }
         let ticket = self.next_ticket();
         cx.trace(Trace::Began {
@@ -52,7 +52,7 @@ impl Nwr {
             value,
             r,
             w,
-            stage: Stage::Asking,
+            stage: OperationStage::Asking,
             answers: Vec::new(),
             forgotten: Default::default(),
             forgotten_before: Default::default(),
@@ -76,12 +76,12 @@ impl Nwr {
         if blind {
             self.write(ticket, cx);
         } else {
-            self.ask(ticket, cx);
+            self.ask_silent_replicas(ticket, cx);
         }
     }
 
     /// How many replicas have to store, and to answer; none if there are not so many.
-    fn quorums(&self, wish: RequestOptions) -> Option<(usize, usize)> {
+    fn quorum_sizes(&self, wish: RequestOptions) -> Option<(usize, usize)> {
         let n = self.settings.n;
         let number = |wish: Option<u16>, usual: usize| {
             let number = self.rules.needed(wish.map(usize::from), usual);
@@ -91,7 +91,7 @@ impl Nwr {
     }
 
     /// The replicas that are asked for a key.
-    pub(super) fn readers(&self, key: &str) -> Vec<NodeId> {
+    pub(super) fn read_replicas(&self, key: &str) -> Vec<NodeId> {
         let ring = match &self.old_ring {
             Some(old) if !self.view.settled && !self.rules.reads_from_new(true) => old,
             _ => &self.ring,
@@ -100,7 +100,7 @@ impl Nwr {
     }
 
     /// The replicas that a key has, and those that it had before if the ring changes.
-    pub(super) fn holders(&self, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
+    pub(super) fn write_replicas(&self, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
         let of = self.replicas(key);
         let old = self.old_ring.as_ref();
         let before = old.map(|old| old.replicas(key, self.settings.n, &self.rules));
@@ -117,17 +117,17 @@ impl Nwr {
         operation.forgotten_before = operation.forgotten.clone();
         let ticket = self.next_ticket();
         self.operations.insert(ticket, operation);
-        self.ask(ticket, cx);
+        self.ask_silent_replicas(ticket, cx);
     }
 
     /// Asks those that have not answered.
-    fn ask(&mut self, ticket: Ticket, cx: &mut Cx) {
+    fn ask_silent_replicas(&mut self, ticket: Ticket, cx: &mut Cx) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
         let (key, epoch) = (Arc::clone(&operation.key), self.view.epoch);
         let silent: Vec<NodeId> = self
-            .readers(&key)
+            .read_replicas(&key)
             .into_iter()
             .filter(|node| !operation.has_answered(*node, epoch))
             .collect();
@@ -152,7 +152,7 @@ impl Nwr {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
-        let (mut nodes, before) = self.holders(&key);
+        let (mut nodes, before) = self.write_replicas(&key);
         nodes.extend(before);
         nodes.retain(|node| !operation.has_stored(*node, epoch) && !operation.hinted.contains(node));
         nodes.sort_unstable();
@@ -168,7 +168,7 @@ impl Nwr {
             };
             self.send_now(node, message, cx);
             if self.rules.counts_when_sent() {
-                self.on_stored(node, (ticket, epoch), newest(&cell), None, cx);
+                self.on_stored(node, (ticket, epoch), newest_tag(&cell), None, cx);
             }
         }
     }
@@ -176,7 +176,7 @@ impl Nwr {
     /// Begins the second stage.
     fn begin_storing(&mut self, ticket: Ticket, cell: Cell, cx: &mut Cx) {
         if let Some(operation) = self.operations.get_mut(&ticket) {
-            operation.stage = Stage::Storing;
+            operation.stage = OperationStage::Storing;
             operation.cell = cell;
             operation.chosen = self.view.epoch;
             operation.since = cx.now;
@@ -186,7 +186,9 @@ impl Nwr {
 
     pub(super) fn on_answer(&mut self, from: NodeId, ticket: Ticket, epoch: Epoch, cell: Cell, cx: &mut Cx) {
         let repeated = match self.operations.get(&ticket) {
-            Some(operation) if operation.stage == Stage::Asking => operation.has_answered(from, epoch),
+            Some(operation) if operation.stage == OperationStage::Asking => {
+                operation.has_answered(from, epoch)
+            }
             Some(operation) if operation.replied && operation.kind == Kind::Read => {
                 return self.answered_late(from, ticket, epoch, cell, cx);
             }
@@ -205,30 +207,32 @@ impl Nwr {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        operation.answers.push(Counted::answer(replica, epoch, cell));
-        if self.is_met(ticket, Stage::Asking) {
-            self.answered(ticket, cx);
+        operation
+            .answers
+            .push(CountedReplica::answer(replica, epoch, cell));
+        if self.is_met(ticket, OperationStage::Asking) {
+            self.on_read_quorum(ticket, cx);
         }
     }
 
     /// Whether enough have answered, or stored.
-    fn is_met(&self, ticket: Ticket, stage: Stage) -> bool {
+    fn is_met(&self, ticket: Ticket, stage: OperationStage) -> bool {
         let Some(operation) = self.operations.get(&ticket) else {
             return false;
         };
         let epoch = self.view.epoch;
         let (counted, need, of, before) = match stage {
-            Stage::Asking => {
-                let readers = self.readers(&operation.key);
+            OperationStage::Asking => {
+                let readers = self.read_replicas(&operation.key);
                 (&operation.answers, operation.r, readers, Vec::new())
             }
-            Stage::Storing => {
-                let (of, before) = self.holders(&operation.key);
+            OperationStage::Storing => {
+                let (of, before) = self.write_replicas(&operation.key);
                 (&operation.stored, operation.w, of, before)
             }
         };
         let among = |nodes: &[NodeId]| {
-            let counts = |one: &&Counted| one.epoch == epoch && nodes.contains(&one.place());
+            let counts = |one: &&CountedReplica| one.epoch == epoch && nodes.contains(&one.place());
             counted.iter().filter(counts).count()
         };
         let in_new = among(&of);
@@ -241,7 +245,7 @@ impl Nwr {
     }
 
     /// Enough replicas said what they hold.
-    fn answered(&mut self, ticket: Ticket, cx: &mut Cx) {
+    fn on_read_quorum(&mut self, ticket: Ticket, cx: &mut Cx) {
         match self.operations.get(&ticket).map(|operation| operation.kind) {
             Some(Kind::Read) => self.read(ticket, cx),
             Some(Kind::Write | Kind::Add) => self.write(ticket, cx),
@@ -263,19 +267,19 @@ impl Nwr {
             .find(|(_, tag)| *tag == greatest)
             .map_or(0, |(place, _)| place);
         let cell = if self.settings.versions == Versions::Vector {
-            self.merged(&cells)
+            self.merge_cells(&cells)
         } else {
             let place = self.rules.selects(newest_at, cells.len());
             cells.get(place).cloned().unwrap_or_default()
         };
-        let tag = newest(&cell);
+        let tag = newest_tag(&cell);
         if self.rules.asks_anew(operation.may_be_outdated(tag)) {
             return self.ask_anew(ticket, cx);
         }
         if cell.len() > 1 {
             self.rules.reach(Place::SiblingsRead as u8);
         }
-        let held: Vec<Counted> = if tag.is_some() && operation.known_to_all == tag {
+        let held: Vec<CountedReplica> = if tag.is_some() && operation.known_to_all == tag {
             self.all_know(&operation.key, &cell)
         } else {
             current().filter(|one| one.cell == cell).cloned().collect()
@@ -286,10 +290,10 @@ impl Nwr {
                 operation.cell.clone_from(&cell);
                 operation.stored = held;
             }
-            if !self.is_met(ticket, Stage::Storing) {
+            if !self.is_met(ticket, OperationStage::Storing) {
                 self.rules.reach(Place::WrittenBack as u8);
                 if !self.rules.awaits_write_back() {
-                    self.succeed(ticket, cx);
+                    self.reply_success(ticket, cx);
                 }
                 self.begin_storing(ticket, cell, cx);
                 return;
@@ -303,10 +307,10 @@ impl Nwr {
                 Vec::new()
             };
         }
-        self.succeed(ticket, cx);
+        self.reply_success(ticket, cx);
         if let Some(operation) = self.operations.get_mut(&ticket) {
             // Late answers may show who lags.
-            operation.stage = Stage::Storing;
+            operation.stage = OperationStage::Storing;
             let answers = operation.answers.clone();
             for one in answers {
                 self.repair_late(one.replica, ticket, &one.cell, cx);
@@ -349,7 +353,7 @@ impl Nwr {
         if self.settings.versions == Versions::Vector {
             let mut cells = cells;
             cells.push(self.own.get(&key).cloned().into_iter().collect());
-            let merged = self.merged(&cells);
+            let merged = self.merge_cells(&cells);
             for version in &merged {
                 for (actor, count) in &*version.clock {
                     let known = clock.entry(*actor).or_insert(0);
@@ -393,7 +397,7 @@ impl Nwr {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        if operation.stage != Stage::Storing {
+        if operation.stage != OperationStage::Storing {
             return;
         }
         if let Some(node) = hint_for {
@@ -417,7 +421,7 @@ impl Nwr {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        operation.stored.push(Counted {
+        operation.stored.push(CountedReplica {
             replica: from,
             stands_for: hint_for,
             epoch,
@@ -434,8 +438,8 @@ impl Nwr {
             });
         }
         let replied = operation.replied;
-        if !replied && self.is_met(ticket, Stage::Storing) {
-            self.succeed(ticket, cx);
+        if !replied && self.is_met(ticket, OperationStage::Storing) {
+            self.reply_success(ticket, cx);
         }
         self.end_if_over(ticket, cx);
     }
@@ -453,7 +457,7 @@ impl Nwr {
     fn heard_nothing(&mut self, ticket: Ticket, from: NodeId, heard: Heard, cx: &mut Cx) {
         let epoch = self.view.epoch;
         let asks = |operation: &Operation| {
-            operation.stage == Stage::Asking
+            operation.stage == OperationStage::Asking
                 && operation.kind == Kind::Read
                 && !operation.has_answered(from, epoch)
         };
@@ -472,12 +476,12 @@ impl Nwr {
             let (stage, replied) = (operation.stage, operation.replied);
             if operation.deadline <= cx.now {
                 self.give_up(ticket, cx);
-            } else if stage == Stage::Asking {
+            } else if stage == OperationStage::Asking {
                 let key = Arc::clone(&operation.key);
-                for node in self.readers(&key) {
+                for node in self.read_replicas(&key) {
                     self.heard_nothing(ticket, node, Heard::Silence, cx);
                 }
-                self.ask(ticket, cx);
+                self.ask_silent_replicas(ticket, cx);
             } else if operation.kind != Kind::Read || !replied {
                 self.store(ticket, cx);
                 self.keep_for_the_silent(ticket, cx);
@@ -495,7 +499,7 @@ impl Nwr {
         let id = operation.id;
         if operation.kind == Kind::Read {
             cx.trace(Trace::GaveUp { id, stored: None });
-            return self.away(id, "too few replicas answered in time", cx);
+            return self.reply_unavailable(id, "too few replicas answered in time", cx);
         }
         let stored = operation.stored.len() as u16;
         cx.trace(Trace::GaveUp {
@@ -503,15 +507,17 @@ impl Nwr {
             stored: operation.told.then_some(stored),
         });
         match self.rules.short_of_quorum(operation.told) {
-            Short::Unknown => {
+            PartialWriteAnswer::Unknown => {
                 self.rules.reach(Place::PartialWrite as u8);
                 let reason = format!("{stored} of {} replicas are known to have stored it", operation.w);
                 self.fail(id, Failure::Indefinite { reason }, cx);
             }
-            Short::Refused => self.away(id, "too few replicas answered in time", cx),
-            Short::Done => {
+            PartialWriteAnswer::Refused => {
+                self.reply_unavailable(id, "too few replicas answered in time", cx)
+            }
+            PartialWriteAnswer::Done => {
                 self.operations.insert(ticket, operation);
-                self.succeed(ticket, cx);
+                self.reply_success(ticket, cx);
                 self.operations.remove(&ticket);
             }
         }
@@ -526,13 +532,13 @@ impl Nwr {
             .values_mut()
             .filter(|operation| operation.kind == Kind::Read)
         {
-            operation.stage = Stage::Asking;
+            operation.stage = OperationStage::Asking;
         }
         let tickets: Vec<Ticket> = self.operations.keys().copied().collect();
         for ticket in tickets {
             match self.operations.get(&ticket).map(|operation| operation.stage) {
-                Some(Stage::Asking) => self.ask(ticket, cx),
-                Some(Stage::Storing) => self.store(ticket, cx),
+                Some(OperationStage::Asking) => self.ask_silent_replicas(ticket, cx),
+                Some(OperationStage::Storing) => self.store(ticket, cx),
                 None => {}
             }
         }
@@ -540,7 +546,7 @@ impl Nwr {
 }
 
 /// The key and the element of a transaction that is nothing but one addition.
-fn added(parts: Vec<MicroOp>) -> Option<(Arc<str>, Value)> {
+fn as_single_append(parts: Vec<MicroOp>) -> Option<(Arc<str>, Value)> {
     match <[MicroOp; 1]>::try_from(parts) {
         Ok([MicroOp::Append { key, value }]) => Some((key, value)),
         _ => None,
@@ -548,7 +554,7 @@ fn added(parts: Vec<MicroOp>) -> Option<(Arc<str>, Value)> {
 }
 
 /// The elements of all versions, in order, each once.
-pub(super) fn elements(cell: &[Version]) -> Vec<Value> {
+pub(super) fn merged_elements(cell: &[Version]) -> Vec<Value> {
     elements_with(cell, None)
 }
 

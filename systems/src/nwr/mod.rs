@@ -53,11 +53,11 @@ use identity::Registration;
 use operations::Operation;
 use removals::Doubt;
 use repair::Hint;
-use replicas::Held;
+use replicas::StoredCell;
 use rules::Rules;
 use settings::{ReadMode, Versions};
 use transfer::Pulls;
-use types::{Epoch, Identity, Ticket, newest};
+use types::{Epoch, Identity, Ticket, newest_tag};
 use views::Steward;
 
 type Cx = Context<Nwr>;
@@ -77,7 +77,7 @@ pub struct Nwr {
     view: View,
     /// The newest view of which the node holds all that it has to.
     synced: Epoch,
-    cells: BTreeMap<Arc<str>, Held>,
+    cells: BTreeMap<Arc<str>, StoredCell>,
     hints: BTreeMap<Ticket, Hint>,
     /// The greatest counter of a removal that was forgotten, here or by those from whom it fetched keys.
     forgotten: u64,
@@ -161,11 +161,11 @@ impl Replica for Nwr {
             Event::Message { .. } => {}
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Retry) => self.retry(cx),
-            Event::Timer(Timer::Repair) => self.repair(cx),
+            Event::Timer(Timer::Repair) => self.on_repair_timer(cx),
             Event::Timer(Timer::Change) => self.go_on(cx),
             Event::Durable(_) => {}
         }
-        self.settle(cx);
+        self.finish_step(cx);
     }
 
     fn status(&self) -> Status {
@@ -181,13 +181,13 @@ impl Replica for Nwr {
             committed: 0,
             applied: 0,
             // A change counts once it has ended.
-            voters: self.view.agreed().to_vec(),
+            voters: self.view.agreed_members().to_vec(),
             learners: self
                 .view
                 .members
                 .iter()
                 .copied()
-                .filter(|node| !self.view.agreed().contains(node))
+                .filter(|node| !self.view.agreed_members().contains(node))
                 .collect(),
         }
     }
@@ -208,7 +208,7 @@ impl Replica for Nwr {
     }
 
     fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Recorded::new(cluster)))
+        Some(Box::new(invariants::TraceJudge::new(cluster)))
     }
 
     fn marks(&self) -> Marks {
@@ -235,7 +235,12 @@ impl Nwr {
                 known_to_all,
                 forgotten,
             } => {
-                self.hear_of_removals(from, ticket, newest(&cell).filter(|_| known_to_all), forgotten);
+                self.hear_of_removals(
+                    from,
+                    ticket,
+                    newest_tag(&cell).filter(|_| known_to_all),
+                    forgotten,
+                );
                 self.on_answer(from, ticket, epoch, cell, cx);
             }
             Message::Store {
@@ -293,7 +298,7 @@ impl Nwr {
     }
 
     /// What a step leaves to be done: messages to itself whose time has come, timers, a snapshot.
-    fn settle(&mut self, cx: &mut Cx) {
+    fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
         }

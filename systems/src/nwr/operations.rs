@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::types::{Cell, Epoch, Forgotten, Kind, newest};
+use super::types::{Cell, Epoch, Forgotten, Kind, newest_tag};
 use crate::api::{Tag, Value};
 use crate::replica::{NodeId, RequestId};
 
 /// How far an operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum OperationStage {
     /// Replicas are asked what they hold.
     Asking,
     /// Replicas are told what to hold.
@@ -19,7 +19,7 @@ pub(super) enum Stage {
 
 /// A replica that was counted.
 #[derive(Clone, Debug)]
-pub(super) struct Counted {
+pub(super) struct CountedReplica {
     pub(super) replica: NodeId,
     /// In whose place it answered.
     pub(super) stands_for: Option<NodeId>,
@@ -28,14 +28,14 @@ pub(super) struct Counted {
     pub(super) tag: Option<Tag>,
 }
 
-impl Counted {
+impl CountedReplica {
     /// A replica that says what it holds.
     pub(super) fn answer(replica: NodeId, epoch: Epoch, cell: Cell) -> Self {
-        Counted {
+        CountedReplica {
             replica,
             stands_for: None,
             epoch,
-            tag: newest(&cell),
+            tag: newest_tag(&cell),
             cell,
         }
     }
@@ -56,9 +56,9 @@ pub(super) struct Operation {
     /// How many have to answer, and to store.
     pub(super) r: usize,
     pub(super) w: usize,
-    pub(super) stage: Stage,
+    pub(super) stage: OperationStage,
     /// Who answered, in the order of counting.
-    pub(super) answers: Vec<Counted>,
+    pub(super) answers: Vec<CountedReplica>,
     /// What each has forgotten that answered.
     pub(super) forgotten: BTreeMap<NodeId, Forgotten>,
     /// That, before those were asked whose answers count.
@@ -66,7 +66,7 @@ pub(super) struct Operation {
     /// The newest removal among their answers that all replicas hold, or have forgotten since.
     pub(super) known_to_all: Option<Tag>,
     /// Who stored, in the order of counting.
-    pub(super) stored: Vec<Counted>,
+    pub(super) stored: Vec<CountedReplica>,
     /// What is stored: what is written, or what was read.
     pub(super) cell: Cell,
     /// Under which view that was chosen.
@@ -84,7 +84,7 @@ pub(super) struct Operation {
 
 impl Operation {
     pub(super) fn tag(&self) -> Option<Tag> {
-        newest(&self.cell)
+        newest_tag(&self.cell)
     }
 
     /// Whether a replica may have forgotten a removal of what this was the newest answer to, after somebody else answered.
@@ -97,12 +97,12 @@ impl Operation {
     }
 
     pub(super) fn has_answered(&self, node: NodeId, epoch: Epoch) -> bool {
-        let same = |counted: &Counted| counted.replica == node && counted.epoch == epoch;
+        let same = |counted: &CountedReplica| counted.replica == node && counted.epoch == epoch;
         self.answers.iter().any(same)
     }
 
     pub(super) fn has_stored(&self, node: NodeId, epoch: Epoch) -> bool {
-        let same = |counted: &Counted| counted.replica == node && counted.epoch == epoch;
+        let same = |counted: &CountedReplica| counted.replica == node && counted.epoch == epoch;
         self.stored.iter().any(same)
     }
 }

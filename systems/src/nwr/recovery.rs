@@ -78,7 +78,7 @@ impl Nwr {
             node.old_ring = Some(old);
         }
         for (key, cell) in cells {
-            node.put(&key, cell, cx.now);
+            node.put_cell(&key, cell, cx.now);
         }
         if node.view.before.is_none() {
             node.keep_own();
@@ -107,7 +107,7 @@ impl Nwr {
             node.begin_pulling(joins, cx);
         }
         node.arm_repair(cx);
-        node.settle(cx);
+        node.finish_step(cx);
         node
     }
 
@@ -166,7 +166,7 @@ impl Nwr {
             return cells.clear();
         }
         let mut ring = Ring::new(self.settings.shape(), u64::from(self.life));
-        ring.become_of(view.agreed(), &self.rules);
+        ring.become_of(view.agreed_members(), &self.rules);
         let n = self.settings.n;
         cells.retain(|key, _| ring.replicas(key, n, &self.rules).contains(&self.me));
     }

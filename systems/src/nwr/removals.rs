@@ -20,9 +20,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::marks::Place;
-use super::operations::Counted;
-use super::replicas::Held;
-use super::types::{Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, is_removed, newest};
+use super::operations::CountedReplica;
+use super::replicas::StoredCell;
+use super::types::{Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, is_removed, newest_tag};
 use super::{Cx, Nwr};
 use crate::api::Tag;
 use crate::replica::NodeId;
@@ -40,7 +40,7 @@ impl Nwr {
     pub(super) fn on_removed(&mut self, key: &str, tag: Tag) {
         let may = self.settings.forgets_removals();
         if let Some(held) = self.cells.get_mut(key).filter(|_| may)
-            && newest(&held.cell) == Some(tag)
+            && newest_tag(&held.cell) == Some(tag)
         {
             held.known_to_all = true;
         }
@@ -53,7 +53,7 @@ impl Nwr {
             return;
         }
         let (now, grace) = (cx.now, self.settings.gc_grace);
-        let forgets = |held: &Held| {
+        let forgets = |held: &StoredCell| {
             let age = now.saturating_sub(held.since);
             is_removed(&held.cell) && !self.rules.keeps_tombstone(held.known_to_all, age, grace)
         };
@@ -61,7 +61,7 @@ impl Nwr {
             .cells
             .iter()
             .filter(|(_, held)| forgets(held))
-            .filter_map(|(key, held)| Some((Arc::clone(key), newest(&held.cell)?)))
+            .filter_map(|(key, held)| Some((Arc::clone(key), newest_tag(&held.cell)?)))
             .collect();
         for (key, tag) in old {
             self.rules.reach(Place::Forgotten as u8);
@@ -98,9 +98,9 @@ impl Nwr {
     }
 
     /// All replicas, as those that hold a removal.
-    pub(super) fn all_know(&self, key: &str, cell: &Cell) -> Vec<Counted> {
-        let counted = |replica| Counted::answer(replica, self.view.epoch, cell.clone());
-        self.readers(key).into_iter().map(counted).collect()
+    pub(super) fn all_know(&self, key: &str, cell: &Cell) -> Vec<CountedReplica> {
+        let counted = |replica| CountedReplica::answer(replica, self.view.epoch, cell.clone());
+        self.read_replicas(key).into_iter().map(counted).collect()
     }
 
     /// Removals up to this counter may be forgotten: new versions go above it.
@@ -117,21 +117,21 @@ impl Nwr {
         if !self.settings.forgets_removals() {
             return false;
         }
-        let (told, held) = (newest(cell), self.cells.get(key));
+        let (told, held) = (newest_tag(cell), self.cells.get(key));
         let fetches = self.view.before.is_some() && !self.view.settled && self.synced < self.view.epoch;
-        let had_it = || !self.is_renewed() && self.holders(key).1.contains(&self.me);
+        let had_it = || !self.is_renewed() && self.write_replicas(key).1.contains(&self.me);
         let old = told.is_some_and(|tag| !self.rules.may_take(tag.counter, self.forgotten))
             || (chosen < self.view.epoch && fetches && !had_it());
-        old && held.is_none_or(|held| is_removed(&held.cell) && newest(&held.cell) < told)
+        old && held.is_none_or(|held| is_removed(&held.cell) && newest_tag(&held.cell) < told)
     }
 
     /// Asks the other replicas whether they hold that, or something newer.
     pub(super) fn ask_whether(&mut self, key: &Arc<str>, cell: &[Version], cx: &mut Cx) {
         self.rules.reach(Place::Doubted as u8);
         let doubt = self.doubts.entry(Arc::clone(key)).or_default();
-        if doubt.told < newest(cell) {
+        if doubt.told < newest_tag(cell) {
             *doubt = Doubt {
-                told: newest(cell),
+                told: newest_tag(cell),
                 denied: BTreeSet::new(),
             };
         }
@@ -143,7 +143,7 @@ impl Nwr {
     }
 
     fn other_replicas(&self, key: &str) -> Vec<NodeId> {
-        let (mut others, before) = self.holders(key);
+        let (mut others, before) = self.write_replicas(key);
         others.extend(before);
         others.sort_unstable();
         others.dedup();
@@ -153,7 +153,10 @@ impl Nwr {
 
     /// Whether each other replica has held nothing as new at some time since this node was first told of that.
     pub(super) fn all_deny(&self, key: &str, cell: &[Version]) -> bool {
-        let doubt = self.doubts.get(key).filter(|doubt| doubt.told >= newest(cell));
+        let doubt = self
+            .doubts
+            .get(key)
+            .filter(|doubt| doubt.told >= newest_tag(cell));
         let denies = |doubt: &Doubt| {
             self.other_replicas(key)
                 .iter()
@@ -191,7 +194,7 @@ impl Nwr {
         let Some(doubt) = self.doubts.get_mut(key) else {
             return;
         };
-        if newest(&cell) < doubt.told {
+        if newest_tag(&cell) < doubt.told {
             doubt.denied.insert(from);
         } else {
             self.doubts.remove(key);

@@ -14,9 +14,9 @@
 use std::sync::Arc;
 
 use super::marks::Place;
-use super::operations::Counted;
+use super::operations::CountedReplica;
 use super::settings::Versions;
-use super::types::{Cell, Epoch, Message, Record, Ticket, Trace, Version, newest};
+use super::types::{Cell, Epoch, Message, Record, Ticket, Trace, Version, newest_tag};
 use super::{Cx, Nwr};
 use crate::api::Tag;
 use crate::digest::{digest, scatter};
@@ -51,7 +51,7 @@ impl Nwr {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        operation.answers.push(Counted::answer(from, epoch, cell));
+        operation.answers.push(CountedReplica::answer(from, epoch, cell));
         self.end_if_over(ticket, cx);
     }
 
@@ -60,7 +60,7 @@ impl Nwr {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
-        let (read, mine) = (operation.tag(), newest(held));
+        let (read, mine) = (operation.tag(), newest_tag(held));
         let behind = match self.settings.versions {
             Versions::Vector => operation.cell != held && !operation.cell.is_empty(),
             Versions::Counter | Versions::Clock => read > mine,
@@ -160,7 +160,7 @@ impl Nwr {
             at: cx.written(),
             key: Arc::clone(&hint.key),
             replica: node,
-            tag: newest(&hint.cell),
+            tag: newest_tag(&hint.cell),
         });
         let ticket = self.next_ticket();
         self.hints.insert(ticket, hint);
@@ -204,14 +204,14 @@ impl Nwr {
         cx.trace(Trace::HandedOver {
             key: Arc::clone(&key),
             replica: node,
-            tag: newest(&cell),
+            tag: newest_tag(&cell),
         });
         // What else is kept for it is in records of its own: a crash must not come between an end of all and the rest.
         self.append(Record::HandedOver { node, key, cell }, cx);
     }
 
     /// The repair timer.
-    pub(super) fn repair(&mut self, cx: &mut Cx) {
+    pub(super) fn on_repair_timer(&mut self, cx: &mut Cx) {
         self.arm_repair(cx);
         let hints: Vec<(Ticket, Hint)> = self
             .hints
@@ -244,7 +244,7 @@ impl Nwr {
         }
         self.compared += 1;
         let peer = others[(self.compared + usize::from(self.me.0)) % others.len()];
-        let (epoch, hashes) = (self.view.epoch, self.branches(peer));
+        let (epoch, hashes) = (self.view.epoch, self.branch_hashes(peer));
         self.send(peer, Message::Tree { epoch, at: 0, hashes }, cx);
     }
 
@@ -262,18 +262,18 @@ impl Nwr {
     }
 
     /// The keys that this node and another one both have to hold.
-    fn shared(&self, peer: NodeId) -> impl Iterator<Item = (&Arc<str>, &super::Held)> {
+    fn shared_keys(&self, peer: NodeId) -> impl Iterator<Item = (&Arc<str>, &super::StoredCell)> {
         let me = self.me;
-        let both = move |(_, held): &(&Arc<str>, &super::Held)| {
+        let both = move |(_, held): &(&Arc<str>, &super::StoredCell)| {
             held.replicas.contains(&me) && held.replicas.contains(&peer)
         };
         self.cells.iter().filter(both)
     }
 
     /// A hash of each leaf.
-    fn leaves(&self, peer: NodeId) -> Vec<u64> {
+    fn leaf_hashes(&self, peer: NodeId) -> Vec<u64> {
         let mut leaves = vec![0_u64; 1 << 8];
-        for (key, held) in self.shared(peer) {
+        for (key, held) in self.shared_keys(peer) {
             let leaf = &mut leaves[usize::from(leaf_of(key))];
             *leaf = leaf.wrapping_add(scatter(held.digest));
         }
@@ -281,8 +281,8 @@ impl Nwr {
     }
 
     /// A hash of each branch: of the hashes of its leaves.
-    fn branches(&self, peer: NodeId) -> Vec<u64> {
-        let leaves = self.leaves(peer);
+    fn branch_hashes(&self, peer: NodeId) -> Vec<u64> {
+        let leaves = self.leaf_hashes(peer);
         leaves
             .chunks(usize::from(BRANCHES))
             .map(|branch| digest(&branch))
@@ -298,8 +298,8 @@ impl Nwr {
             return;
         }
         if at == 0 {
-            let mine = self.branches(from);
-            let leaves = self.leaves(from);
+            let mine = self.branch_hashes(from);
+            let leaves = self.leaf_hashes(from);
             let differing =
                 (1..=BRANCHES).filter(|at| mine.get(usize::from(at - 1)) != hashes.get(usize::from(at - 1)));
             for at in differing {
@@ -309,7 +309,7 @@ impl Nwr {
             }
             return;
         }
-        let leaves = self.leaves(from);
+        let leaves = self.leaf_hashes(from);
         for place in 0..BRANCHES {
             let leaf = (at - 1) * BRANCHES + place;
             if hashes.get(usize::from(place)) != leaves.get(usize::from(leaf)) {
@@ -328,7 +328,7 @@ impl Nwr {
     }
 
     fn leaf(&self, peer: NodeId, leaf: u8) -> Vec<(Arc<str>, Cell)> {
-        self.shared(peer)
+        self.shared_keys(peer)
             .filter(|(key, _)| leaf_of(key) == leaf)
             // It may have forgotten what all replicas hold.
             .filter(|(_, held)| !held.known_to_all)
@@ -365,10 +365,10 @@ impl Nwr {
                 self.apply(&key, cell, cx);
             } else if self.is_doubtful(&key, &cell, epoch) {
                 self.ask_whether(&key, &cell, cx);
-            } else if let Some(theirs) = newest(&cell) {
-                let mine = newest(&self.held(&key));
+            } else if let Some(theirs) = newest_tag(&cell) {
+                let mine = newest_tag(&self.held(&key));
                 if mine != Some(theirs) && self.rules.takes_from_peer(theirs, mine) {
-                    self.hold(&key, cell, cx);
+                    self.write_cell(&key, cell, cx);
                 }
             }
         }

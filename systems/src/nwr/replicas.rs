@@ -8,7 +8,7 @@ use super::rules::quorums::Gate;
 use super::rules::versions::Order;
 use super::settings::Versions;
 use super::types::{
-    Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, cell_digest, is_removed, newest,
+    Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, cell_digest, is_removed, newest_tag,
 };
 use super::{Cx, Nwr};
 use crate::digest::digest;
@@ -16,7 +16,7 @@ use crate::replica::NodeId;
 
 /// What is held of a key.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
+pub(super) struct StoredCell {
     pub(super) cell: Cell,
     /// A hash of it.
     pub(super) digest: u64,
@@ -30,7 +30,7 @@ pub(super) struct Held {
 
 impl Nwr {
     pub(super) fn on_ask(&mut self, from: NodeId, ticket: Ticket, epoch: Epoch, key: Arc<str>, cx: &mut Cx) {
-        if !self.serves(from, ticket, epoch, cx) {
+        if !self.admit_epoch(from, ticket, epoch, cx) {
             return;
         }
         if !self.identity.ready {
@@ -55,7 +55,7 @@ impl Nwr {
     }
 
     /// Whether it serves a request of this epoch; the sender is told if not.
-    fn serves(&mut self, from: NodeId, ticket: Ticket, epoch: Epoch, cx: &mut Cx) -> bool {
+    fn admit_epoch(&mut self, from: NodeId, ticket: Ticket, epoch: Epoch, cx: &mut Cx) -> bool {
         let serves = self.rules.accepts_epoch(epoch, self.view.epoch);
         if !serves {
             self.rules.reach(if epoch < self.view.epoch {
@@ -88,11 +88,11 @@ impl Nwr {
         hint_for: Option<NodeId>,
         cx: &mut Cx,
     ) {
-        if !self.serves(from, ticket, epoch, cx) {
+        if !self.admit_epoch(from, ticket, epoch, cx) {
             return;
         }
         let tag = if let Some(node) = hint_for {
-            let tag = newest(&cell);
+            let tag = newest_tag(&cell);
             self.keep_hint(node, key, cell, cx);
             tag
         } else if self.is_doubtful(&key, &cell, chosen) {
@@ -104,7 +104,7 @@ impl Nwr {
             if ticket == 0 && cx.written() > written {
                 self.rules.reach(Place::RepairTaken as u8);
             }
-            newest(&self.held(&key))
+            newest_tag(&self.held(&key))
         };
         if ticket == 0 {
             return;
@@ -134,7 +134,7 @@ impl Nwr {
             self.take_in(&mut next, version);
         }
         if next != held {
-            self.hold(key, next, cx);
+            self.write_cell(key, next, cx);
         }
     }
 
@@ -172,7 +172,7 @@ impl Nwr {
     }
 
     /// All versions of these cells that no other one includes.
-    pub(super) fn merged(&self, cells: &[Cell]) -> Cell {
+    pub(super) fn merge_cells(&self, cells: &[Cell]) -> Cell {
         let mut merged = Cell::new();
         for version in cells.iter().flatten() {
             self.take_in(&mut merged, version.clone());
@@ -181,7 +181,7 @@ impl Nwr {
     }
 
     /// Holds this from now on.
-    pub(super) fn hold(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) {
+    pub(super) fn write_cell(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) {
         let versions = cell
             .iter()
             .map(|version| (version.tag, digest(&(&version.value, &version.clock))))
@@ -196,11 +196,11 @@ impl Nwr {
             key: Arc::clone(key),
             versions,
         });
-        self.put(key, cell, cx.now);
+        self.put_cell(key, cell, cx.now);
     }
 
     /// The same, of what is durable.
-    pub(super) fn put(&mut self, key: &Arc<str>, cell: Cell, now: Duration) {
+    pub(super) fn put_cell(&mut self, key: &Arc<str>, cell: Cell, now: Duration) {
         if cell.is_empty() {
             self.cells.remove(key);
             return;
@@ -210,7 +210,7 @@ impl Nwr {
             Some(held) => held.replicas.clone(),
             None => self.replicas(key),
         };
-        let held = Held {
+        let held = StoredCell {
             cell,
             digest,
             replicas,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::replica::ConfigError;
 use crate::ring::Shape;
-use crate::skeleton::settings::{Setting, TypedSetting, number, setting, settings};
+use crate::skeleton::settings::{Setting, TypedSetting, parse_number, setting, settings};
 
 /// How versions are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum ReadMode {
 }
 
 settings! { "nwr":
-    n: usize = setting!("n", 3, number(1, 64, "at most the nodes"), "Replicas of each key.");
+    n: usize = setting!("n", 3, parse_number(1, 64, "at most the nodes"), "Replicas of each key.");
     w: usize = quorum("w", "How many replicas have to store a write.");
     r: usize = quorum("r", "How many replicas have to answer a read.");
     versions: Versions = setting!("versions", "counter",
@@ -43,20 +43,20 @@ settings! { "nwr":
         "Bring replicas that a reader finds behind up to date.");
     handoff: bool = setting!("handoff", "on", words("on" = true, "off" = false),
         "Keep what a silent replica missed, durably, until it has it.");
-    hint_after: Duration = setting!("hint-after-ms", 100, milliseconds(1, 60_000),
+    hint_after: Duration = setting!("hint-after-ms", 100, parse_milliseconds(1, 60_000),
         "How long a replica may be silent until something is kept for it.");
-    anti_entropy: Duration = setting!("anti-entropy-ms", 1000, milliseconds(0, 3_600_000),
+    anti_entropy: Duration = setting!("anti-entropy-ms", 1000, parse_milliseconds(0, 3_600_000),
         "Between two comparisons with another node by Merkle trees; 0 for never.");
-    retry: Duration = setting!("retry-ms", 40, milliseconds(1, 60_000),
+    retry: Duration = setting!("retry-ms", 40, parse_milliseconds(1, 60_000),
         "Between two attempts at a replica that does not answer.");
-    request_timeout: Duration = setting!("request-timeout-ms", 900, milliseconds(1, 3_600_000),
+    request_timeout: Duration = setting!("request-timeout-ms", 900, parse_milliseconds(1, 3_600_000),
         "How long a request waits for its quorum.");
-    gc_grace: Duration = setting!("gc-grace-ms", 864_000_000, milliseconds(1, 2_592_000_000),
+    gc_grace: Duration = setting!("gc-grace-ms", 864_000_000, parse_milliseconds(1, 2_592_000_000),
         "How long a removed key is remembered once all its replicas know it; for ever where versions are no \
          counters, or quorums sloppy.");
-    virtual_nodes: u16 = setting!("virtual-nodes", 32, number(1, 1024), "Tokens of each node on the ring.");
-    token_bits: u32 = setting!("token-bits", 64, number(4, 64), "Bits of a token; few make tokens collide.");
-    snapshot_every: u64 = setting!("snapshot-every", 20_000, number(0, 1_000_000_000),
+    virtual_nodes: u16 = setting!("virtual-nodes", 32, parse_number(1, 1024), "Tokens of each node on the ring.");
+    token_bits: u32 = setting!("token-bits", 64, parse_number(4, 64), "Bits of a token; few make tokens collide.");
+    snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
         "A snapshot after so many records; 0 for never.");
     register_disks: bool = setting!("identity", "register", words("register" = true, "trust" = false),
         "Whether an empty disk must be known to the other nodes as the first, or is trusted.");
@@ -70,7 +70,7 @@ const fn quorum(name: &'static str, help: &'static str) -> TypedSetting<usize> {
             default: "2",
             help,
         },
-        read: |text| number(text, 1, 64),
+        read: |text| parse_number(text, 1, 64),
     }
 }
 

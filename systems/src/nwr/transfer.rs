@@ -34,7 +34,7 @@ impl Nwr {
     pub(super) fn begin_pulling(&mut self, joins: bool, cx: &mut Cx) {
         let epoch = self.view.epoch;
         if self.view.settled {
-            return self.acknowledge(cx);
+            return self.acknowledge_view(cx);
         }
         if self.synced >= epoch || !(self.is_renewed() || self.rules.must_pull(joins)) {
             return self.caught_up(cx);
@@ -59,7 +59,7 @@ impl Nwr {
         let Some(pulls) = &self.pulls else {
             let member = self.view.members.contains(&self.me);
             if self.view.settled {
-                self.acknowledge(cx);
+                self.acknowledge_view(cx);
             } else if self.view.before.is_some() && member && self.synced == self.view.epoch {
                 self.caught_up(cx);
             }

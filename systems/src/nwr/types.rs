@@ -36,7 +36,7 @@ pub struct Version {
 pub type Cell = Vec<Version>;
 
 /// The newest version of a cell by its tag.
-pub fn newest(cell: &[Version]) -> Option<Tag> {
+pub fn newest_tag(cell: &[Version]) -> Option<Tag> {
     cell.iter().map(|version| version.tag).max()
 }
 
@@ -85,7 +85,7 @@ impl View {
     }
 
     /// The members as far as anybody can rely on it: those of before, until the change is done.
-    pub fn agreed(&self) -> &[NodeId] {
+    pub fn agreed_members(&self) -> &[NodeId] {
         self.before.as_deref().unwrap_or(&self.members)
     }
 }

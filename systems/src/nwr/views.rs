@@ -27,7 +27,7 @@ const SAMPLE: [&str; 24] = [
 ];
 
 /// The keys whose places are recorded with every view.
-pub(super) fn sample() -> &'static [&'static str] {
+pub(super) fn sample_keys() -> &'static [&'static str] {
     &SAMPLE
 }
 
@@ -61,7 +61,7 @@ impl Nwr {
 
     pub(super) fn reconfigure(&mut self, id: RequestId, change: Reconfigure, cx: &mut Cx) {
         if let Err(reason) = self.members_after(change) {
-            return self.refuse(id, &reason, cx);
+            return self.refuse_request(id, &reason, cx);
         }
         let ticket = self.next_ticket();
         let deadline = cx.now + CHANGE_LIMIT;
@@ -128,7 +128,7 @@ impl Nwr {
             return;
         };
         match refused {
-            Some(reason) => self.refuse(id, &reason, cx),
+            Some(reason) => self.refuse_request(id, &reason, cx),
             None => cx.reply(
                 id,
                 Response {
@@ -312,11 +312,11 @@ impl Nwr {
             self.be_ready(cx);
             self.registration = Registration::default();
         }
-        self.acknowledge(cx);
+        self.acknowledge_view(cx);
     }
 
     /// Tells the node that orders changes how far it is.
-    pub(super) fn acknowledge(&mut self, cx: &mut Cx) {
+    pub(super) fn acknowledge_view(&mut self, cx: &mut Cx) {
         if !self.is_known() {
             return;
         }

@@ -50,7 +50,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
     }
 
     /// A value is proposed in a ballot, or a vote shows that it was.
-    pub(crate) fn proposed(&mut self, key: &K, ballot: Ballot, value: u64) -> Result<(), Broken> {
+    pub(crate) fn check_proposed(&mut self, key: &K, ballot: Ballot, value: u64) -> Result<(), Broken> {
         let instance = self.instances.entry(key.clone()).or_default();
         let known = *instance.proposed.entry(ballot).or_insert(value);
         if known == value {
@@ -60,13 +60,13 @@ impl<K: Ord + Clone + Display> Ledger<K> {
     }
 
     /// An acceptor's vote is durable: from now on it counts. `quorum` says whether these acceptors are enough.
-    pub(crate) fn voted(
+    pub(crate) fn check_voted(
         &mut self,
         (node, key): (NodeId, &K),
         (ballot, value): (Ballot, u64),
         quorum: impl Fn(&BTreeSet<NodeId>) -> bool,
     ) -> Result<(), Broken> {
-        self.proposed(key, ballot, value)?;
+        self.check_proposed(key, ballot, value)?;
         let Some(instance) = self.instances.get_mut(key) else {
             return Ok(());
         };
@@ -91,7 +91,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
     }
 
     /// A node believes that this value is chosen.
-    pub(crate) fn learned(&self, key: &K, value: u64) -> Result<(), Broken> {
+    pub(crate) fn check_learned(&self, key: &K, value: u64) -> Result<(), Broken> {
         match self.chosen(key) {
             Some(chosen) if chosen == value => Ok(()),
             Some(_) => Err((
@@ -161,7 +161,7 @@ impl<T> Default for AfterDisk<T> {
 
 impl<T> AfterDisk<T> {
     /// A node says this once its log is durable up to `at`.
-    pub(crate) fn say(&mut self, node: NodeId, at: Lsn, what: T) {
+    pub(crate) fn push(&mut self, node: NodeId, at: Lsn, what: T) {
         self.waiting.entry(node).or_default().push_back((at, what));
     }
 
@@ -207,18 +207,18 @@ mod tests {
         let mut ledger = Ledger::default();
         for (node, round) in [(1, 1), (3, 3)] {
             ledger
-                .voted((NodeId(node), &"k"), (ballot(round), 7), of_three)
+                .check_voted((NodeId(node), &"k"), (ballot(round), 7), of_three)
                 .expect("lawful");
         }
         assert_eq!(ledger.chosen(&"k"), None);
         ledger
-            .voted((NodeId(2), &"k"), (ballot(3), 7), of_three)
+            .check_voted((NodeId(2), &"k"), (ballot(3), 7), of_three)
             .expect("lawful");
         assert_eq!(ledger.chosen(&"k"), Some(7));
         ledger
-            .voted((NodeId(1), &"k"), (ballot(4), 8), of_three)
+            .check_voted((NodeId(1), &"k"), (ballot(4), 8), of_three)
             .expect("a vote alone chooses nothing");
-        let broken = ledger.voted((NodeId(2), &"k"), (ballot(4), 8), of_three);
+        let broken = ledger.check_voted((NodeId(2), &"k"), (ballot(4), 8), of_three);
         assert_eq!(broken.expect_err("two values").0, AGREEMENT);
     }
 
@@ -226,7 +226,7 @@ mod tests {
     fn a_value_is_safe_where_the_last_votes_of_a_quorum_are_for_it() {
         let mut ledger = Ledger::default();
         ledger
-            .voted((NodeId(1), &"k"), (ballot(1), 7), of_three)
+            .check_voted((NodeId(1), &"k"), (ballot(1), 7), of_three)
             .expect("lawful");
         let promises = |nodes: &[u16]| nodes.iter().map(|node| (NodeId(*node), ballot(5))).collect();
         let safe = |value, nodes: &[u16]| {

@@ -13,9 +13,9 @@ use super::marks::Place as Mark;
 use super::settings::WINDOW_CHECKPOINTS;
 use super::types::{Checkpoint, Message, Record, Seq, Trace};
 use super::{Cx, Pbft};
-use crate::machine::{Machine, Stored};
+use crate::machine::{Machine, MachineSnapshot};
 use crate::replica::NodeId;
-use crate::snapshot_transfer::{Chunk, Incoming, Taken};
+use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
 /// A checkpoint with its encoded state.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ impl Image {
     }
 
     pub(super) fn encode(seq: Seq, machine: &Machine, replies: &ReplyCache) -> Self {
-        let contents = (seq, machine.applied(), machine.stored(true), replies);
+        let contents = (seq, machine.applied(), machine.to_snapshot(true), replies);
         Image::new(
             seq,
             postcard::to_allocvec(&contents)
@@ -44,7 +44,7 @@ impl Image {
     }
 
     pub(super) fn decode(state: &[u8]) -> Option<(Seq, Machine, ReplyCache)> {
-        let (seq, applied, stored, replies): (Seq, u64, Stored, ReplyCache) =
+        let (seq, applied, stored, replies): (Seq, u64, MachineSnapshot, ReplyCache) =
             postcard::from_bytes(state).ok()?;
         Some((seq, stored.restore(applied), replies))
     }
@@ -55,14 +55,14 @@ impl Image {
 pub(super) struct Transfer {
     checkpoint: Checkpoint,
     source: NodeId,
-    incoming: Option<Incoming<Seq>>,
+    incoming: Option<IncomingSnapshot<Seq>>,
     /// The tick at which it began, or at which the last chunk came.
     advanced_at: u64,
 }
 
 impl Transfer {
     fn offset(&self) -> u64 {
-        self.incoming.as_ref().map_or(0, Incoming::wanted)
+        self.incoming.as_ref().map_or(0, IncomingSnapshot::next_offset)
     }
 
     fn request_chunk(&self, cx: &mut Cx) {
@@ -73,11 +73,11 @@ impl Transfer {
 
 impl Pbft {
     pub(super) fn take_checkpoint(&mut self, cx: &mut Cx) {
-        self.hold(Image::encode(self.executed, &self.machine, &self.replies), cx);
+        self.store_checkpoint(Image::encode(self.executed, &self.machine, &self.replies), cx);
     }
 
     /// Makes a checkpoint durable, then announces it.
-    fn hold(&mut self, image: Image, cx: &mut Cx) {
+    fn store_checkpoint(&mut self, image: Image, cx: &mut Cx) {
         let (checkpoint, seq) = (image.checkpoint, image.checkpoint.seq);
         cx.append(Record::Checkpoint(seq, image.state.clone()));
         cx.trace(Trace::Checkpointed { seq });
@@ -85,7 +85,7 @@ impl Pbft {
         let (stable, oldest) = (self.stable, self.oldest_useful_checkpoint());
         self.images.retain(|seq, _| *seq == stable || *seq >= oldest);
         self.broadcast(&Message::Checkpoint(checkpoint), cx);
-        self.stabilize(checkpoint, cx);
+        self.stabilize_checkpoint(checkpoint, cx);
     }
 
     /// Whatever was executed lay in a correct replica's window, so one of them has a stable checkpoint here or later.
@@ -103,11 +103,11 @@ impl Pbft {
         if claims.len() as u64 > WINDOW_CHECKPOINTS + 1 {
             claims.remove(0);
         }
-        self.stabilize(checkpoint, cx);
+        self.stabilize_checkpoint(checkpoint, cx);
     }
 
     /// The other nodes that claim to hold a checkpoint.
-    fn holders(&self, checkpoint: Checkpoint) -> impl Iterator<Item = NodeId> {
+    fn checkpoint_holders(&self, checkpoint: Checkpoint) -> impl Iterator<Item = NodeId> {
         self.peers
             .iter()
             .filter(move |(_, peer)| peer.checkpoints.contains(&checkpoint))
@@ -115,7 +115,7 @@ impl Pbft {
     }
 
     /// Moves the water marks to a checkpoint, if a quorum with this replica in it holds it.
-    fn stabilize(&mut self, checkpoint: Checkpoint, cx: &mut Cx) {
+    fn stabilize_checkpoint(&mut self, checkpoint: Checkpoint, cx: &mut Cx) {
         let seq = checkpoint.seq;
         let Some(image) = self
             .images
@@ -125,7 +125,8 @@ impl Pbft {
             return;
         };
         if seq <= self.stable
-            || self.holders(checkpoint).count() + 1 < self.rules.stable_quorum(self.quorum, self.faulty)
+            || self.checkpoint_holders(checkpoint).count() + 1
+                < self.rules.stable_quorum(self.quorum, self.faulty)
         {
             return;
         }
@@ -152,7 +153,7 @@ impl Pbft {
             .filter(|claim| claim.seq >= oldest && !self.images.contains_key(&claim.seq))
             .filter(|claim| {
                 **claim == self.decision.checkpoint
-                    || self.holders(**claim).count() >= self.rules.weak_quorum(self.faulty)
+                    || self.checkpoint_holders(**claim).count() >= self.rules.weak_quorum(self.faulty)
             })
             .max()
             .copied()
@@ -174,7 +175,7 @@ impl Pbft {
             }
         }
         let failed = self.transfer.take().map(|transfer| transfer.source);
-        let mut sources: Vec<NodeId> = self.holders(checkpoint).collect();
+        let mut sources: Vec<NodeId> = self.checkpoint_holders(checkpoint).collect();
         if sources.len() > 1 {
             sources.retain(|source| Some(*source) != failed);
         }
@@ -213,7 +214,8 @@ impl Pbft {
             return;
         }
         transfer.advanced_at = self.ticks;
-        let Taken::Whole(state) = Incoming::take(&mut transfer.incoming, from, seq, chunk) else {
+        let ChunkResult::Whole(state) = IncomingSnapshot::add_chunk(&mut transfer.incoming, from, seq, chunk)
+        else {
             return transfer.request_chunk(cx);
         };
         self.transfer = None;
@@ -244,7 +246,7 @@ impl Pbft {
                 }
             }
         }
-        self.hold(image, cx);
+        self.store_checkpoint(image, cx);
         self.execute(cx);
         // By the next tick the others may have discarded the log that follows.
         self.send_status(cx);

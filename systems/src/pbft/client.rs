@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::crypto::{Hashed, mac};
+use super::crypto::{Digested, mac};
 use super::marks::Place as Mark;
 use super::types::{Authenticated, Message, Operation, Timestamp};
 use super::{Cx, Pbft};
@@ -37,7 +37,7 @@ impl Pbft {
             return self.answer(id, Err(failure), cx);
         }
         self.timestamp.1 += 1;
-        let operation = Hashed::new(Operation {
+        let operation = Digested::new(Operation {
             client: self.me,
             timestamp: self.timestamp,
             oldest_open: self.calls.keys().next().copied().unwrap_or(self.timestamp),

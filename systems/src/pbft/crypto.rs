@@ -44,11 +44,11 @@ pub(super) fn mac(client: NodeId, replica: NodeId, digest: Digest) -> u64 {
 
 /// A shared value with its digest. Only the value is encoded: a receiver computes the digest itself.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Hashed<T>(Arc<(Digest, T)>);
+pub struct Digested<T>(Arc<(Digest, T)>);
 
-impl<T: Serialize> Hashed<T> {
+impl<T: Serialize> Digested<T> {
     pub(super) fn new(value: T) -> Self {
-        Hashed(Arc::new((Digest::of(&value), value)))
+        Digested(Arc::new((Digest::of(&value), value)))
     }
 
     pub(super) fn digest(&self) -> Digest {
@@ -56,7 +56,7 @@ impl<T: Serialize> Hashed<T> {
     }
 }
 
-impl<T> Deref for Hashed<T> {
+impl<T> Deref for Digested<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -64,20 +64,20 @@ impl<T> Deref for Hashed<T> {
     }
 }
 
-impl<T: fmt::Debug> fmt::Debug for Hashed<T> {
+impl<T: fmt::Debug> fmt::Debug for Digested<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         T::fmt(self, f)
     }
 }
 
-impl<T: Serialize> Serialize for Hashed<T> {
+impl<T: Serialize> Serialize for Digested<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         T::serialize(self, serializer)
     }
 }
 
-impl<'de, T: Serialize + Deserialize<'de>> Deserialize<'de> for Hashed<T> {
+impl<'de, T: Serialize + Deserialize<'de>> Deserialize<'de> for Digested<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(deserializer).map(Hashed::new)
+        T::deserialize(deserializer).map(Digested::new)
     }
 }

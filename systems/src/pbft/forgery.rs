@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::checkpoints::Image;
-use super::crypto::Hashed;
+use super::crypto::Digested;
 use super::types::{Message, NULL_BATCH, ViewChange, Vote};
 use crate::api::Reply;
 
@@ -43,7 +43,7 @@ pub(super) fn forge(message: &Message) -> Option<Message> {
 }
 
 /// Denies all votes, or, for every third view, claims that the null batch was prepared in the view just before.
-fn forge_view_change(change: &mut Hashed<ViewChange>) {
+fn forge_view_change(change: &mut Digested<ViewChange>) {
     let (view, digest) = (change.view.saturating_sub(1), NULL_BATCH.digest());
     let claimed = change
         .pre_prepared
@@ -52,7 +52,7 @@ fn forge_view_change(change: &mut Hashed<ViewChange>) {
     let votes: Vec<Vote> = claimed
         .map(|&Vote { seq, .. }| Vote { view, seq, digest })
         .collect();
-    *change = Hashed::new(ViewChange {
+    *change = Digested::new(ViewChange {
         prepared: votes.clone(),
         pre_prepared: votes,
         ..ViewChange::clone(change)

@@ -51,7 +51,7 @@ use checkpoints::{Image, Transfer};
 use client::Call;
 use decision::Decision;
 use execution::ReplyCache;
-use ordering::{Pending, Phase};
+use ordering::{PendingRequest, Phase};
 use rules::Rules;
 use slot::Slot;
 use status::Peer;
@@ -102,7 +102,7 @@ pub struct Pbft {
     /// The highest sequence number that is taken in this view.
     assigned: Seq,
     /// Requests that are not executed, in order of arrival.
-    pending: Vec<Pending>,
+    pending: Vec<PendingRequest>,
 
     executed: Seq,
     executed_at_tick: Seq,

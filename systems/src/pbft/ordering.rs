@@ -12,7 +12,7 @@ const PIPELINE: Seq = 4;
 
 /// A request that a replica has not executed yet.
 #[derive(Clone, Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingRequest {
     pub(super) request: Authenticated,
     /// The tick at which it first arrived.
     pub(super) arrived_at: u64,
@@ -47,7 +47,7 @@ impl Pbft {
         }
         match self.find_pending(&request) {
             Some(index) => self.pending[index].heard_at = self.ticks,
-            None => self.pending.push(Pending {
+            None => self.pending.push(PendingRequest {
                 request,
                 arrived_at: self.ticks,
                 heard_at: self.ticks,
@@ -200,7 +200,7 @@ impl Pbft {
     fn commit(&mut self, witness: NodeId, seq: Seq, digest: Digest, cx: &mut Cx) {
         let slot = self.slots.entry(seq).or_default();
         slot.committed = Some(digest);
-        if slot.missing().is_some() && witness != self.me {
+        if slot.missing_digest().is_some() && witness != self.me {
             cx.send_now(witness, Message::FetchBatch { seq, digest });
         }
         self.execute(cx);
@@ -214,7 +214,7 @@ impl Pbft {
 
     pub(super) fn on_batch(&mut self, seq: Seq, batch: Batch, cx: &mut Cx) {
         if let Some(slot) = self.slots.get_mut(&seq)
-            && slot.missing() == Some(batch.digest())
+            && slot.missing_digest() == Some(batch.digest())
         {
             slot.store(batch);
             self.rules.reach(Mark::BatchFetched as u8);

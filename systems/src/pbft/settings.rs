@@ -11,15 +11,15 @@ use crate::skeleton::settings::{setting, settings, shared};
 pub(super) const WINDOW_CHECKPOINTS: u64 = 3;
 
 settings! { "pbft":
-    heartbeat: Duration = setting!("heartbeat-ms", 50, milliseconds(1, 60_000),
+    heartbeat: Duration = setting!("heartbeat-ms", 50, parse_milliseconds(1, 60_000),
         "How often nodes report their progress to each other, and lost messages are sent again.");
     view_timeout: Duration = setting!("view-timeout-ms", 500,
-        milliseconds(4, 600_000, "at least four times heartbeat-ms"),
+        parse_milliseconds(4, 600_000, "at least four times heartbeat-ms"),
         "How long a request may wait before the primary is replaced; doubled after every f + 1 view changes in a row.");
-    max_batch: usize = setting!("max-batch", 64, number(1, 10_000), "The most requests that are decided at once.");
-    checkpoint_every: Seq = setting!("snapshot-every", 32, number(1, 1_000_000),
+    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The most requests that are decided at once.");
+    checkpoint_every: Seq = setting!("snapshot-every", 32, parse_number(1, 1_000_000),
         "After so many batches replicas take a checkpoint, and discard the log once a quorum has the same one.");
-    chunk_bytes: usize = setting!("chunk-bytes", 65_536, number(1, 16_777_216),
+    chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
         "The bytes of one piece of a state that is sent to another node.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;

@@ -70,7 +70,7 @@ impl Slot {
     }
 
     /// The digest of the committed batch, if the batch itself is missing.
-    pub(super) fn missing(&self) -> Option<Digest> {
+    pub(super) fn missing_digest(&self) -> Option<Digest> {
         self.committed.filter(|digest| self.batch(*digest).is_none())
     }
 

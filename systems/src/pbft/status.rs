@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::client::RESEND_TICKS;
-use super::crypto::{Digest, Hashed};
+use super::crypto::{Digest, Digested};
 use super::types::{Checkpoint, Message, NewView, Progress, Seq, Timer, View, ViewChange};
 use super::{Cx, Pbft};
 use crate::node_map::NodeMap;
@@ -26,9 +26,9 @@ pub(super) struct Peer {
     progress: Progress,
     /// The highest view that it has named.
     pub(super) view: View,
-    pub(super) view_change: Option<Hashed<ViewChange>>,
+    pub(super) view_change: Option<Digested<ViewChange>>,
     /// Its message for this replica's view, if it has sent a later one since.
-    pub(super) earlier_view_change: Option<Hashed<ViewChange>>,
+    pub(super) earlier_view_change: Option<Digested<ViewChange>>,
     /// The view-change message that it has from each node.
     pub(super) acks: NodeMap<Digest>,
     pub(super) new_view: Option<Arc<NewView>>,
@@ -39,7 +39,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) fn view_change_for(&self, view: View) -> Option<&Hashed<ViewChange>> {
+    pub(super) fn view_change_for(&self, view: View) -> Option<&Digested<ViewChange>> {
         self.view_change
             .iter()
             .chain(&self.earlier_view_change)
@@ -82,7 +82,7 @@ impl Pbft {
 
     fn fetch_batches(&self, cx: &mut Cx) {
         for (&seq, slot) in self.slots.range(self.executed + 1..).take(RESEND_SLOTS) {
-            if let Some(digest) = slot.missing() {
+            if let Some(digest) = slot.missing_digest() {
                 self.broadcast(&Message::FetchBatch { seq, digest }, cx);
             }
         }

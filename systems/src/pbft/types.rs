@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::crypto::{Digest, Hashed};
+use super::crypto::{Digest, Digested};
 use crate::api::Request;
 use crate::replica::NodeId;
 use crate::sessions::Outcome;
@@ -35,13 +35,13 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authenticated {
     /// The operation.
-    pub operation: Hashed<Operation>,
+    pub operation: Digested<Operation>,
     /// A MAC for each replica, in the order of the nodes.
     pub macs: Arc<[u64]>,
 }
 
 /// The requests of one sequence number.
-pub type Batch = Hashed<Vec<Authenticated>>;
+pub type Batch = Digested<Vec<Authenticated>>;
 
 /// The empty batch, with which a new view fills gaps.
 pub(super) static NULL_BATCH: LazyLock<Batch> = LazyLock::new(|| Batch::new(Vec::new()));
@@ -89,7 +89,7 @@ pub struct NewView {
     /// The view.
     pub view: View,
     /// The view-change messages of at least a quorum, in the order of their senders.
-    pub changes: Vec<(NodeId, Hashed<ViewChange>)>,
+    pub changes: Vec<(NodeId, Digested<ViewChange>)>,
 }
 
 /// A replica's progress, from which others see what it has missed.
@@ -122,7 +122,7 @@ pub enum Message {
     /// The sender holds this state on its disk.
     Checkpoint(Checkpoint),
     /// The sender votes in no earlier view any more.
-    ViewChange(Hashed<ViewChange>),
+    ViewChange(Digested<ViewChange>),
     /// The sender has received view-change messages with these digests from these nodes.
     ViewChangeAck(Vec<(NodeId, Digest)>),
     /// The sender has entered a view with this certificate.
@@ -164,7 +164,7 @@ pub enum Record {
     /// A checkpoint that is not stable yet.
     Checkpoint(Seq, Arc<[u8]>),
     /// The replica left its view with this message.
-    ViewChange(Hashed<ViewChange>),
+    ViewChange(Digested<ViewChange>),
     /// It entered a view with this certificate.
     NewView(Arc<NewView>),
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::crypto::{Digest, Hashed};
+use super::crypto::{Digest, Digested};
 use super::decision::{Decision, decide};
 use super::marks::Place as Mark;
 use super::status::Peer;
@@ -73,7 +73,7 @@ impl Pbft {
         let initial = (self.stable == 0).then(Checkpoint::default);
         let held = self.images.values().map(|image| image.checkpoint);
         let prepared = self.slots.values().filter_map(|slot| slot.prepared);
-        let change = Hashed::new(ViewChange {
+        let change = Digested::new(ViewChange {
             view,
             stable: self.stable,
             checkpoints: initial.into_iter().chain(held).collect(),
@@ -96,14 +96,14 @@ impl Pbft {
         self.try_enter_view(cx);
     }
 
-    pub(super) fn set_view_change(&mut self, change: Hashed<ViewChange>) {
+    pub(super) fn set_view_change(&mut self, change: Digested<ViewChange>) {
         (self.view, self.active, self.view_change_ticks) = (change.view, false, 0);
         let own = self.peer(self.me);
         own.view = change.view;
         own.view_change = Some(change);
     }
 
-    pub(super) fn on_view_change(&mut self, from: NodeId, change: Hashed<ViewChange>, cx: &mut Cx) {
+    pub(super) fn on_view_change(&mut self, from: NodeId, change: Digested<ViewChange>, cx: &mut Cx) {
         let view = change.view;
         let known = &mut self.peer(from).view_change;
         if known.as_ref().is_some_and(|known| known.view >= view) {
@@ -122,7 +122,7 @@ impl Pbft {
     }
 
     /// The view-change messages for this view that came straight from their senders.
-    fn view_changes(&self) -> impl Iterator<Item = (NodeId, &Hashed<ViewChange>)> {
+    fn view_changes(&self) -> impl Iterator<Item = (NodeId, &Digested<ViewChange>)> {
         self.peers
             .iter()
             .filter_map(|(node, peer)| Some((node, peer.view_change_for(self.view)?)))
@@ -156,7 +156,7 @@ impl Pbft {
     }
 
     /// The number of other nodes that say that `sender` sent this view-change message.
-    fn count_vouchers(&self, sender: NodeId, change: &Hashed<ViewChange>) -> usize {
+    fn count_vouchers(&self, sender: NodeId, change: &Digested<ViewChange>) -> usize {
         let vouches = |peer: &&Peer| {
             let mut certified = peer.new_view.iter().flat_map(|new_view| &new_view.changes);
             peer.acks.get(sender) == Some(&change.digest())

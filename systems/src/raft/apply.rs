@@ -15,12 +15,12 @@ use crate::machine::Conduct;
 const SLOW_BATCH: usize = 2;
 
 /// What applying may see of the node; a correct state machine uses none of it.
-struct Local<'a> {
+struct ApplyContext<'a> {
     rules: &'a Rules,
     chance: u32,
 }
 
-impl Conduct for Local<'_> {
+impl Conduct for ApplyContext<'_> {
     fn was_applied(&self, last: Option<u64>, sequence: u64) -> bool {
         self.rules.was_applied(last, sequence)
     }
@@ -73,12 +73,12 @@ impl Raft {
             if next > self.apply_limit() {
                 break;
             }
-            let Some(entry) = self.log.cached(next).cloned() else {
+            let Some(entry) = self.log.cached_entry(next).cloned() else {
                 self.rules
                     .ensure(false, "what is committed and not applied is in the log");
                 break;
             };
-            let conduct = Local {
+            let conduct = ApplyContext {
                 rules: &self.rules,
                 chance: chance.wrapping_add(next as u32),
             };

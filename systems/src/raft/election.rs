@@ -24,7 +24,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// What there is to tell of it, the log being durable up to `durable`.
-    pub(super) fn told(&self, durable: Lsn) -> String {
+    pub(super) fn fingerprint(&self, durable: Lsn) -> String {
         let own = self.own.map(|lsn| lsn.0.saturating_sub(durable.0));
         format!("{:?} {own:?}", self.grants)
     }
@@ -269,7 +269,7 @@ impl Raft {
             _ => return,
         };
         let votes = |node| self.rules.votes_of(tally.grants.get(&node).copied().unwrap_or(0));
-        let won = self.agreed(self.configs.latest(), Rules::election_quorum, votes);
+        let won = self.has_quorum(self.configs.latest(), Rules::election_quorum, votes);
         if won && pre {
             self.campaign(false, cx);
         } else if won {
@@ -278,7 +278,7 @@ impl Raft {
     }
 
     /// Whether a majority, or both while the configuration is joint, is made of nodes of such weight.
-    pub(super) fn agreed(
+    pub(super) fn has_quorum(
         &self,
         config: &Config,
         quorum: impl Fn(&Rules, usize) -> usize,
@@ -328,7 +328,7 @@ impl Raft {
         let active = |node| {
             usize::from(node == self.me || leader.progress.get(node).is_some_and(|progress| progress.active))
         };
-        let heard = self.agreed(self.configs.latest(), |_, voters| voters / 2 + 1, active);
+        let heard = self.has_quorum(self.configs.latest(), |_, voters| voters / 2 + 1, active);
         if self.settings.check_quorum && self.rules.must_step_down(heard) {
             self.rules.reach(Place::QuorumLost as u8);
             self.step_down(None, cx);
@@ -370,7 +370,7 @@ impl Raft {
     }
 
     /// A leader of this term was heard.
-    pub(super) fn follow(&mut self, leader: NodeId, cx: &mut Cx) {
+    pub(super) fn follow_leader(&mut self, leader: NodeId, cx: &mut Cx) {
         self.heard_at = Some(cx.now);
         if self.leader != Some(leader) || !matches!(self.state, State::Follower) {
             self.step_down(Some(leader), cx);

@@ -5,14 +5,14 @@
 
 use super::types::{Message, Record, Timer, Trace};
 use super::{Cx, Raft};
-use crate::skeleton::identity::{Disk, Registers, Standing};
+use crate::skeleton::identity::{Disk, Registers, RegistrationContext};
 
 impl Registers for Raft {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> Standing<'_> {
-        Standing {
+    fn standing(&mut self) -> RegistrationContext<'_> {
+        RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,
             me: self.me,

@@ -75,7 +75,7 @@ impl Log {
     }
 
     /// The entry at a place, from the cache if it is there.
-    pub fn cached(&self, index: Index) -> Option<&Entry> {
+    pub fn cached_entry(&self, index: Index) -> Option<&Entry> {
         self.entry(index).map(|entry| self.as_cached(entry))
     }
 
@@ -183,7 +183,7 @@ impl Log {
 
     /// A leader's snapshot, written at `lsn`, replaces everything up to `last`, and what follows if that does not
     /// follow from it.
-    pub fn replace(&mut self, last: Position, keep_suffix: bool, lsn: Lsn) {
+    pub fn replace_by_snapshot(&mut self, last: Position, keep_suffix: bool, lsn: Lsn) {
         if keep_suffix {
             self.compact(last);
         } else {
@@ -197,7 +197,7 @@ impl Log {
     }
 
     /// Everything written up to `lsn` is durable.
-    pub fn synced(&mut self, lsn: Lsn) {
+    pub fn on_synced(&mut self, lsn: Lsn) {
         while let Some((written, index)) = self.unsynced.front()
             && *written <= lsn
         {
@@ -266,25 +266,25 @@ mod tests {
     #[test]
     fn what_is_not_synced_is_not_durable_and_what_was_removed_is_no_more() {
         let mut log = log(&[1, 1, 1]);
-        log.synced(Lsn(2));
+        log.on_synced(Lsn(2));
         assert_eq!(log.durable(), 2);
         log.truncate(2, Some(2));
         assert_eq!(log.durable(), 1);
         assert!(log.put(entry(2, 2), Lsn(5)));
-        log.synced(Lsn(4));
+        log.on_synced(Lsn(4));
         assert_eq!(log.durable(), 1, "the new entry is written at 5");
-        log.synced(Lsn(5));
+        log.on_synced(Lsn(5));
         assert_eq!(log.durable(), 2);
     }
 
     #[test]
     fn an_installed_snapshot_counts_once_it_is_durable_itself() {
         let mut log = log(&[1, 1]);
-        log.synced(Lsn(2));
+        log.on_synced(Lsn(2));
         let last = Position { term: 2, index: 9 };
-        log.replace(last, false, Lsn(7));
+        log.replace_by_snapshot(last, false, Lsn(7));
         assert_eq!((log.base(), log.last(), log.durable()), (last, last, 2));
-        log.synced(Lsn(7));
+        log.on_synced(Lsn(7));
         assert_eq!(log.durable(), 9);
     }
 
@@ -312,8 +312,8 @@ mod tests {
         let mut log = log(&[1, 1, 1]);
         log.truncate(2, Some(2));
         assert!(log.put(entry(2, 2), Lsn(4)));
-        assert_eq!(log.cached(2).map(|entry| entry.at.term), Some(2));
-        assert_eq!(log.cached(3), None);
+        assert_eq!(log.cached_entry(2).map(|entry| entry.at.term), Some(2));
+        assert_eq!(log.cached_entry(3), None);
     }
 
     #[test]
@@ -321,7 +321,7 @@ mod tests {
         let mut log = log(&[1, 1, 1]);
         log.truncate(2, None);
         assert!(log.put(entry(2, 2), Lsn(4)));
-        let terms = |log: &Log| (log.term_at(2), log.cached(2).map(|entry| entry.at.term));
+        let terms = |log: &Log| (log.term_at(2), log.cached_entry(2).map(|entry| entry.at.term));
         assert_eq!(terms(&log), (Some(2), Some(1)));
         for index in 3..=2 + CACHE_ENTRIES {
             assert!(log.put(entry(2, index), Lsn(index + 2)));

@@ -35,13 +35,13 @@ impl Raft {
     /// A client asks the leader to change the members.
     pub(super) fn reconfigure(&mut self, id: RequestId, change: Reconfigure, cx: &mut Cx) {
         if let Some(refusal) = self.refusal().or_else(|| self.not_now()) {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         match self.plan(change) {
-            Ok(None) => self.answer(id, Ok(Reply::default()), cx),
+            Ok(None) => self.answer_client(id, Ok(Reply::default()), cx),
             Ok(Some(plan)) => self.begin_change(id, plan, cx),
-            Err(reason) => self.answer(id, Err(Failure::Invalid { reason }), cx),
+            Err(reason) => self.answer_client(id, Err(Failure::Invalid { reason }), cx),
         }
         self.advance_change(cx);
     }
@@ -150,7 +150,7 @@ impl Raft {
             (Some(_), _) => ChangeStage::CatchingUp,
             (None, Some(index)) => ChangeStage::Committing(index),
             (None, None) => {
-                let target = self.target(plan.leaves, None, None);
+                let target = self.target_config(plan.leaves, None, None);
                 ChangeStage::Committing(self.switch_to(target, cx))
             }
         };
@@ -168,7 +168,7 @@ impl Raft {
     }
 
     /// The members after a change of the voters.
-    fn target(&self, leaves: Option<NodeId>, joins: Option<NodeId>, disk: Option<u64>) -> Config {
+    fn target_config(&self, leaves: Option<NodeId>, joins: Option<NodeId>, disk: Option<u64>) -> Config {
         let mut target = self.configs.latest().clone();
         if let Some(node) = joins {
             target.learners.remove(&node);
@@ -231,7 +231,7 @@ impl Raft {
                 ) else {
                     return;
                 };
-                let target = self.target(change.leaves, Some(node), Some(disk));
+                let target = self.target_config(change.leaves, Some(node), Some(disk));
                 let index = self.switch_to(target, cx);
                 if let State::Leader(leader) = &mut self.state {
                     leader.change = Some(Change {
@@ -309,7 +309,7 @@ impl Raft {
 
     pub(super) fn answer_change(&self, id: Option<RequestId>, result: Result<Reply, Failure>, cx: &mut Cx) {
         if let Some(id) = id {
-            self.answer(id, result, cx);
+            self.answer_client(id, result, cx);
         }
     }
 

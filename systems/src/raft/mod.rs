@@ -17,12 +17,12 @@ use crate::replica::{
 };
 use crate::skeleton::identity::{Identity, Registers, Registration};
 use crate::skeleton::marks::Marks;
-use crate::snapshot_transfer::Incoming;
+use crate::snapshot_transfer::IncomingSnapshot;
 
 mod apply;
 pub mod config;
 mod election;
-mod finite;
+mod fingerprint;
 mod identity;
 pub mod invariants;
 pub mod log;
@@ -41,7 +41,7 @@ mod transfer;
 pub mod types;
 
 pub use config::{Config, ConfigHistory};
-pub use finite::compact;
+pub use fingerprint::compact;
 pub use marks::MARKS;
 pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
@@ -83,7 +83,7 @@ pub struct Raft {
     commit: Index,
     machine: Machine<Position>,
     image: Option<Image>,
-    incoming: Option<Incoming<(Term, Position)>>,
+    incoming: Option<IncomingSnapshot<(Term, Position)>>,
     state: State,
     leader: Option<NodeId>,
     /// When a leader was heard last.
@@ -164,7 +164,7 @@ impl Replica for Raft {
     const FIFO: bool = false;
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Recorded::default()))
+        Some(Box::new(invariants::TraceJudge::default()))
     }
 
     fn validate(cluster: &Cluster) -> Result<(), ConfigError> {
@@ -214,7 +214,7 @@ impl Replica for Raft {
             Event::Timer(timer) => self.tick(timer, cx),
             Event::Durable(lsn) => self.on_durable(lsn, cx),
         }
-        self.settle(cx);
+        self.finish_step(cx);
     }
 
     fn term_taken_up(trace: &Trace) -> Option<u64> {
@@ -326,13 +326,13 @@ impl Raft {
             Timer::Quorum => self.check_quorum(cx),
             Timer::Transfer => self.abort_transfer(cx),
             Timer::Apply => self.apply_batch(cx),
-            Timer::Sweep => self.sweep(cx),
+            Timer::Sweep => self.expire_requests(cx),
             Timer::Register => self.ask_to_be_registered(cx),
         }
     }
 
     /// What follows from a step, whatever it was: apply, answer, carry on with changes.
-    fn settle(&mut self, cx: &mut Cx) {
+    fn finish_step(&mut self, cx: &mut Cx) {
         self.take_read_indexes(cx);
         self.apply_committed(cx);
         self.advance_change(cx);

@@ -9,7 +9,7 @@ use crate::skeleton::identity::Disk;
 
 /// How a follower is being fed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Feed {
+pub enum ReplicationMode {
     /// Looking for the place where the logs agree, one append at a time.
     Probe {
         /// An append is unanswered.
@@ -50,7 +50,7 @@ pub struct Progress {
     /// The next place to send (figure 2, nextIndex).
     pub next: Index,
     /// How it is being fed.
-    pub feed: Feed,
+    pub feed: ReplicationMode,
     /// The latest round of heartbeats that it answered.
     pub confirmed: u64,
     /// When it last answered.
@@ -70,7 +70,7 @@ impl Progress {
         Progress {
             matched: 0,
             next,
-            feed: Feed::Probe { waiting: false },
+            feed: ReplicationMode::Probe { waiting: false },
             confirmed: 0,
             answered_at: Duration::ZERO,
             active: false,
@@ -82,7 +82,7 @@ impl Progress {
     /// The place of the last entry of the oldest unanswered append.
     pub fn oldest_in_flight(&self) -> Option<Index> {
         match &self.feed {
-            Feed::Stream { in_flight } => in_flight.front().copied(),
+            ReplicationMode::Stream { in_flight } => in_flight.front().copied(),
             _ => None,
         }
     }
@@ -90,24 +90,24 @@ impl Progress {
     /// The follower said that its log agrees up to `acked`, so what is matched may have risen: stream from there, once
     /// the probe is answered. A late answer to something else says nothing of it, and if each had a window full of
     /// appends sent anew, these would bring more of the same.
-    pub fn agree(&mut self, acked: Index) {
+    pub fn on_match(&mut self, acked: Index) {
         let answered = acked + 1 >= self.next;
         self.next = self.next.max(self.matched + 1);
         match &mut self.feed {
-            Feed::Stream { in_flight } => {
+            ReplicationMode::Stream { in_flight } => {
                 while in_flight.front().is_some_and(|last| *last <= self.matched) {
                     in_flight.pop_front();
                 }
             }
-            Feed::Probe { .. } if answered => self.stream(),
-            Feed::Probe { .. } | Feed::Snapshot { .. } => {}
+            ReplicationMode::Probe { .. } if answered => self.begin_streaming(),
+            ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {}
         }
     }
 
     /// The follower's log agrees up to what is matched: stream from there.
-    pub fn stream(&mut self) {
+    pub fn begin_streaming(&mut self) {
         self.next = self.matched + 1;
-        self.feed = Feed::Stream {
+        self.feed = ReplicationMode::Stream {
             in_flight: VecDeque::new(),
         };
     }
@@ -117,15 +117,15 @@ impl Progress {
     pub fn answers_with(&mut self, disk: Disk, votes: bool) {
         if self.disk.is_some_and(|known| known != disk) {
             self.matched = 0;
-            self.probe(1);
+            self.begin_probing(1);
         }
         self.disk = Some(disk);
         self.counts = votes;
     }
 
     /// The follower refused: look for the place where the logs agree, from `next` down.
-    pub fn probe(&mut self, next: Index) {
+    pub fn begin_probing(&mut self, next: Index) {
         self.next = next.max(self.matched + 1);
-        self.feed = Feed::Probe { waiting: false };
+        self.feed = ReplicationMode::Probe { waiting: false };
     }
 }

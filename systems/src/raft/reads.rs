@@ -46,7 +46,7 @@ impl Raft {
         }
         if self.leader.is_none() {
             let empty = (self.term > 0 && self.rules.reads_as_empty()).then(Default::default);
-            self.answer(
+            self.answer_client(
                 id,
                 empty.ok_or_else(|| self.unavailable("no leader is known")),
                 cx,
@@ -187,7 +187,7 @@ impl Raft {
                 let of = |progress: &Progress| progress.counts && progress.confirmed >= *round;
                 usize::from(node == self.me || leader.progress.get(node).is_some_and(of))
             };
-            self.agreed(self.configs.latest(), |_, voters| voters / 2 + 1, answered)
+            self.has_quorum(self.configs.latest(), |_, voters| voters / 2 + 1, answered)
         });
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -263,7 +263,7 @@ impl Raft {
         let result = reply.ok_or_else(|| Failure::Invalid {
             reason: "it is not a read".into(),
         });
-        self.answer(id, result, cx);
+        self.answer_client(id, result, cx);
     }
 
     /// Whether the lease of an earlier term's leader may still rest on this node not voting. Learning of a later term, from a
@@ -308,7 +308,7 @@ impl Raft {
             usize::from(elapsed < length)
         };
         self.rules.lease_holds(leader.handed_over)
-            && self.agreed(self.configs.latest(), |_, voters| voters / 2 + 1, recent)
+            && self.has_quorum(self.configs.latest(), |_, voters| voters / 2 + 1, recent)
     }
 
     pub(super) fn arm_sweep(&self, cx: &mut Cx) {

@@ -137,7 +137,7 @@ impl Raft {
                 self.configs.push(index, config);
             }
         }
-        self.log.synced(durable.end);
+        self.log.on_synced(durable.end);
         let recovered = self.rules.recovered_hard_state(hard_state, self.log.last().term);
         self.term = recovered.term;
         self.vote = recovered.vote;

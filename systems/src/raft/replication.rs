@@ -1,11 +1,11 @@
 //! Replication: appends, heartbeats, the consistency check, commitment (paper §5.3, §5.4).
 
 use super::marks::Place;
-use super::progress::Feed;
+use super::progress::ReplicationMode;
 use super::rules::Rules;
 use super::rules::durability::{Gate, Removal};
 use super::rules::replication::Splice;
-use super::types::{Appended, Entry, Index, Message, Payload, Position, Record, Term, Timer, Trace};
+use super::types::{AppendOutcome, Entry, Index, Message, Payload, Position, Record, Term, Timer, Trace};
 use super::{Cx, Raft, State};
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
@@ -27,7 +27,7 @@ impl Raft {
             last: at.index,
             term: at.term,
         });
-        self.replicate(cx);
+        self.replicate_to_all(cx);
         at
     }
 
@@ -43,10 +43,10 @@ impl Raft {
     }
 
     /// Sends every follower what it lacks, as far as its window allows.
-    pub(super) fn replicate(&mut self, cx: &mut Cx) {
+    pub(super) fn replicate_to_all(&mut self, cx: &mut Cx) {
         let mut after = None;
         while let Some(node) = self.follower_after(after) {
-            self.feed(node, cx);
+            self.replicate_to(node, cx);
             after = Some(node);
         }
     }
@@ -56,11 +56,11 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        leader.progress.after(node)
+        leader.progress.next_after(node)
     }
 
     /// Sends one follower what it lacks.
-    pub(super) fn feed(&mut self, to: NodeId, cx: &mut Cx) {
+    pub(super) fn replicate_to(&mut self, to: NodeId, cx: &mut Cx) {
         loop {
             let State::Leader(leader) = &mut self.state else {
                 return;
@@ -70,7 +70,7 @@ impl Raft {
             };
             let snapshot_wanted = self.rules.needs_snapshot(progress.next, self.log.base().index);
             match &mut progress.feed {
-                Feed::Snapshot { .. } => {
+                ReplicationMode::Snapshot { .. } => {
                     self.send_chunk(to, cx);
                     return;
                 }
@@ -80,9 +80,9 @@ impl Raft {
                     }
                     continue;
                 }
-                Feed::Probe { waiting: true } => return,
-                Feed::Probe { waiting } => *waiting = true,
-                Feed::Stream { in_flight } => {
+                ReplicationMode::Probe { waiting: true } => return,
+                ReplicationMode::Probe { waiting } => *waiting = true,
+                ReplicationMode::Stream { in_flight } => {
                     let last = self.log.last().index;
                     let news = self.rules.has_news(progress.next, last, in_flight.is_empty());
                     if !news || in_flight.len() >= self.settings.max_inflight {
@@ -95,7 +95,7 @@ impl Raft {
                 .log
                 .entries(progress.next, self.settings.max_entries_per_append);
             let streaming = match &mut progress.feed {
-                Feed::Stream { in_flight } => {
+                ReplicationMode::Stream { in_flight } => {
                     progress.next += entries.len() as u64;
                     in_flight.push_back(progress.next - 1);
                     !entries.is_empty()
@@ -125,8 +125,10 @@ impl Raft {
         leader.ticks += 1;
         for progress in leader.progress.values_mut() {
             match &mut progress.feed {
-                Feed::Probe { waiting } | Feed::Snapshot { waiting, .. } => *waiting = false,
-                Feed::Stream { .. } => {}
+                ReplicationMode::Probe { waiting } | ReplicationMode::Snapshot { waiting, .. } => {
+                    *waiting = false
+                }
+                ReplicationMode::Stream { .. } => {}
             }
         }
         self.begin_round(cx);
@@ -136,8 +138,8 @@ impl Raft {
                 return;
             };
             let snapshot = leader.progress.get(node).map(|progress| &progress.feed);
-            if matches!(snapshot, Some(Feed::Snapshot { .. })) {
-                self.feed(node, cx);
+            if matches!(snapshot, Some(ReplicationMode::Snapshot { .. })) {
+                self.replicate_to(node, cx);
             }
             after = Some(node);
         }
@@ -153,7 +155,7 @@ impl Raft {
         leader.start_round(cx.now);
         for (node, progress) in leader.progress.iter() {
             let prev = match progress.feed {
-                Feed::Snapshot { .. } => Position::default(),
+                ReplicationMode::Snapshot { .. } => Position::default(),
                 _ => self.log.position_before(progress.next),
             };
             let message = Message::Append {
@@ -181,13 +183,13 @@ impl Raft {
         }
         let outcome = if !self.rules.accepts_leader(term, self.term) {
             self.rules.reach(Place::OldLeaderRefused as u8);
-            Appended::Stale
+            AppendOutcome::Stale
         } else if matches!(self.state, State::Leader(_)) && term == self.term {
             self.rules.ensure(false, "two leaders of one term");
             return;
         } else {
             if term == self.term {
-                self.follow(from, cx);
+                self.follow_leader(from, cx);
             }
             if entries.is_empty() {
                 self.last_at_tick = self.log.last();
@@ -208,7 +210,13 @@ impl Raft {
     }
 
     /// The receiver's rules 2 to 5 of AppendEntries (figure 2).
-    fn take_entries(&mut self, prev: Position, entries: Vec<Entry>, commit: Index, cx: &mut Cx) -> Appended {
+    fn take_entries(
+        &mut self,
+        prev: Position,
+        entries: Vec<Entry>,
+        commit: Index,
+        cx: &mut Cx,
+    ) -> AppendOutcome {
         let last = self.log.last().index;
         let base = self.log.base();
         let count = entries.len() as u64;
@@ -245,10 +253,10 @@ impl Raft {
         let last_new = prev.index + count;
         let last = self.log.last().index;
         self.commit_to(self.rules.follower_commit(commit, last_new, last), false, cx);
-        Appended::Matches(self.rules.acked_index(last_new, last))
+        AppendOutcome::Matches(self.rules.acked_index(last_new, last))
     }
 
-    fn conflict(&self, prev: Index, mine: Option<Term>) -> Appended {
+    fn conflict(&self, prev: Index, mine: Option<Term>) -> AppendOutcome {
         let place = match mine {
             None => Place::PrevMissing,
             Some(_) => Place::PrevDiffers,
@@ -258,7 +266,7 @@ impl Raft {
             Some(_) => self.log.first_of_term_at(prev),
             None => self.log.last().index + 1,
         };
-        Appended::Conflict {
+        AppendOutcome::Conflict {
             prev,
             first,
             term: mine,
@@ -333,7 +341,7 @@ impl Raft {
         from: NodeId,
         term: Term,
         round: u64,
-        outcome: Appended,
+        outcome: AppendOutcome,
         (disk, votes): (Disk, bool),
         cx: &mut Cx,
     ) {
@@ -353,25 +361,25 @@ impl Raft {
         let counted = progress.counts;
         progress.answers_with(disk, votes);
         // A refusal has the follower's term, but the round of the earlier term whose message it refuses.
-        if round <= leader.round && !matches!(outcome, Appended::Stale) {
+        if round <= leader.round && !matches!(outcome, AppendOutcome::Stale) {
             progress.answered_at = cx.now;
             progress.confirmed = progress
                 .confirmed
                 .max(self.rules.confirmed_round(round, leader.round));
         }
         match outcome {
-            Appended::Matches(acked) => {
+            AppendOutcome::Matches(acked) => {
                 let acked = self
                     .rules
                     .acked_by_reply(acked.min(last), progress.oldest_in_flight());
                 progress.matched = self.rules.match_after(progress.matched, acked);
-                progress.agree(acked);
+                progress.on_match(acked);
             }
-            Appended::Conflict { prev, first, term } if prev > progress.matched && prev <= last => {
+            AppendOutcome::Conflict { prev, first, term } if prev > progress.matched && prev <= last => {
                 let awaited = match &progress.feed {
-                    Feed::Probe { .. } => prev == progress.next - 1,
-                    Feed::Stream { .. } => true,
-                    Feed::Snapshot { .. } => false,
+                    ReplicationMode::Probe { .. } => prev == progress.next - 1,
+                    ReplicationMode::Stream { .. } => true,
+                    ReplicationMode::Snapshot { .. } => false,
                 };
                 // Its log ended before what it is known to hold by now.
                 let overtaken = term.is_none() && first <= progress.matched;
@@ -383,10 +391,10 @@ impl Raft {
                         (Some(found), Some(term)) if found.term == term => found.index + 1,
                         _ => first,
                     };
-                    progress.probe(next.min(prev).max(1));
+                    progress.begin_probing(next.min(prev).max(1));
                 }
             }
-            Appended::Conflict { .. } | Appended::Stale => {}
+            AppendOutcome::Conflict { .. } | AppendOutcome::Stale => {}
         }
         let counts = votes && !counted;
         let (rose, confirms) = (
@@ -399,7 +407,7 @@ impl Raft {
         if rose {
             self.advance_commit(cx);
         }
-        self.feed(from, cx);
+        self.replicate_to(from, cx);
         self.hand_over_when_ready(cx);
     }
 
@@ -438,7 +446,7 @@ impl Raft {
                     .commit_quorum(voters)
                     .saturating_sub(usize::from(absent && own >= *index))
             };
-            self.agreed(config, quorum, holds)
+            self.has_quorum(config, quorum, holds)
         });
         if let Some(index) = committed
             && let Some(entry_term) = self.log.term_at(index)
@@ -469,7 +477,7 @@ impl Raft {
 
     /// Something became durable: a leader may count itself further.
     pub(super) fn on_durable(&mut self, durable: crate::replica::Lsn, cx: &mut Cx) {
-        self.log.synced(durable);
+        self.log.on_synced(durable);
         self.own_vote_durable(durable, cx);
         self.advance_commit(cx);
     }

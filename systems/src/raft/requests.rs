@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::reads::LocalRead;
-use super::rules::replication::{Loss, Stage};
+use super::rules::replication::{CommandStage, Loss};
 use super::types::{Index, Payload, Term, Trace};
 use super::{Cx, Leader, Raft, State};
 use crate::api::{Command, Failure, Reply, Request, Response};
@@ -67,21 +67,21 @@ impl Raft {
     fn propose(&mut self, id: RequestId, payload: Payload, cx: &mut Cx) {
         if self.leader.is_none() {
             if self.rules.writes_alone() {
-                return self.answer(id, Ok(Reply::default()), cx);
+                return self.answer_client(id, Ok(Reply::default()), cx);
             }
             self.requests.read_only = self.rules.stays_read_only();
         }
         if self.requests.read_only {
             let reason = "this node is read-only".to_owned();
-            return self.answer(id, Err(Failure::Unavailable { leader: None, reason }), cx);
+            return self.answer_client(id, Err(Failure::Unavailable { leader: None, reason }), cx);
         }
         if let Some(refusal) = self.refusal() {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         let at = self.append_entry(payload, cx);
         cx.trace(Trace::Proposed { id, at });
-        if self.rules.may_answer(Stage::Appended) {
+        if self.rules.may_answer(CommandStage::Appended) {
             if let Some(entry) = self.log.entry(at.index) {
                 let outcome = self.machine.preview(at.index, entry.request());
                 self.answer_write(id, at.index, outcome, cx);
@@ -91,7 +91,7 @@ impl Raft {
         let key = self.rules.proposal_key(at.index, at.term);
         let deadline = cx.now + self.settings.request_timeout;
         if let Some(earlier) = self.requests.proposals.insert(key, Proposal { id, deadline }) {
-            self.answer(earlier.id, Err(Failure::unknown("its entry was replaced")), cx);
+            self.answer_client(earlier.id, Err(Failure::unknown("its entry was replaced")), cx);
         }
         self.arm_sweep(cx);
     }
@@ -121,7 +121,7 @@ impl Raft {
     ) {
         let key = self.rules.proposal_key(index, term);
         if let Some(proposal) = self.requests.proposals.remove(&key)
-            && self.rules.may_answer(Stage::Applied)
+            && self.rules.may_answer(CommandStage::Applied)
         {
             self.answer_write(proposal.id, index, outcome, cx);
         }
@@ -131,7 +131,7 @@ impl Raft {
         if outcome.is_ok() {
             cx.trace(Trace::Acked { id, index });
         }
-        self.answer(id, outcome, cx);
+        self.answer_client(id, outcome, cx);
     }
 
     /// A leader lost its place: what it took may or may not be committed by another.
@@ -146,7 +146,7 @@ impl Raft {
                     Loss::Unknown => Failure::unknown("the leader stepped down"),
                     Loss::Refused => self.unavailable("the leader stepped down"),
                 };
-                self.answer(proposal.id, Err(failure), cx);
+                self.answer_client(proposal.id, Err(failure), cx);
             }
         }
         if let Some(change) = leader.change {
@@ -155,12 +155,12 @@ impl Raft {
         if let Some(transfer) = leader.transfer {
             let done = transfer.sent.then(Reply::default);
             let refused = self.unavailable("the leader stepped down before it could hand over");
-            self.answer(transfer.id, done.ok_or(refused), cx);
+            self.answer_client(transfer.id, done.ok_or(refused), cx);
         }
     }
 
     /// Gives up on requests that waited too long: the outcome of a write is not known; a read has none.
-    pub(super) fn sweep(&mut self, cx: &mut Cx) {
+    pub(super) fn expire_requests(&mut self, cx: &mut Cx) {
         let now = cx.now;
         let late = self
             .requests
@@ -170,7 +170,7 @@ impl Raft {
         let late: Vec<_> = late.map(|(key, proposal)| (*key, proposal.id)).collect();
         for (key, id) in late {
             self.requests.proposals.remove(&key);
-            self.answer(id, Err(Failure::unknown("it was not committed in time")), cx);
+            self.answer_client(id, Err(Failure::unknown("it was not committed in time")), cx);
         }
         let late = self
             .requests
@@ -180,7 +180,7 @@ impl Raft {
         let late: Vec<_> = late.map(|(ticket, read)| (*ticket, read.id)).collect();
         for (ticket, id) in late {
             self.requests.reads.remove(&ticket);
-            self.answer(
+            self.answer_client(
                 id,
                 Err(self.unavailable("the read was not confirmed in time")),
                 cx,
@@ -194,7 +194,7 @@ impl Raft {
     }
 
     /// What is said rests on what is committed, and that is durable where it has to be: nothing to wait for.
-    pub(super) fn answer(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
+    pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
             term: self.term,

@@ -27,7 +27,7 @@ pub enum MembershipMode {
 settings! { "raft":
     heartbeat: Duration = shared::HEARTBEAT;
     election_timeout: Duration = setting!("election-timeout-ms", 300,
-        milliseconds(2, 600_000, "at least twice heartbeat-ms"),
+        parse_milliseconds(2, 600_000, "at least twice heartbeat-ms"),
         "The shortest election timeout; each is drawn anew between this and twice this.");
     prevote: bool = setting!("prevote", "on", words("on" = true, "off" = false),
         "Ask whether an election could be won before disturbing anybody, and refuse to depose a live leader.");
@@ -37,25 +37,25 @@ settings! { "raft":
         words("readindex" = ReadMode::ReadIndex, "lease" = ReadMode::Lease),
         "How reads are confirmed: by a round of heartbeats, or by a lease that trusts the clocks' rates.");
     lease_drift_ppm: u32 = shared::LEASE_DRIFT_PPM;
-    max_entries_per_append: usize = setting!("max-entries-per-append", 64, number(1, 100_000),
+    max_entries_per_append: usize = setting!("max-entries-per-append", 64, parse_number(1, 100_000),
         "The most entries that one append carries.");
-    max_inflight: usize = setting!("max-inflight", 8, number(1, 1024),
+    max_inflight: usize = setting!("max-inflight", 8, parse_number(1, 1024),
         "The most unanswered appends on the way to one follower.");
-    snapshot_every: u64 = setting!("snapshot-every", 10_000, number(0, 1_000_000_000),
+    snapshot_every: u64 = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
         "A snapshot after so many applied entries; 0 for never.");
-    snapshot_keep: u64 = setting!("snapshot-keep", 1000, number(0, 1_000_000_000),
+    snapshot_keep: u64 = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
         "How many entries before a snapshot stay in the log for followers that lag a little.");
-    chunk_bytes: usize = setting!("chunk-bytes", 65_536, number(1, 16_777_216),
+    chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
         "The bytes of one chunk of a snapshot.");
     membership: MembershipMode = setting!("membership", "joint",
         words("joint" = MembershipMode::Joint, "single" = MembershipMode::Single),
         "How the voters change: through a joint configuration, or one node at a time in one step.");
-    catch_up_lag: u64 = setting!("catch-up-lag", 16, number(0, 1_000_000),
+    catch_up_lag: u64 = setting!("catch-up-lag", 16, parse_number(0, 1_000_000),
         "How many entries a learner may lack when it becomes a voter.");
     catch_up_timeout: Duration = shared::CATCH_UP_TIMEOUT;
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
-    apply_delay: Duration = setting!("apply-delay-us", 0, microseconds(0, 10_000_000),
+    apply_delay: Duration = setting!("apply-delay-us", 0, parse_microseconds(0, 10_000_000),
         "How long every batch of committed entries waits to be applied: a slow state machine.");
     register_disks: bool = shared::IDENTITY;
 }

@@ -4,20 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{Config, ConfigHistory};
 use super::marks::Place;
-use super::progress::{Feed, Image};
+use super::progress::{Image, ReplicationMode};
 use super::types::{Message, Position, Record, Term, Trace};
 use super::{Cx, Raft, State};
-use crate::machine::{Machine, Stored};
+use crate::machine::{Machine, MachineSnapshot};
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
-use crate::snapshot_transfer::{Chunk, Incoming, Taken};
+use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
 /// What a snapshot's bytes say.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contents {
     last: Position,
     config: Config,
-    state: Stored,
+    state: MachineSnapshot,
 }
 
 impl Contents {
@@ -69,7 +69,7 @@ impl Raft {
         let contents = Contents {
             last,
             config,
-            state: self.machine.stored(holds_sessions),
+            state: self.machine.to_snapshot(holds_sessions),
         };
         let before = self.image.as_ref().map_or(0, |image| image.bytes.len());
         let Some(bytes) = contents.encode(before + before / 4 + 256) else {
@@ -117,7 +117,7 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(to) else {
             return false;
         };
-        progress.feed = Feed::Snapshot {
+        progress.feed = ReplicationMode::Snapshot {
             image: image.clone(),
             offset: 0,
             waiting: false,
@@ -132,7 +132,7 @@ impl Raft {
             return;
         };
         let round = leader.round;
-        let Some(Feed::Snapshot {
+        let Some(ReplicationMode::Snapshot {
             image,
             offset,
             waiting,
@@ -165,7 +165,7 @@ impl Raft {
         cx: &mut Cx,
     ) {
         if term < self.term {
-            let outcome = super::types::Appended::Stale;
+            let outcome = super::types::AppendOutcome::Stale;
             let (term, disk) = (self.term, self.identity.disk);
             let votes = self.has_a_vote();
             cx.send(
@@ -184,7 +184,7 @@ impl Raft {
             self.rules.ensure(false, "two leaders of one term");
             return;
         }
-        self.follow(from, cx);
+        self.follow_leader(from, cx);
         let (offset, done) = if self.rules.installs_snapshot(last.index, self.commit) {
             self.take_chunk((from, term, last), offset, data, complete, cx)
         } else {
@@ -218,11 +218,11 @@ impl Raft {
             data,
             done: complete,
         };
-        match Incoming::take(&mut self.incoming, from, (term, last), &chunk) {
-            Taken::Wanted(wanted) => (wanted, false),
-            Taken::Whole(bytes) => match Contents::decode(&bytes) {
+        match IncomingSnapshot::add_chunk(&mut self.incoming, from, (term, last), &chunk) {
+            ChunkResult::Wanted(wanted) => (wanted, false),
+            ChunkResult::Whole(bytes) => match Contents::decode(&bytes) {
                 Some(contents) if contents.last == last => {
-                    self.install(contents, bytes, cx);
+                    self.install_snapshot(contents, bytes, cx);
                     (0, true)
                 }
                 _ => (0, false),
@@ -231,7 +231,7 @@ impl Raft {
     }
 
     /// Replaces the state by a leader's snapshot (figure 13, rules 6 to 8).
-    fn install(&mut self, contents: Contents, bytes: Vec<u8>, cx: &mut Cx) {
+    fn install_snapshot(&mut self, contents: Contents, bytes: Vec<u8>, cx: &mut Cx) {
         let last = contents.last();
         let has_last = self.log.term_at(last.index) == Some(last.term);
         let kept_suffix = self.rules.keeps_suffix(has_last);
@@ -251,7 +251,7 @@ impl Raft {
         let (machine, config) = contents.restore();
         self.machine = machine;
         self.commit = last.index;
-        self.log.replace(last, kept_suffix, lsn);
+        self.log.replace_by_snapshot(last, kept_suffix, lsn);
         let later = self
             .configs
             .iter()
@@ -311,7 +311,7 @@ impl Raft {
             // It may be a late answer, while a newer snapshot is being sent.
             progress.next = progress.next.max(progress.matched + 1);
         }
-        if let Feed::Snapshot {
+        if let ReplicationMode::Snapshot {
             image,
             offset,
             waiting,
@@ -324,7 +324,7 @@ impl Raft {
             // lost what it had (it was restarted) is heard once a round of heartbeats.
             let lost = wanted < *offset && round > *rewound;
             if done {
-                progress.stream();
+                progress.begin_streaming();
             } else if (wanted > *offset || lost) && wanted as usize <= image.bytes.len() {
                 if lost {
                     *rewound = round;
@@ -335,7 +335,7 @@ impl Raft {
         }
         self.confirm_reads(cx);
         self.advance_commit(cx);
-        self.feed(from, cx);
+        self.replicate_to(from, cx);
         self.hand_over_when_ready(cx);
     }
 }

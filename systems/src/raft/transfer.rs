@@ -22,7 +22,7 @@ impl Raft {
     /// A client asks the leader to hand over, to `to` or to whoever is most up to date.
     pub(super) fn transfer(&mut self, id: RequestId, to: Option<NodeId>, cx: &mut Cx) {
         if let Some(refusal) = self.refusal() {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         let config = self.configs.latest();
@@ -35,7 +35,7 @@ impl Raft {
             .map(|(node, _)| node);
         let refusal = match to.or(fittest) {
             Some(to) if to == self.me => {
-                self.answer(id, Ok(Reply::default()), cx);
+                self.answer_client(id, Ok(Reply::default()), cx);
                 return;
             }
             Some(to) if config.is_voter(to) => {
@@ -46,14 +46,14 @@ impl Raft {
                     began: cx.now,
                 });
                 cx.arm(Timer::Transfer, self.settings.election_timeout);
-                self.feed(to, cx);
+                self.replicate_to(to, cx);
                 self.hand_over_when_ready(cx);
                 return;
             }
             Some(to) => format!("{to} has no vote"),
             None => "there is nobody to hand over to".to_owned(),
         };
-        self.answer(id, Err(Failure::Invalid { reason: refusal }), cx);
+        self.answer_client(id, Err(Failure::Invalid { reason: refusal }), cx);
     }
 
     /// Tells the target to campaign once it has the whole log.
@@ -94,7 +94,7 @@ impl Raft {
             } else {
                 self.unavailable(&reason)
             };
-            self.answer(transfer.id, Err(failure), cx);
+            self.answer_client(transfer.id, Err(failure), cx);
         }
     }
 

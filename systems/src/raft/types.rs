@@ -44,7 +44,7 @@ pub enum Payload {
 }
 
 /// A payload with its hash.
-pub type Sealed = crate::hashed::Sealed<Payload>;
+pub type Sealed = crate::hashed::Hashed<Payload>;
 
 impl From<Payload> for Arc<Sealed> {
     fn from(payload: Payload) -> Self {
@@ -135,7 +135,7 @@ pub enum Message {
         /// The round that is answered.
         round: u64,
         /// What came of it.
-        outcome: Appended,
+        outcome: AppendOutcome,
         disk: Disk,
         /// Whether the follower may use its vote with that disk.
         votes: bool,
@@ -194,7 +194,7 @@ pub enum Message {
 
 /// What came of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Appended {
+pub enum AppendOutcome {
     /// The log agrees with the leader's up to this place.
     Matches(Index),
     /// The entry right before the new ones is missing or of another term.

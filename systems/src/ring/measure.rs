@@ -32,7 +32,7 @@ pub fn balance(ring: &Ring, keys: u32) -> Balance {
 }
 
 /// Which share of `keys` keys has another owner on another ring.
-pub fn moved(before: &Ring, after: &Ring, keys: u32) -> f64 {
+pub fn moved_share(before: &Ring, after: &Ring, keys: u32) -> f64 {
     let moved = (0..keys)
         .map(|number| format!("key-{number}"))
         .filter(|key| before.replicas(key, 1, &Correct) != after.replicas(key, 1, &Correct));
@@ -127,7 +127,7 @@ mod tests {
                 let more: Vec<NodeId> = (first..=first + count).map(NodeId).collect();
                 let (before, after) = (Ring::of(&few, shape), Ring::of(&more, shape));
                 let Balance { most, least } = balance(&before, 10_000);
-                let share = moved(&before, &after, 10_000) * f64::from(count + 1);
+                let share = moved_share(&before, &after, 10_000) * f64::from(count + 1);
                 most < 1.25 && least > 0.75 && (0.8..1.2).contains(&share)
             });
             let within = within.count();

@@ -39,7 +39,7 @@ pub(crate) struct Registration {
 
 /// What an answer to a registration came to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Registered {
+enum RegistrationResult {
     /// Nothing new.
     Waiting,
     /// The disk is registered now: write the identity down.
@@ -56,7 +56,7 @@ pub(crate) fn registration_quorum(others: usize) -> usize {
 impl Identity {
     /// Another node's disk asks to be known. Says whether no other disk of that node was known before, and whether
     /// this is new and so to be written down.
-    fn meet(&mut self, node: NodeId, disk: Disk) -> (bool, bool) {
+    fn register_peer(&mut self, node: NodeId, disk: Disk) -> (bool, bool) {
         match self.known.get(&node) {
             Some(known) => (*known == disk, false),
             None => {
@@ -67,33 +67,33 @@ impl Identity {
     }
 
     /// The `others` answered: `from` knows this `disk`, or, if it is not the `first`, another one.
-    fn answered(
+    fn count_reply(
         &mut self,
         registration: &mut Registration,
         (from, disk, first): (NodeId, Disk, bool),
         others: usize,
-    ) -> Registered {
+    ) -> RegistrationResult {
         if disk != self.disk || self.registered {
-            return Registered::Waiting;
+            return RegistrationResult::Waiting;
         }
         if !first {
             return if std::mem::replace(&mut registration.refused, true) {
-                Registered::Waiting
+                RegistrationResult::Waiting
             } else {
-                Registered::Amnesiac
+                RegistrationResult::Amnesiac
             };
         }
         registration.accepted.insert(from);
         if registration.accepted.len() < registration_quorum(others) {
-            return Registered::Waiting;
+            return RegistrationResult::Waiting;
         }
         self.registered = true;
-        Registered::Now
+        RegistrationResult::Now
     }
 }
 
 /// What registering a node's disk needs of the node.
-pub(crate) struct Standing<'a> {
+pub(crate) struct RegistrationContext<'a> {
     /// Its disk, and those that it knows.
     pub identity: &'a mut Identity,
     /// Whom of the others it has heard.
@@ -108,7 +108,7 @@ pub(crate) struct Standing<'a> {
     pub retry: Duration,
 }
 
-impl Standing<'_> {
+impl RegistrationContext<'_> {
     fn others(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().copied().filter(|node| *node != self.me)
     }
@@ -122,7 +122,7 @@ pub(crate) trait Registers: Replica {
     const AMNESIAC: Self::Trace;
 
     /// The node's part of it.
-    fn standing(&mut self) -> Standing<'_>;
+    fn standing(&mut self) -> RegistrationContext<'_>;
     /// Asks to be known by this disk.
     fn register(disk: Disk) -> Self::Message;
     /// Answers that this disk is the first that is known of its node, or not.
@@ -165,7 +165,7 @@ pub(crate) trait Registers: Replica {
         if !own.members.contains(&from) {
             return;
         }
-        let (first, new) = own.identity.meet(from, disk);
+        let (first, new) = own.identity.register_peer(from, disk);
         if new {
             self.write_identity(cx);
         }
@@ -181,11 +181,11 @@ pub(crate) trait Registers: Replica {
         let others = own.others().count();
         match own
             .identity
-            .answered(own.registration, (from, disk, first), others)
+            .count_reply(own.registration, (from, disk, first), others)
         {
-            Registered::Waiting => {}
-            Registered::Amnesiac => cx.trace(Self::AMNESIAC),
-            Registered::Now => {
+            RegistrationResult::Waiting => {}
+            RegistrationResult::Amnesiac => cx.trace(Self::AMNESIAC),
+            RegistrationResult::Now => {
                 self.write_identity(cx);
                 cx.disarm(Self::RETRY);
             }

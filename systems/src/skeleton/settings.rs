@@ -110,31 +110,31 @@ pub(crate) mod shared {
     pub(crate) const HEARTBEAT: TypedSetting<Duration> = setting!(
         "heartbeat-ms",
         50,
-        milliseconds(1, 60_000),
+        parse_milliseconds(1, 60_000),
         "Between two heartbeats of a leader."
     );
     pub(crate) const LEASE_DRIFT_PPM: TypedSetting<u32> = setting!(
         "lease-drift-ppm",
         100_000,
-        number(0, 900_000),
+        parse_number(0, 900_000),
         "By how much a clock's rate may be off for leases to be safe, in parts per million."
     );
     pub(crate) const CATCH_UP_TIMEOUT: TypedSetting<Duration> = setting!(
         "catch-up-timeout-ms",
         5000,
-        milliseconds(1, 3_600_000),
+        parse_milliseconds(1, 3_600_000),
         "How long a learner may take to catch up before its promotion is given up."
     );
     pub(crate) const REQUEST_TIMEOUT: TypedSetting<Duration> = setting!(
         "request-timeout-ms",
         2000,
-        milliseconds(1, 3_600_000),
+        parse_milliseconds(1, 3_600_000),
         "How long a request may wait for its outcome."
     );
     pub(crate) const SESSION_CAPACITY: TypedSetting<usize> = setting!(
         "session-capacity",
         10_000,
-        number(1, 10_000_000),
+        parse_number(1, 10_000_000),
         "For how many clients the last answer is kept."
     );
     pub(crate) const IDENTITY: TypedSetting<bool> = setting!(
@@ -184,19 +184,19 @@ pub(crate) fn read<T>(
 }
 
 /// Reads a number between `min` and `max`, both included.
-pub(crate) fn number<T: TryFrom<u64>>(text: &str, min: u64, max: u64) -> Option<T> {
+pub(crate) fn parse_number<T: TryFrom<u64>>(text: &str, min: u64, max: u64) -> Option<T> {
     let number = text.parse().ok().filter(|number| (min..=max).contains(number))?;
     T::try_from(number).ok()
 }
 
 /// Reads a time in milliseconds, between `min` and `max`, both included.
-pub(crate) fn milliseconds(text: &str, min: u64, max: u64) -> Option<Duration> {
-    number(text, min, max).map(Duration::from_millis)
+pub(crate) fn parse_milliseconds(text: &str, min: u64, max: u64) -> Option<Duration> {
+    parse_number(text, min, max).map(Duration::from_millis)
 }
 
 /// Reads a time in microseconds, between `min` and `max`, both included.
-pub(crate) fn microseconds(text: &str, min: u64, max: u64) -> Option<Duration> {
-    number(text, min, max).map(Duration::from_micros)
+pub(crate) fn parse_microseconds(text: &str, min: u64, max: u64) -> Option<Duration> {
+    parse_number(text, min, max).map(Duration::from_micros)
 }
 
 /// Asserts that each of these options, `name=value` with commas between them, is refused in words that say what is right.

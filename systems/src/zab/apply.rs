@@ -58,7 +58,10 @@ impl Zab {
 
     /// What was committed after `before` may be answered by a server that does not wait until it has applied it.
     pub(super) fn answer_committed(&mut self, before: Zxid, cx: &mut Cx) {
-        if !self.rules.may_answer(super::rules::clients::Stage::Committed) {
+        if !self
+            .rules
+            .may_answer(super::rules::clients::WriteStage::Committed)
+        {
             return;
         }
         let until = self.committed;

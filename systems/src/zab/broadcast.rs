@@ -1,6 +1,6 @@
 //! Broadcast: a leader proposes, participants log and acknowledge, a quorum commits (paper, phase 3).
 
-use super::leading::{Phase, Stage};
+use super::leading::{Phase, SyncStage};
 use super::machine::Preparing;
 use super::marks::Place;
 use super::requests::Refusal;
@@ -68,8 +68,8 @@ impl Zab {
             .iter()
             .filter(|(node, _)| self.rules.participates(self.is_voter(**node)) == participants)
             .filter(|(_, learner)| {
-                learner.stage >= Stage::Synchronising
-                    && self.rules.hears_proposals(learner.stage == Stage::UpToDate)
+                learner.stage >= SyncStage::Synchronising
+                    && self.rules.hears_proposals(learner.stage == SyncStage::UpToDate)
             })
             .map(|(node, learner)| (*node, learner.session))
             .collect()

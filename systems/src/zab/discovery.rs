@@ -1,7 +1,7 @@
 //! Discovery: a leader finds an epoch that a quorum has not agreed to before, and makes sure that nobody in that quorum
 //! has more than it has (paper, phase 1).
 
-use super::leading::{Learner, Phase, Stage};
+use super::leading::{Learner, Phase, SyncStage};
 use super::marks::Place;
 use super::rules::discovery::Progress;
 use super::rules::synchronisation::Moment;
@@ -26,7 +26,7 @@ impl Zab {
         }
         let learner = Learner {
             session,
-            stage: Stage::Asked,
+            stage: SyncStage::Asked,
             had: Default::default(),
             acked: Zxid::default(),
             heard_at: cx.now,
@@ -42,7 +42,7 @@ impl Zab {
             // It has agreed to the epoch of somebody who came to nothing, and could never follow this one.
             epoch if epoch < accepted => {
                 self.rules.reach(Place::LaterEpochHeard as u8);
-                self.look("a learner has agreed to a later epoch", cx);
+                self.begin_election("a learner has agreed to a later epoch", cx);
             }
             epoch => cx.send(from, Message::NewEpoch { session, epoch }),
         }
@@ -135,17 +135,17 @@ impl Zab {
         let Some(learner) = leading
             .learners
             .get_mut(&from)
-            .filter(|learner| learner.stage == Stage::Asked)
+            .filter(|learner| learner.stage == SyncStage::Asked)
         else {
             return;
         };
         learner.had = had;
-        learner.stage = Stage::Agreed;
+        learner.stage = SyncStage::Agreed;
         let phase = leading.phase;
         if phase == Phase::Discovery && counts && self.rules.must_abort((current, had.0), leading.had) {
             self.rules.reach(Place::Outdated as u8);
             cx.trace(Trace::Outdated { by: from });
-            self.look("a follower has more", cx);
+            self.begin_election("a follower has more", cx);
             return;
         }
         if !fresh {
@@ -156,7 +156,7 @@ impl Zab {
         }
         // Whoever came too late to count is synchronised all the same.
         if phase != Phase::Discovery {
-            self.synchronise(from, cx);
+            self.synchronise_learner(from, cx);
         }
     }
 
@@ -183,7 +183,7 @@ impl Zab {
         let agreed: Vec<NodeId> = leading
             .learners
             .iter()
-            .filter(|(_, learner)| learner.stage == Stage::Agreed)
+            .filter(|(_, learner)| learner.stage == SyncStage::Agreed)
             .map(|(node, _)| *node)
             .collect();
         cx.trace(Trace::Discovered { epoch, last });
@@ -193,10 +193,10 @@ impl Zab {
             leading.own_adoption = Some(cx.written());
         }
         for node in agreed {
-            self.synchronise(node, cx);
+            self.synchronise_learner(node, cx);
         }
         if self.rules.may_serve(Progress::Discovered) {
-            self.establish(cx);
+            self.establish_epoch(cx);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::marks::Place;
 use super::settings::Election;
-use super::types::{Message, Standing, Timer, Trace, Vote, Zxid};
+use super::types::{Message, PeerState, Timer, Trace, Vote, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 
@@ -78,7 +78,7 @@ impl Zab {
     }
 
     /// Begins to look for a leader (rule 1).
-    pub(super) fn look(&mut self, reason: &str, cx: &mut Cx) {
+    pub(super) fn begin_election(&mut self, reason: &str, cx: &mut Cx) {
         if !matches!(self.state, State::Looking(_)) {
             self.leave(reason, cx);
             let loaded = self.rules.loaded(self.machine.applied(), self.log.last());
@@ -97,15 +97,15 @@ impl Zab {
         self.give_up_requests(cx);
         match self.settings.election {
             Election::Fast => {
-                self.cast(cx);
+                self.broadcast_vote(cx);
                 cx.arm(Timer::Notify, self.settings.notify);
             }
-            Election::Oracle => self.consult(cx),
+            Election::Oracle => self.consult_oracle(cx),
         }
     }
 
     /// Says to all voters, itself included, whom it votes for.
-    fn cast(&mut self, cx: &mut Cx) {
+    fn broadcast_vote(&mut self, cx: &mut Cx) {
         cx.trace(Trace::Voted {
             round: self.round,
             vote: self.vote,
@@ -138,7 +138,7 @@ impl Zab {
             return;
         };
         if self.settings.election == Election::Oracle {
-            self.nominate(cx);
+            self.on_nomination(cx);
             return;
         }
         search.wait = (2 * search.wait).min(self.settings.notify_longest);
@@ -153,11 +153,11 @@ impl Zab {
         from: NodeId,
         round: u64,
         vote: Vote,
-        standing: Standing,
+        standing: PeerState,
         cx: &mut Cx,
     ) {
         let voter = self.is_voter(from);
-        if !voter && standing == Standing::Looking {
+        if !voter && standing == PeerState::Looking {
             // It cannot know otherwise (rule 7).
             self.tell_vote(from, cx);
         }
@@ -165,9 +165,9 @@ impl Zab {
             return;
         }
         match (&self.state, standing) {
-            (State::Looking(_), Standing::Looking) => self.on_vote(from, round, vote, cx),
-            (State::Looking(_), _) => self.on_claim(from, round, vote, standing == Standing::Leading, cx),
-            (_, Standing::Looking) if voter && self.rules.answers_looking() => self.tell_vote(from, cx),
+            (State::Looking(_), PeerState::Looking) => self.on_vote(from, round, vote, cx),
+            (State::Looking(_), _) => self.on_claim(from, round, vote, standing == PeerState::Leading, cx),
+            (_, PeerState::Looking) if voter && self.rules.answers_looking() => self.tell_vote(from, cx),
             _ => {}
         }
     }
@@ -208,7 +208,7 @@ impl Zab {
         self.rules.reach(Place::LaterRound as u8);
         cx.trace(Trace::RoundAdopted { round, vote: own });
         self.vote = self.rules.vote_in_round(vote, own);
-        self.cast(cx);
+        self.broadcast_vote(cx);
     }
 
     /// Takes a better vote over.
@@ -229,7 +229,7 @@ impl Zab {
             {
                 self.rules.reach(Place::BetterVoteInTime as u8);
             }
-            self.cast(cx);
+            self.broadcast_vote(cx);
         }
     }
 
@@ -264,13 +264,13 @@ impl Zab {
     }
 
     /// No better vote came.
-    pub(super) fn finalize(&mut self, cx: &mut Cx) {
+    pub(super) fn finalize_election(&mut self, cx: &mut Cx) {
         let State::Looking(search) = &self.state else {
             return;
         };
         let voters = self.who_voted(&search.votes, self.vote);
         if search.finalizing {
-            self.elect(self.vote, voters, false, true, cx);
+            self.end_election(self.vote, voters, false, true, cx);
         }
     }
 
@@ -314,14 +314,21 @@ impl Zab {
         if self.rules.may_join(quorum, confirmed) {
             self.round = round;
             self.rules.reach(Place::Joined as u8);
-            self.elect(vote, agree, true, confirmed, cx);
+            self.end_election(vote, agree, true, confirmed, cx);
         } else {
             self.count_votes(cx);
         }
     }
 
     /// Looks no further.
-    fn elect(&mut self, vote: Vote, voters: BTreeSet<NodeId>, joined: bool, confirmed: bool, cx: &mut Cx) {
+    fn end_election(
+        &mut self,
+        vote: Vote,
+        voters: BTreeSet<NodeId>,
+        joined: bool,
+        confirmed: bool,
+        cx: &mut Cx,
+    ) {
         if vote.leader == NOBODY {
             return;
         }
@@ -341,9 +348,9 @@ impl Zab {
         cx.disarm(Timer::Finalize);
         cx.disarm(Timer::Notify);
         if leader == self.me {
-            self.lead(cx);
+            self.begin_leading(cx);
         } else {
-            self.follow(leader, cx);
+            self.follow_leader(leader, cx);
         }
     }
 }

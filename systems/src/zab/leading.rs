@@ -20,7 +20,7 @@ pub(super) enum Phase {
 
 /// How far a learner has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(super) enum SyncStage {
     /// It has asked to follow.
     Asked,
     /// It has agreed to the epoch.
@@ -37,7 +37,7 @@ pub(super) enum Stage {
 #[derive(Clone, Debug)]
 pub(super) struct Learner {
     pub(super) session: u64,
-    pub(super) stage: Stage,
+    pub(super) stage: SyncStage,
     /// The last transaction in its log when it agreed to the epoch, and before which it does not reach back.
     pub(super) had: (Zxid, Zxid),
     /// Everything up to here is durable there.
@@ -99,7 +99,7 @@ impl Leading {
 
 impl Zab {
     /// Begins to lead.
-    pub(super) fn lead(&mut self, cx: &mut Cx) {
+    pub(super) fn begin_leading(&mut self, cx: &mut Cx) {
         let had = (self.epochs.current, self.log.last());
         self.state = State::Leading(Box::new(Leading::new(self.me, self.epochs.accepted, had)));
         cx.trace(Trace::Leading);
@@ -196,7 +196,7 @@ impl Zab {
             .must_give_up(heard >= self.rules.quorum(self.voters.len()))
         {
             self.rules.reach(Place::NoQuorum as u8);
-            self.look("no quorum was heard", cx);
+            self.begin_election("no quorum was heard", cx);
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::marks::Place;
 use super::rules::synchronisation::Moment;
-use super::snapshots::Incoming;
+use super::snapshots::IncomingState;
 use super::types::{Epoch, Message, Record, Shared, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
@@ -36,12 +36,12 @@ pub(super) struct Following {
     told: Zxid,
     heard_at: Duration,
     /// A leader's state that is arriving.
-    pub(super) incoming: Option<Incoming>,
+    pub(super) incoming: Option<IncomingState>,
 }
 
 impl Zab {
     /// Begins to follow.
-    pub(super) fn follow(&mut self, leader: NodeId, cx: &mut Cx) {
+    pub(super) fn follow_leader(&mut self, leader: NodeId, cx: &mut Cx) {
         self.session = self.session.wrapping_add(1);
         self.state = State::Following(Box::new(Following {
             leader,
@@ -76,14 +76,14 @@ impl Zab {
         match following.step {
             LearnerStage::Asking => self.ask_to_follow(cx),
             LearnerStage::Serving if cx.now - following.heard_at >= self.settings.sync_limit => {
-                self.look("the leader was not heard", cx);
+                self.begin_election("the leader was not heard", cx);
             }
             _ => {}
         }
     }
 
     /// The leader says something.
-    pub(super) fn learn(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
+    pub(super) fn on_leader_message(&mut self, from: NodeId, message: Message, cx: &mut Cx) {
         let now = cx.now;
         let State::Following(following) = &mut self.state else {
             return;
@@ -135,7 +135,7 @@ impl Zab {
         let fresh = self.rules.is_new(epoch, self.epochs.accepted);
         if !fresh && epoch != self.epochs.accepted {
             self.rules.reach(Place::OldEpochRefused as u8);
-            self.look("the leader's epoch is older than one that it agreed to", cx);
+            self.begin_election("the leader's epoch is older than one that it agreed to", cx);
             return;
         }
         following.epoch = epoch;
@@ -246,7 +246,7 @@ impl Zab {
             .is_some_and(|incoming| incoming.complete)
             && let Some(incoming) = following.incoming.take()
         {
-            self.install(incoming, cx);
+            self.install_snapshot(incoming, cx);
         }
         self.adopt_epoch_at(Moment::Complete, epoch, cx);
         self.vote.epoch = epoch;
@@ -293,8 +293,8 @@ impl Zab {
         self.rules.reach(Place::HalfStateDropped as u8);
         let half = !incoming.keys.is_empty();
         if self.rules.half_a_state_stays(half) {
-            self.install(
-                Incoming {
+            self.install_snapshot(
+                IncomingState {
                     txns: Vec::new(),
                     ..incoming
                 },
@@ -308,7 +308,7 @@ impl Zab {
         &mut self,
         (last, whole_from): (Zxid, Zxid),
         keys: Vec<(Arc<str>, crate::kv::Versioned)>,
-        clients: Vec<(u64, crate::sessions::Known)>,
+        clients: Vec<(u64, crate::sessions::SessionState)>,
         done: bool,
         cx: &mut Cx,
     ) {
@@ -317,7 +317,7 @@ impl Zab {
         };
         let incoming = following
             .incoming
-            .get_or_insert_with(|| Incoming::new(last, whole_from));
+            .get_or_insert_with(|| IncomingState::new(last, whole_from));
         incoming.keys.extend(keys);
         incoming.clients.extend(clients);
         incoming.complete |= done;
@@ -326,7 +326,7 @@ impl Zab {
             && following.step >= LearnerStage::Complete
             && let Some(incoming) = following.incoming.take()
         {
-            self.install(incoming, cx);
+            self.install_snapshot(incoming, cx);
         }
     }
 }

@@ -160,7 +160,7 @@ impl Log {
     }
 
     /// Everything written up to `lsn` is durable.
-    pub fn synced(&mut self, lsn: Lsn) {
+    pub fn on_synced(&mut self, lsn: Lsn) {
         while let Some((written, zxid)) = self.unsynced.front()
             && *written <= lsn
         {
@@ -224,14 +224,14 @@ mod tests {
     #[test]
     fn what_was_removed_is_not_durable_any_more() {
         let mut log = log(&[z(1, 1), z(1, 2), z(1, 3)]);
-        log.synced(Lsn(2));
+        log.on_synced(Lsn(2));
         assert_eq!(log.durable(), z(1, 2));
         log.truncate(z(1, 1));
         assert_eq!((log.last(), log.durable()), (z(1, 1), z(1, 1)));
         assert!(log.push(txn(z(2, 1)), Lsn(9), true));
-        log.synced(Lsn(8));
+        log.on_synced(Lsn(8));
         assert_eq!(log.durable(), z(1, 1));
-        log.synced(Lsn(9));
+        log.on_synced(Lsn(9));
         assert_eq!(log.durable(), z(2, 1));
     }
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 use super::types::{Change, Txn, Zxid};
 use crate::api::{Command, MicroOp, Reply, Request, Session, Value};
 use crate::kv::{Store, Versioned};
-use crate::machine::{Conduct, Machine as Replicated, Stored};
+use crate::machine::{Conduct, Machine as Replicated, MachineSnapshot};
 use crate::replica::NodeId;
-use crate::sessions::{Known, Sessions};
+use crate::sessions::{SessionState, Sessions};
 
 /// The state.
 #[derive(Clone, Debug, Default)]
@@ -50,14 +50,14 @@ impl Conduct for Decided {
 
 impl Machine {
     /// The state that a snapshot holds: everything up to `applied`, nothing after `whole_from`.
-    pub(super) fn restored(
+    pub(super) fn from_snapshot(
         keys: Vec<(Arc<str>, Versioned)>,
-        clients: Vec<(u64, Known)>,
+        clients: Vec<(u64, SessionState)>,
         applied: Zxid,
         whole_from: Zxid,
     ) -> Self {
         Machine {
-            replicated: Stored::of(keys, clients).restore(applied),
+            replicated: MachineSnapshot::of(keys, clients).restore(applied),
             whole_from,
         }
     }
@@ -119,7 +119,7 @@ impl Machine {
         let change = match request.command {
             _ if retried => Change::Values(Vec::new()),
             command if how.operation => Change::Operation(command),
-            command => Change::Values(self.changed(&command, zxid.position())),
+            command => Change::Values(self.changes_of(&command, zxid.position())),
         };
         Txn {
             zxid,
@@ -131,7 +131,7 @@ impl Machine {
     }
 
     /// What a command has changed.
-    fn changed(&self, command: &Command, position: u64) -> Vec<(Arc<str>, Value)> {
+    fn changes_of(&self, command: &Command, position: u64) -> Vec<(Arc<str>, Value)> {
         let mut keys: Vec<&Arc<str>> = match command {
             Command::Write { key, .. } | Command::Cas { key, .. } | Command::Delete { key } => vec![key],
             Command::Txn(parts) => parts.iter().map(MicroOp::key).collect(),

@@ -54,7 +54,7 @@ use learner::{Following, LearnerStage};
 use requests::Requests;
 use rules::Rules;
 use snapshots::Shot;
-use types::Standing;
+use types::PeerState;
 
 type Cx = Context<Zab>;
 
@@ -158,21 +158,21 @@ impl Replica for Zab {
             Event::Timer(timer) => self.tick(timer, cx),
             Event::Durable(lsn) => self.on_durable(lsn, cx),
         }
-        self.settle(cx);
+        self.finish_step(cx);
     }
 
     fn disconnected(&mut self, peer: NodeId, cx: &mut Cx) {
         match &mut self.state {
             State::Looking(_) => self.tell_vote(peer, cx),
             State::Following(following) if following.leader == peer => {
-                self.look("the connection with the leader broke", cx);
+                self.begin_election("the connection with the leader broke", cx);
             }
             State::Following(_) => {}
             State::Leading(leading) => {
                 leading.learners.remove(&peer);
             }
         }
-        self.settle(cx);
+        self.finish_step(cx);
     }
 
     fn term_taken_up(trace: &Trace) -> Option<u64> {
@@ -197,7 +197,7 @@ impl Replica for Zab {
     }
 
     fn leads(&self) -> Option<u64> {
-        self.established().map(u64::from)
+        self.established_epoch().map(u64::from)
     }
 
     // Whatever cannot be parsed is refused elsewhere.
@@ -209,7 +209,7 @@ impl Replica for Zab {
     }
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Recorded::default()))
+        Some(Box::new(invariants::TraceJudge::default()))
     }
 
     fn marks(&self) -> Marks {
@@ -240,29 +240,29 @@ impl Zab {
             } => self.on_notification(from, round, vote, standing, cx),
             Message::Close { session } => self.on_close(from, session, cx),
             message if message.is_from_learner() => self.lead_on(from, message, cx),
-            message => self.learn(from, message, cx),
+            message => self.on_leader_message(from, message, cx),
         }
     }
 
     fn tick(&mut self, timer: Timer, cx: &mut Cx) {
         match timer {
-            Timer::Finalize => self.finalize(cx),
+            Timer::Finalize => self.finalize_election(cx),
             Timer::Notify => self.vote_again(cx),
             Timer::Init => self.init_limit(cx),
             Timer::Tick => self.heartbeat(cx),
             Timer::Apply => self.apply_batch(cx),
             Timer::Snapshot => self.snapshot_piece(cx),
-            Timer::Sweep => self.sweep(cx),
+            Timer::Sweep => self.expire_requests(cx),
         }
     }
 
     fn on_durable(&mut self, lsn: Lsn, cx: &mut Cx) {
-        self.log.synced(lsn);
+        self.log.on_synced(lsn);
         self.count_own(lsn, cx);
     }
 
     /// What follows from a step, whatever it was.
-    fn settle(&mut self, cx: &mut Cx) {
+    fn finish_step(&mut self, cx: &mut Cx) {
         self.apply_committed(cx);
         self.answer_reads(cx);
     }
@@ -271,7 +271,7 @@ impl Zab {
     fn on_close(&mut self, from: NodeId, session: u64, cx: &mut Cx) {
         match &mut self.state {
             State::Following(following) if following.leader == from && following.session == session => {
-                self.look("the leader ended the session", cx);
+                self.begin_election("the leader ended the session", cx);
             }
             State::Leading(leading)
                 if leading
@@ -291,7 +291,7 @@ impl Zab {
             State::Looking(_) => {}
             State::Following(following) if following.step == LearnerStage::Serving => {}
             State::Leading(leading) if leading.phase == Phase::Broadcast => {}
-            _ => self.look("no quorum came together in time", cx),
+            _ => self.begin_election("no quorum came together in time", cx),
         }
     }
 
@@ -319,11 +319,11 @@ impl Zab {
         }
     }
 
-    fn standing(&self) -> Standing {
+    fn standing(&self) -> PeerState {
         match self.state {
-            State::Looking(_) => Standing::Looking,
-            State::Following(_) => Standing::Following,
-            State::Leading(_) => Standing::Leading,
+            State::Looking(_) => PeerState::Looking,
+            State::Following(_) => PeerState::Following,
+            State::Leading(_) => PeerState::Leading,
         }
     }
 
@@ -373,7 +373,7 @@ impl Zab {
     }
 
     /// The epoch that it leads, if a quorum has adopted its history.
-    pub fn established(&self) -> Option<Epoch> {
+    pub fn established_epoch(&self) -> Option<Epoch> {
         match &self.state {
             State::Leading(leading) if leading.phase == Phase::Broadcast => Some(leading.epoch),
             _ => None,

@@ -12,7 +12,7 @@ use super::{Cx, State, Zab};
 
 impl Zab {
     /// Waits for the oracle.
-    pub(super) fn consult(&mut self, cx: &mut Cx) {
+    pub(super) fn consult_oracle(&mut self, cx: &mut Cx) {
         let shortest = self.settings.notify.as_nanos() as u64;
         let wait = cx.rng.random_range(shortest / 2..shortest + shortest / 2 + 1);
         cx.arm(Timer::Notify, Duration::from_nanos(wait));
@@ -22,7 +22,7 @@ impl Zab {
     }
 
     /// The oracle names a leader.
-    pub(super) fn nominate(&mut self, cx: &mut Cx) {
+    pub(super) fn on_nomination(&mut self, cx: &mut Cx) {
         let State::Looking(search) = &self.state else {
             return;
         };

@@ -45,7 +45,7 @@ impl Zab {
     pub(super) fn read(&mut self, id: RequestId, request: Request, cx: &mut Cx) {
         let has_state = self.machine.applied() > Zxid::default() && self.machine.is_whole();
         if !(self.serves() || (self.settings.read_only && has_state)) {
-            self.answer(id, Err(self.unavailable(NOT_SERVING)), cx);
+            self.answer_client(id, Err(self.unavailable(NOT_SERVING)), cx);
             return;
         }
         let is_local = self.settings.reads == Reads::Local;
@@ -53,7 +53,7 @@ impl Zab {
         if is_local && !self.rules.is_recent_enough(self.machine.applied(), seen) {
             self.rules.reach(Place::BehindClient as u8);
             let reason = "the client has seen more than this server has";
-            self.answer(id, Err(self.unavailable(reason)), cx);
+            self.answer_client(id, Err(self.unavailable(reason)), cx);
             return;
         }
         let open = request
@@ -121,7 +121,7 @@ impl Zab {
         leading.round += 1;
         let round = leading.round;
         for (node, learner) in &leading.learners {
-            if learner.stage >= super::leading::Stage::Synchronising {
+            if learner.stage >= super::leading::SyncStage::Synchronising {
                 let session = learner.session;
                 cx.send_now(*node, Message::Ping { session, round });
             }
@@ -232,7 +232,7 @@ impl Zab {
                 .machine
                 .read(&read.command)
                 .ok_or_else(|| self.unavailable("it is no read"));
-            self.answer(read.id, result, cx);
+            self.answer_client(read.id, result, cx);
         }
     }
 }

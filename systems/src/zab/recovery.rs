@@ -52,7 +52,7 @@ impl Zab {
             whole_from: zab.machine.whole_from(),
         });
         if cx.halted.is_none() {
-            zab.look("it starts", cx);
+            zab.begin_election("it starts", cx);
         }
         zab
     }
@@ -95,7 +95,7 @@ impl Zab {
             // One that the log has already was written twice, with a state that came from a leader.
             let _ = self.log.push(txn, lsn, true);
         }
-        self.log.synced(durable.end);
+        self.log.on_synced(durable.end);
         if replaced {
             // What is void must stay so when another snapshot takes this one's place.
             let base = self.log.base();

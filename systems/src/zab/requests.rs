@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::marks::Place;
 use super::reads::LocalRead;
-use super::rules::clients::Stage;
+use super::rules::clients::WriteStage;
 use super::types::{Message, Timer, Trace, Txn};
 use super::{Cx, State, Zab};
 use crate::api::{Command, Failure, MicroOp, Reply, Request, Response, Session};
@@ -28,7 +28,7 @@ pub(super) enum Refusal {
 
 /// A request that changes something and whose client waits.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Waiting {
+pub(super) struct WaitingWrite {
     id: RequestId,
     session: Option<Session>,
     deadline: Duration,
@@ -38,7 +38,7 @@ pub(super) struct Waiting {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Requests {
     /// By ticket.
-    pub(super) writes: BTreeMap<u64, Waiting>,
+    pub(super) writes: BTreeMap<u64, WaitingWrite>,
     /// By ticket.
     pub(super) reads: BTreeMap<u64, LocalRead>,
     tickets: u64,
@@ -60,7 +60,8 @@ impl Requests {
 
     /// The last request of a client's that waits here.
     pub(super) fn open_write(&self, client: u64) -> Option<u64> {
-        let of_client = |waiting: &Waiting| waiting.session.is_some_and(|session| session.client == client);
+        let of_client =
+            |waiting: &WaitingWrite| waiting.session.is_some_and(|session| session.client == client);
         let mut open = self.writes.iter().filter(|(_, waiting)| of_client(waiting));
         open.next_back().map(|(ticket, _)| *ticket)
     }
@@ -71,11 +72,11 @@ impl Zab {
         match &request.command {
             Command::Reconfigure(_) => {
                 let reason = "zab's members are given when it starts and do not change".to_owned();
-                self.answer(id, Err(Failure::Invalid { reason }), cx);
+                self.answer_client(id, Err(Failure::Invalid { reason }), cx);
             }
             Command::Transfer { .. } => {
                 let reason = "zab has no hand-over of leadership".to_owned();
-                self.answer(id, Err(Failure::Invalid { reason }), cx);
+                self.answer_client(id, Err(Failure::Invalid { reason }), cx);
             }
             command if reads_only(command) => self.read(id, request, cx),
             _ => self.write(id, request, cx),
@@ -89,7 +90,7 @@ impl Zab {
             } else {
                 NOT_SERVING
             };
-            self.answer(id, Err(self.unavailable(reason)), cx);
+            self.answer_client(id, Err(self.unavailable(reason)), cx);
             return;
         }
         let ticket = self.requests.next_ticket();
@@ -98,7 +99,7 @@ impl Zab {
         let deadline = cx.now + self.settings.request_timeout;
         self.requests.writes.insert(
             ticket,
-            Waiting {
+            WaitingWrite {
                 id,
                 session,
                 deadline,
@@ -146,7 +147,7 @@ impl Zab {
 
     fn give_up_if_exhausted(&mut self, refusal: Refusal, cx: &mut Cx) {
         if refusal == Refusal::Exhausted {
-            self.look("the counter has reached its limit", cx);
+            self.begin_election("the counter has reached its limit", cx);
         }
     }
 
@@ -154,13 +155,13 @@ impl Zab {
     pub(super) fn on_refused(&mut self, ticket: u64, cx: &mut Cx) {
         if let Some(waiting) = self.requests.writes.remove(&ticket) {
             let refusal = self.unavailable("the leader does not take requests");
-            self.settled(waiting.id, None, Err(refusal), cx);
+            self.settle_request(waiting.id, None, Err(refusal), cx);
         }
     }
 
     /// A transaction was applied: its client, if it waits here, is told.
     pub(super) fn answer_applied(&mut self, txn: &Txn, cx: &mut Cx) {
-        if self.rules.may_answer(Stage::Applied) {
+        if self.rules.may_answer(WriteStage::Applied) {
             self.answer_write(txn, cx);
         }
     }
@@ -170,26 +171,26 @@ impl Zab {
         if server == self.me
             && let Some(waiting) = self.requests.writes.remove(&ticket)
         {
-            self.settled(waiting.id, Some(txn), txn.outcome.clone(), cx);
+            self.settle_request(waiting.id, Some(txn), txn.outcome.clone(), cx);
         }
     }
 
-    fn settled(&self, id: RequestId, txn: Option<&Txn>, result: Result<Reply, Failure>, cx: &mut Cx) {
+    fn settle_request(&self, id: RequestId, txn: Option<&Txn>, result: Result<Reply, Failure>, cx: &mut Cx) {
         cx.trace(Trace::Settled {
             id,
             zxid: txn.map(|txn| txn.zxid),
             applied: self.machine.applied(),
         });
-        self.answer(id, result, cx);
+        self.answer_client(id, result, cx);
     }
 
     /// The leader is lost: what it took may or may not be committed; a read has no outcome.
     pub(super) fn give_up_requests(&mut self, cx: &mut Cx) {
         for (_, waiting) in std::mem::take(&mut self.requests.writes) {
-            self.settled(waiting.id, None, Err(unknown("the leader was lost")), cx);
+            self.settle_request(waiting.id, None, Err(unknown("the leader was lost")), cx);
         }
         for (_, read) in std::mem::take(&mut self.requests.reads) {
-            self.answer(read.id, Err(self.unavailable("the leader was lost")), cx);
+            self.answer_client(read.id, Err(self.unavailable("the leader was lost")), cx);
         }
     }
 
@@ -198,7 +199,7 @@ impl Zab {
     }
 
     /// Gives up on requests that waited too long.
-    pub(super) fn sweep(&mut self, cx: &mut Cx) {
+    pub(super) fn expire_requests(&mut self, cx: &mut Cx) {
         let now = cx.now;
         let late = |deadline: &Duration| *deadline <= now;
         let writes = self
@@ -209,7 +210,7 @@ impl Zab {
         let writes: Vec<_> = writes.map(|(ticket, waiting)| (*ticket, waiting.id)).collect();
         for (ticket, id) in writes {
             self.requests.writes.remove(&ticket);
-            self.settled(id, None, Err(unknown("it was not committed in time")), cx);
+            self.settle_request(id, None, Err(unknown("it was not committed in time")), cx);
         }
         let reads = self
             .requests
@@ -219,7 +220,7 @@ impl Zab {
         let reads: Vec<_> = reads.map(|(ticket, read)| (*ticket, read.id)).collect();
         for (ticket, id) in reads {
             self.requests.reads.remove(&ticket);
-            self.answer(
+            self.answer_client(
                 id,
                 Err(self.unavailable("the read was not confirmed in time")),
                 cx,
@@ -231,7 +232,7 @@ impl Zab {
     }
 
     /// What is said rests on what is committed, and that is durable where it has to be: nothing to wait for.
-    pub(super) fn answer(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
+    pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
             term: u64::from(self.epochs.current),

@@ -25,39 +25,39 @@ pub enum Reads {
 }
 
 settings! { "zab":
-    tick: Duration = setting!("tick-ms", 50, milliseconds(1, 60_000), "Between two heartbeats of a leader.");
-    sync_limit: Duration = setting!("sync-limit-ms", 300, milliseconds(2, 600_000, "at least twice tick-ms"),
+    tick: Duration = setting!("tick-ms", 50, parse_milliseconds(1, 60_000), "Between two heartbeats of a leader.");
+    sync_limit: Duration = setting!("sync-limit-ms", 300, parse_milliseconds(2, 600_000, "at least twice tick-ms"),
         "A leader without a quorum, and a follower without its leader, give up after so long.");
-    init_limit: Duration = setting!("init-limit-ms", 1000, milliseconds(2, 600_000),
+    init_limit: Duration = setting!("init-limit-ms", 1000, parse_milliseconds(2, 600_000),
         "How long a new leader may take until a quorum has adopted its history.");
-    finalize_wait: Duration = setting!("finalize-wait-ms", 20, milliseconds(1, 60_000),
+    finalize_wait: Duration = setting!("finalize-wait-ms", 20, parse_milliseconds(1, 60_000),
         "How long a node waits for a better vote when a quorum agrees.");
-    notify: Duration = setting!("notify-ms", 50, milliseconds(1, 60_000),
+    notify: Duration = setting!("notify-ms", 50, parse_milliseconds(1, 60_000),
         "How long a node that looks for a leader waits before it votes again; twice as long each time.");
-    notify_longest: Duration = setting!("notify-longest-ms", 800, milliseconds(1, 600_000, "at least notify-ms"),
+    notify_longest: Duration = setting!("notify-longest-ms", 800, parse_milliseconds(1, 600_000, "at least notify-ms"),
         "The longest such wait.");
     election: Election = setting!("election", "fast", words("fast" = Election::Fast, "oracle" = Election::Oracle),
         "Who says whom to elect: fast leader election, or chance, on which safety must not depend.");
-    observers: usize = setting!("observers", 0, number(0, 1000, "fewer than there are members"),
+    observers: usize = setting!("observers", 0, parse_number(0, 1000, "fewer than there are members"),
         "How many of the members, the last ones, receive the log without a vote. Nodes that are no members do, too.");
-    counter_limit: u32 = setting!("counter-limit", 4_294_967_295, number(1, 4_294_967_295),
+    counter_limit: u32 = setting!("counter-limit", 4_294_967_295, parse_number(1, 4_294_967_295),
         "The last transaction of an epoch: the next one needs another epoch.");
     reads: Reads = setting!("reads", "sync", words("sync" = Reads::Sync, "local" = Reads::Local),
         "What a read promises: linearizable, after a sync that a quorum confirms, or sequentially consistent, from \
          the server's own state. A request may ask for the one or the other.");
     read_only: bool = setting!("read-only", "off", words("on" = true, "off" = false),
         "With reads=local, a server that has lost its quorum goes on answering reads, as in ZooKeeper's read-only mode.");
-    snapshot_every: usize = setting!("snapshot-every", 10_000, number(0, 1_000_000_000),
+    snapshot_every: usize = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
         "A snapshot after so many applied transactions; 0 for never.");
-    snapshot_keep: usize = setting!("snapshot-keep", 1000, number(0, 1_000_000_000),
+    snapshot_keep: usize = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
         "How many transactions before a snapshot stay in the log for learners that lag a little.");
-    piece: usize = setting!("piece-keys", 1000, number(1, 1_000_000),
+    piece: usize = setting!("piece-keys", 1000, parse_number(1, 1_000_000),
         "How many keys at a time are written to a snapshot, or sent to a learner.");
-    snapshot_pause: Duration = setting!("snapshot-pause-us", 1000, microseconds(1, 10_000_000),
+    snapshot_pause: Duration = setting!("snapshot-pause-us", 1000, parse_microseconds(1, 10_000_000),
         "Between two pieces of a snapshot that is written, during which the state goes on changing.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
-    apply_delay: Duration = setting!("apply-delay-us", 0, microseconds(0, 10_000_000),
+    apply_delay: Duration = setting!("apply-delay-us", 0, parse_microseconds(0, 10_000_000),
         "How long every batch of committed transactions waits to be applied: a slow state machine.");
 }
 

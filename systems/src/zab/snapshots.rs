@@ -11,7 +11,7 @@ use super::types::{Epochs, Message, Record, Shared, Timer, Trace, Zxid};
 use super::{Cx, Zab};
 use crate::kv::Versioned;
 use crate::replica::NodeId;
-use crate::sessions::Known;
+use crate::sessions::SessionState;
 
 /// What a snapshot's bytes say.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub(super) struct Contents {
     /// It replaced the log before it: what was written earlier is void, and these follow it.
     pub(super) replaces: Option<Vec<Shared>>,
     keys: Vec<(Arc<str>, Versioned)>,
-    clients: Vec<(u64, Known)>,
+    clients: Vec<(u64, SessionState)>,
 }
 
 /// A snapshot that is being written.
@@ -37,18 +37,18 @@ pub(super) struct Shot {
 
 /// A leader's state that is arriving, and what follows it.
 #[derive(Clone, Debug)]
-pub(super) struct Incoming {
+pub(super) struct IncomingState {
     pub(super) last: Zxid,
     pub(super) whole_from: Zxid,
     pub(super) keys: Vec<(Arc<str>, Versioned)>,
-    pub(super) clients: Vec<(u64, Known)>,
+    pub(super) clients: Vec<(u64, SessionState)>,
     pub(super) txns: Vec<Shared>,
     pub(super) complete: bool,
 }
 
-impl Incoming {
+impl IncomingState {
     pub(super) fn new(last: Zxid, whole_from: Zxid) -> Self {
-        Incoming {
+        IncomingState {
             last,
             whole_from,
             keys: Vec::new(),
@@ -67,7 +67,7 @@ impl Contents {
 
     /// The state.
     pub(super) fn restore(self) -> Machine {
-        Machine::restored(self.keys, self.clients, self.last, self.whole_from)
+        Machine::from_snapshot(self.keys, self.clients, self.last, self.whole_from)
     }
 }
 
@@ -95,7 +95,7 @@ impl Zab {
         };
         let known = shot.keys.last().map(|(key, _)| Arc::clone(key));
         let piece = self.settings.piece;
-        let more = self.machine.store().after(known.as_ref()).take(piece);
+        let more = self.machine.store().keys_after(known.as_ref()).take(piece);
         let before = shot.keys.len();
         shot.keys
             .extend(more.map(|(key, held)| (Arc::clone(key), held.clone())));
@@ -132,7 +132,7 @@ impl Zab {
         self.release(cx);
     }
 
-    fn clients(&self) -> impl Iterator<Item = (u64, Known)> {
+    fn clients(&self) -> impl Iterator<Item = (u64, SessionState)> {
         let clients = self.machine.sessions().iter();
         clients.map(|(client, known)| (*client, known.clone()))
     }
@@ -182,8 +182,8 @@ impl Zab {
 
     /// A leader's state, with what follows it, replaces this node's: in one write, for what is committed must never
     /// be missing.
-    pub(super) fn install(&mut self, incoming: Incoming, cx: &mut Cx) {
-        let Incoming {
+    pub(super) fn install_snapshot(&mut self, incoming: IncomingState, cx: &mut Cx) {
+        let IncomingState {
             last,
             whole_from,
             keys,

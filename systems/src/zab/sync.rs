@@ -1,16 +1,16 @@
 //! Synchronisation, the leader's side: every learner gets the leader's history, then adopts it (paper, phase 2).
 
-use super::leading::{Phase, Stage};
+use super::leading::{Phase, SyncStage};
 use super::marks::Place;
 use super::rules::discovery::Progress;
-use super::rules::synchronisation::{Behind, Place as When};
+use super::rules::synchronisation::{LearnerLag, Place as When};
 use super::types::{Epoch, Message, SyncMode, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
 
 impl Zab {
     /// Sends a learner what it needs to have the leader's history.
-    pub(super) fn synchronise(&mut self, node: NodeId, cx: &mut Cx) {
+    pub(super) fn synchronise_learner(&mut self, node: NodeId, cx: &mut Cx) {
         let voter = self.is_voter(node);
         let counts = self.rules.has_a_say(voter);
         let participates = self.rules.participates(voter);
@@ -25,15 +25,15 @@ impl Zab {
         let Some(learner) = leading
             .learners
             .get_mut(&node)
-            .filter(|learner| learner.stage == Stage::Agreed)
+            .filter(|learner| learner.stage == SyncStage::Agreed)
         else {
             return;
         };
-        learner.stage = Stage::Synchronising;
+        learner.stage = SyncStage::Synchronising;
         let session = learner.session;
         let (theirs, their_base) = learner.had;
         let common = self.log.at_or_before(theirs);
-        let how = self.rules.how(Behind {
+        let how = self.rules.how(LearnerLag {
             theirs,
             common,
             their_base,
@@ -93,10 +93,10 @@ impl Zab {
         let Some(learner) = leading.learners.get_mut(&from) else {
             return;
         };
-        if epoch != leading.epoch || learner.stage != Stage::Synchronising {
+        if epoch != leading.epoch || learner.stage != SyncStage::Synchronising {
             return;
         }
-        learner.stage = Stage::Adopted;
+        learner.stage = SyncStage::Adopted;
         learner.acked = learner.acked.max(last);
         if leading.phase == Phase::Broadcast {
             self.bring_up_to_date(from, cx);
@@ -119,12 +119,12 @@ impl Zab {
         let (epoch, adopted) = (leading.epoch, leading.adopted.len());
         cx.trace(Trace::NewLeaderAckCounted { epoch, from });
         if adopted >= quorum && self.rules.may_serve(Progress::Established) {
-            self.establish(cx);
+            self.establish_epoch(cx);
         }
     }
 
     /// The epoch is established: its history is committed, and it is broadcast from now on.
-    pub(super) fn establish(&mut self, cx: &mut Cx) {
+    pub(super) fn establish_epoch(&mut self, cx: &mut Cx) {
         let last = self.log.last();
         let State::Leading(leading) = &mut self.state else {
             return;
@@ -150,8 +150,8 @@ impl Zab {
             .collect();
         for (node, stage) in learners {
             match stage {
-                Stage::Adopted => self.bring_up_to_date(node, cx),
-                Stage::Agreed => self.synchronise(node, cx),
+                SyncStage::Adopted => self.bring_up_to_date(node, cx),
+                SyncStage::Agreed => self.synchronise_learner(node, cx),
                 _ => {}
             }
         }
@@ -163,7 +163,7 @@ impl Zab {
             return;
         };
         if let Some(learner) = leading.learners.get_mut(&node) {
-            learner.stage = Stage::UpToDate;
+            learner.stage = SyncStage::UpToDate;
             let session = learner.session;
             let zxid = self.committed;
             cx.send_now(node, Message::Commit { session, zxid });

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Command, Failure, Reply, Request, Session, Value};
-use crate::hashed::Sealed;
+use crate::hashed::Hashed;
 use crate::kv::Versioned;
 use crate::machine::Place;
 use crate::replica::NodeId;
-use crate::sessions::Known;
+use crate::sessions::SessionState;
 
 pub use super::trace::{SyncMode, Trace};
 
@@ -91,7 +91,7 @@ pub struct Txn {
 }
 
 /// A transaction as nodes hold it.
-pub type Shared = Arc<Sealed<Txn>>;
+pub type Shared = Arc<Hashed<Txn>>;
 
 /// A vote: whom to elect, and what speaks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ pub struct Vote {
 
 /// What a node is doing, as it says with its vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Standing {
+pub enum PeerState {
     /// It looks for a leader.
     Looking,
     /// It follows the one that it voted for, as a participant or an observer.
@@ -126,7 +126,7 @@ pub enum Message {
         round: u64,
         vote: Vote,
         /// What the sender does.
-        standing: Standing,
+        standing: PeerState,
     },
     /// A learner asks to follow (discovery, step 1).
     FollowerInfo {
@@ -168,7 +168,7 @@ pub enum Message {
         /// Keys.
         keys: Vec<(Arc<str>, Versioned)>,
         /// Clients.
-        clients: Vec<(u64, Known)>,
+        clients: Vec<(u64, SessionState)>,
         /// Whether it is the last part.
         done: bool,
     },

@@ -6,7 +6,7 @@ use std::time::Duration;
 use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
 use perjury_systems::driver::Clocks;
 use perjury_systems::invariants::{Breach, Invariants};
-use perjury_systems::{Cluster, Driver, Durable, Event, Lsn, NodeId, Output, Replica, RequestId, Written};
+use perjury_systems::{Cluster, Driver, Durable, Event, LogWrite, Lsn, NodeId, Output, Replica, RequestId};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -49,7 +49,7 @@ struct Node<R: Replica> {
     boots: u64,
     clock: Duration,
     durable: Durable<R::Record>,
-    unsynced: Vec<(Lsn, Written<R>)>,
+    unsynced: Vec<(Lsn, LogWrite<R>)>,
     disk_is_held: bool,
 }
 
@@ -59,8 +59,8 @@ impl<R: Replica> Node<R> {
         for (lsn, written) in self.unsynced.drain(..).take(count) {
             self.durable.end = lsn;
             match written {
-                Written::Record(record) => self.durable.records.push((lsn, record)),
-                Written::Snapshot(bytes) => self.durable.snapshot = Some((lsn, bytes)),
+                LogWrite::Record(record) => self.durable.records.push((lsn, record)),
+                LogWrite::Snapshot(bytes) => self.durable.snapshot = Some((lsn, bytes)),
             }
         }
     }
@@ -196,7 +196,7 @@ impl<R: Tested> Bed<R> {
     pub fn sync(&mut self, id: u16) {
         if let Some(&(lsn, _)) = self.node(id).unsynced.last() {
             self.node(id).persist(usize::MAX);
-            self.drive(id, |driver, clocks, out| driver.durable(lsn, clocks, out));
+            self.drive(id, |driver, clocks, out| driver.on_durable(lsn, clocks, out));
         }
     }
 
@@ -217,7 +217,9 @@ impl<R: Tested> Bed<R> {
         self.packets.retain(|(from, to, _)| *from != id && *to != id);
         for other in self.ids().filter(|other| *other != id) {
             for (node, peer) in [(id, NodeId(other)), (other, NodeId(id))] {
-                self.drive(node, |driver, clocks, out| driver.disconnected(peer, clocks, out));
+                self.drive(node, |driver, clocks, out| {
+                    driver.on_disconnected(peer, clocks, out)
+                });
             }
         }
     }
@@ -277,7 +279,7 @@ impl<R: Tested> Bed<R> {
             for (from, to, message) in std::mem::take(&mut self.packets) {
                 self.hand(from, to, message);
             }
-            self.ids().for_each(|id| self.drive(id, Driver::fire));
+            self.ids().for_each(|id| self.drive(id, Driver::fire_due_timers));
         }
     }
 

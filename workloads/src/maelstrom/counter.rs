@@ -4,8 +4,8 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::{last_change, settled};
-use crate::common::{self, percent};
+use super::{last_change, without_unsettled_reads};
+use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
 
@@ -24,7 +24,7 @@ pub struct Counter {
 
 impl Counter {
     /// The workload `g-counter`.
-    pub fn growing(options: &Options) -> Self {
+    pub fn grow_only(options: &Options) -> Self {
         Counter {
             name: "g-counter",
             settle_ms: options.agrees_within_ms,
@@ -48,7 +48,7 @@ impl Workload for Counter {
     }
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(Key::from("counter"));
         }
         Call {
@@ -73,7 +73,7 @@ impl Workload for Counter {
     /// Earlier reads may be of any moment, so that only the final ones are judged.
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
         let changed = last_change(history);
-        let mut last = settled(history, self.settle_ms);
+        let mut last = without_unsettled_reads(history, self.settle_ms);
         last.operations
             .retain(|operation| operation.f != Function::Read || Some(operation.invoked) > changed);
         vec![perjury_checker::counter::check(&last, 0)]

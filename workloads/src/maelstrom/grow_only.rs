@@ -3,8 +3,8 @@
 use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
-use super::settled;
-use crate::common::{self, percent};
+use super::without_unsettled_reads;
+use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
 
@@ -35,7 +35,7 @@ impl Workload for GrowOnly {
     }
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
-        if percent(rng, READS_PERCENT) {
+        if chance_percent(rng, READS_PERCENT) {
             return common::read(Key::from("set"));
         }
         self.last += 1;
@@ -59,7 +59,7 @@ impl Workload for GrowOnly {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![sets::check(&settled(history, self.settle_ms))]
+        vec![sets::check(&without_unsettled_reads(history, self.settle_ms))]
     }
 
     fn minimum(&self) -> Minimum {

@@ -14,7 +14,7 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::menu::Entry;
+use crate::catalogue::Entry;
 
 /// Maelstrom's workloads.
 pub const MENU: &[Entry] = &[
@@ -46,7 +46,7 @@ pub const MENU: &[Entry] = &[
         name: "g-counter",
         about: "Maelstrom's: a counter that only grows, and is right at every node in the end",
         models: &["counter"],
-        make: |options| Box::new(counter::Counter::growing(options)),
+        make: |options| Box::new(counter::Counter::grow_only(options)),
     },
     Entry {
         name: "pn-counter",
@@ -82,7 +82,7 @@ pub const MENU: &[Entry] = &[
 
 /// The history without those reads that came after the last change, but too early for everybody to know of it: while
 /// something was broken, or just after.
-fn settled(history: &History, settle_ms: u64) -> History {
+fn without_unsettled_reads(history: &History, settle_ms: u64) -> History {
     let Some(last) = last_change(history) else {
         return history.clone();
     };

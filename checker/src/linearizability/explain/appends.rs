@@ -1,6 +1,6 @@
 //! What can go wrong with appends: lost, doubled, out of order, seen late, or made up.
 
-use super::diagnosis::{Lie, Scene, gap};
+use super::diagnosis::{Lie, Scene, describe_gap};
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Parts;
 use crate::models::CellAction;
@@ -14,10 +14,10 @@ impl<'a> Scene<'a> {
     }
 
     /// The elements of the list that an operation saw, or the pieces of the text.
-    pub(crate) fn elements(&self, operation: &Operation) -> Option<Vec<Value>> {
-        match (self.saw(operation)?, &self.pieces) {
+    pub(crate) fn observed_elements(&self, operation: &Operation) -> Option<Vec<Value>> {
+        match (self.observed_value(operation)?, &self.pieces) {
             (Value::List(elements), _) => Some(elements.to_vec()),
-            (Value::Text(text), Some(pieces)) => match pieces.parts(&text) {
+            (Value::Text(text), Some(pieces)) => match pieces.split_text(&text) {
                 Parts::One(elements) => Some(elements),
                 Parts::None | Parts::Several => None,
             },
@@ -26,7 +26,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Who appended an element, or may have.
-    pub(crate) fn appender(&self, element: &Value) -> Option<&'a Operation> {
+    pub(crate) fn find_appender(&self, element: &Value) -> Option<&'a Operation> {
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(element.clone()));
         self.operations.iter().find(appends).copied()
@@ -34,19 +34,19 @@ impl<'a> Scene<'a> {
 
     /// One sentence on appends.
     pub(crate) fn about_appends(&self) -> Option<Lie> {
-        if let (Some(Value::Text(text)), Some(pieces)) = (self.saw(self.culprit), &self.pieces)
-            && pieces.parts(&text) == Parts::None
+        if let (Some(Value::Text(text)), Some(pieces)) = (self.observed_value(self.culprit), &self.pieces)
+            && pieces.split_text(&text) == Parts::None
         {
             return Some(Lie::new(
-                self.by("a phantom, read"),
+                self.attribute_to_culprit("a phantom, read"),
                 format!(
                     "{} {}, which cannot be put together from what was appended: a phantom.",
-                    words::brief(self.culprit),
+                    words::name_operation(self.culprit),
                     self.found()
                 ),
             ));
         }
-        let list = self.elements(self.culprit);
+        let list = self.observed_elements(self.culprit);
         let inside = list
             .as_ref()
             .and_then(|list| self.about_twice(list).or_else(|| self.about_source(list)));
@@ -54,7 +54,7 @@ impl<'a> Scene<'a> {
             .or_else(|| self.about_missing())
             .or_else(|| self.about_pair())
             .or_else(|| self.about_shrinking())
-            .or_else(|| self.reordered())
+            .or_else(|| self.find_reordering())
     }
 
     fn about_twice(&self, list: &[Value]) -> Option<Lie> {
@@ -66,11 +66,11 @@ impl<'a> Scene<'a> {
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
             Lie::new(
-                self.by("a double append, seen"),
+                self.attribute_to_culprit("a double append, seen"),
                 format!(
                     "{} saw {} twice, which was appended once: a double append.",
-                    words::brief(self.culprit),
-                    words::short(twice)
+                    words::name_operation(self.culprit),
+                    words::short_value(twice)
                 ),
             )
         })
@@ -78,12 +78,12 @@ impl<'a> Scene<'a> {
 
     /// An element that nobody had appended.
     fn about_source(&self, list: &[Value]) -> Option<Lie> {
-        let brief = words::brief(self.culprit);
+        let brief = words::name_operation(self.culprit);
         let initial = self.cell_elements();
         let strange = list.iter().filter(|element| !initial.contains(element));
         for element in strange {
-            let text = words::short(element);
-            let Some(append) = self.appender(element) else {
+            let text = words::short_value(element);
+            let Some(append) = self.find_appender(element) else {
                 let failed = |operation: &&&Operation| {
                     operation.f == Function::Append
                         && operation.completion.outcome == Outcome::Fail
@@ -91,21 +91,21 @@ impl<'a> Scene<'a> {
                 };
                 return Some(match self.operations.iter().find(failed) {
                     Some(failed) => Lie::new(
-                        self.by("a dirty read"),
+                        self.attribute_to_culprit("a dirty read"),
                         format!(
                             "{brief} saw {text}, but {} was told that it failed: a dirty read.",
-                            words::brief(failed)
+                            words::name_operation(failed)
                         ),
                     ),
                     None => Lie::new(
-                        self.by("a phantom, read"),
+                        self.attribute_to_culprit("a phantom, read"),
                         format!("{brief} saw {text}, which nobody ever appended: a phantom."),
                     ),
                 });
             };
             if append.invoked.index > self.culprit.returned() {
                 return Some(Lie::new(
-                    self.by("a read from the future"),
+                    self.attribute_to_culprit("a read from the future"),
                     format!("{brief} saw {text} before anyone had asked to append it."),
                 ));
             }
@@ -122,11 +122,11 @@ impl<'a> Scene<'a> {
 
     /// Whether what an operation saw has the element in it, where that is certain and where an append that is
     /// not in it must be missing: not where something else may have replaced the value.
-    fn shows(&self, operation: &Operation, element: &Value) -> Option<bool> {
-        if let Some(elements) = self.elements(operation) {
+    fn shows_element(&self, operation: &Operation, element: &Value) -> Option<bool> {
+        if let Some(elements) = self.observed_elements(operation) {
             return Some(elements.contains(element));
         }
-        match (self.saw(operation)?, element) {
+        match (self.observed_value(operation)?, element) {
             (Value::Text(text), Value::Text(piece)) if self.essential.len() == 2 => {
                 Some(text.contains(&**piece))
             }
@@ -137,7 +137,7 @@ impl<'a> Scene<'a> {
     /// An acknowledged append that the culprit did not see.
     fn about_missing(&self) -> Option<Lie> {
         let culprit = self.culprit;
-        let lacks = |element: &Value| self.shows(culprit, element) == Some(false);
+        let lacks = |element: &Value| self.shows_element(culprit, element) == Some(false);
         let (append, element) =
             self.essential
                 .iter()
@@ -149,7 +149,7 @@ impl<'a> Scene<'a> {
                     }
                     _ => None,
                 })?;
-        let shows = |operation: &&&Operation| self.shows(operation, &element) == Some(true);
+        let shows = |operation: &&&Operation| self.shows_element(operation, &element) == Some(true);
         let mut seen = self.operations.iter().filter(shows).peekable();
         let kind = if seen.peek().is_none() {
             "a lost append"
@@ -161,15 +161,15 @@ impl<'a> Scene<'a> {
         Some(Lie::new(
             format!(
                 "{kind} ({} is missing for process {})",
-                words::short(&element),
+                words::short_value(&element),
                 culprit.process
             ),
             format!(
                 "{} had completed{} before {} began, yet what that read returned does not contain {}: {kind}.",
-                words::brief(append),
-                gap(append, culprit),
-                words::brief(culprit),
-                words::short(&element),
+                words::name_operation(append),
+                describe_gap(append, culprit),
+                words::name_operation(culprit),
+                words::short_value(&element),
             ),
         ))
     }
@@ -182,7 +182,7 @@ impl<'a> Scene<'a> {
         } else {
             (*other, *one)
         };
-        let (early, late) = (self.elements(first)?, self.elements(second)?);
+        let (early, late) = (self.observed_elements(first)?, self.observed_elements(second)?);
         if early.iter().zip(late.iter()).any(|(one, other)| one != other) {
             return Some(Lie::new(
                 format!(
@@ -191,8 +191,8 @@ impl<'a> Scene<'a> {
                 ),
                 format!(
                     "{} and {} disagree about the order of the appends: neither saw what the other began with.",
-                    words::brief(first),
-                    words::brief(second),
+                    words::name_operation(first),
+                    words::name_operation(second),
                 ),
             ));
         }
@@ -202,7 +202,7 @@ impl<'a> Scene<'a> {
         let again = |operation: &&&Operation| {
             operation.returned() > second.invoked.index
                 && self
-                    .elements(operation)
+                    .observed_elements(operation)
                     .is_some_and(|elements| elements.starts_with(&early))
         };
         let kind = if self.operations.iter().any(|operation| again(&operation)) {
@@ -215,14 +215,14 @@ impl<'a> Scene<'a> {
             format!("{kind} (process {})", second.process),
             format!(
                 "{} did not see the last {} that {} had seen, which had completed{} before that read began: {kind}.",
-                words::brief(second),
+                words::name_operation(second),
                 if missing == 1 {
                     "append".to_owned()
                 } else {
                     format!("{missing} appends")
                 },
-                words::brief(first),
-                gap(first, second),
+                words::name_operation(first),
+                describe_gap(first, second),
             ),
         ))
     }
@@ -235,25 +235,27 @@ impl<'a> Scene<'a> {
         } else {
             (*other, *one)
         };
-        let (Value::Text(early), Value::Text(late)) = (self.saw(first)?, self.saw(second)?) else {
+        let (Value::Text(early), Value::Text(late)) =
+            (self.observed_value(first)?, self.observed_value(second)?)
+        else {
             return None;
         };
         let regressed = early.len() > late.len() && early.starts_with(&*late);
         (regressed && first.returned() < second.invoked.index).then(|| {
             Lie::new(
-                self.by("a stale read or a lost append, found"),
+                self.attribute_to_culprit("a stale read or a lost append, found"),
                 format!(
                     "{} had completed{} before {} began, which returned only the beginning of what the former had \
                      returned: a stale read or a lost append.",
-                    words::brief(first),
-                    gap(first, second),
-                    words::brief(second),
+                    words::name_operation(first),
+                    describe_gap(first, second),
+                    words::name_operation(second),
                 ),
             )
         })
     }
 
-    fn reordered(&self) -> Option<Lie> {
+    fn find_reordering(&self) -> Option<Lie> {
         let appends: Vec<(&Operation, Value)> = self
             .essential
             .iter()
@@ -273,10 +275,10 @@ impl<'a> Scene<'a> {
                 ),
                 format!(
                     "{} had completed before {} began, yet the value has {} before {}: reordered appends.",
-                    words::brief(one),
-                    words::brief(other),
-                    words::short(second),
-                    words::short(first)
+                    words::name_operation(one),
+                    words::name_operation(other),
+                    words::short_value(second),
+                    words::short_value(first)
                 ),
             )
         })

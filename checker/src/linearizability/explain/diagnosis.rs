@@ -26,8 +26,8 @@ impl Lie {
 }
 
 /// What can be said of any model.
-pub(crate) fn general(culprit: &Operation) -> Lie {
-    let brief = words::brief(culprit);
+pub(crate) fn general_diagnosis(culprit: &Operation) -> Lie {
+    let brief = words::name_operation(culprit);
     Lie::new(
         format!("no legal order explains {brief}"),
         format!("no order that agrees with real time explains how {brief} could complete as it did."),
@@ -35,10 +35,10 @@ pub(crate) fn general(culprit: &Operation) -> Lie {
 }
 
 /// How long after the completion of one operation another began: ` 49 ms`, or nothing if no times are known.
-pub(crate) fn gap(earlier: &Operation, later: &Operation) -> String {
+pub(crate) fn describe_gap(earlier: &Operation, later: &Operation) -> String {
     match earlier.completion.at {
         Some(done) if later.invoked.time > done.time => {
-            format!(" {}", words::span(later.invoked.time - done.time))
+            format!(" {}", words::duration(later.invoked.time - done.time))
         }
         _ => String::new(),
     }
@@ -75,7 +75,7 @@ impl<'a> Scene<'a> {
     }
 
     /// The value that the operation found there.
-    pub(crate) fn saw(&self, operation: &Operation) -> Option<Value> {
+    pub(crate) fn observed_value(&self, operation: &Operation) -> Option<Value> {
         match self.action(operation)? {
             CellAction::Read(value) | CellAction::Cas(value, _) => Some(value),
             _ => None,
@@ -83,7 +83,7 @@ impl<'a> Scene<'a> {
     }
 
     /// The value that the operation left there, if it took effect.
-    fn left(&self, operation: &Operation) -> Option<Value> {
+    fn written_value(&self, operation: &Operation) -> Option<Value> {
         match self.action(operation)? {
             CellAction::Write(value) => Some(value),
             CellAction::Cas(expected, new) => (expected != new).then_some(new),
@@ -92,11 +92,11 @@ impl<'a> Scene<'a> {
     }
 
     /// Operations that may have written a value: those that did, or whose outcome is unknown.
-    fn writers(&self, value: &Value) -> impl Iterator<Item = &'a Operation> {
+    fn find_writers(&self, value: &Value) -> impl Iterator<Item = &'a Operation> {
         self.operations
             .iter()
             .copied()
-            .filter(move |operation| self.left(operation).as_ref() == Some(value))
+            .filter(move |operation| self.written_value(operation).as_ref() == Some(value))
     }
 
     /// Operations that asked to write a value and were told that they failed.
@@ -117,16 +117,16 @@ impl<'a> Scene<'a> {
     pub(crate) fn sources(&self) -> Vec<&'a Operation> {
         let mut sources = Vec::new();
         for operation in self.essential {
-            if let Some(elements) = self.elements(operation) {
+            if let Some(elements) = self.observed_elements(operation) {
                 if elements.len() <= SHOWN_APPENDS {
-                    sources.extend(elements.iter().filter_map(|element| self.appender(element)));
+                    sources.extend(elements.iter().filter_map(|element| self.find_appender(element)));
                 }
                 continue;
             }
-            if let Some(value) = self.saw(operation) {
+            if let Some(value) = self.observed_value(operation) {
                 // The last that can have done it; where none can, one that said that it did not.
                 let in_time = |writer: &&Operation| writer.invoked.index < operation.returned();
-                let possible = self.writers(&value).filter(in_time).last();
+                let possible = self.find_writers(&value).filter(in_time).last();
                 let initial = value == self.cell.init();
                 let failed = || self.failed_writers(&value).find(in_time).filter(|_| !initial);
                 sources.extend(possible.or_else(failed));
@@ -138,9 +138,9 @@ impl<'a> Scene<'a> {
     /// What went wrong.
     pub(crate) fn lie(&self) -> Lie {
         let culprit = self.culprit;
-        let brief = words::brief(culprit);
+        let brief = words::name_operation(culprit);
         if let Some(CellAction::Contradiction(value)) = self.action(culprit) {
-            let value = words::short(&value);
+            let value = words::short_value(&value);
             return Lie::new(
                 format!(
                     "a compare-and-set by process {} contradicts itself",
@@ -152,18 +152,18 @@ impl<'a> Scene<'a> {
             );
         }
         if self.grows() {
-            return self.about_appends().unwrap_or_else(|| general(culprit));
+            return self.about_appends().unwrap_or_else(|| general_diagnosis(culprit));
         }
         if let Some(lie) = self.twice_from_the_same() {
             return lie;
         }
-        let Some(value) = self.saw(culprit) else {
-            return general(culprit);
+        let Some(value) = self.observed_value(culprit) else {
+            return general_diagnosis(culprit);
         };
         let lie = self.about_origin(&value).or_else(|| self.about_denial(&value));
         lie.or_else(|| self.about_age(&value)).unwrap_or_else(|| {
             let found = self.found();
-            let text = words::short(&value);
+            let text = words::short_value(&value);
             Lie::new(
                 format!("no legal order explains {brief}"),
                 format!(
@@ -177,8 +177,8 @@ impl<'a> Scene<'a> {
     /// `returned 4`, or how else the culprit says what it saw.
     pub(crate) fn found(&self) -> String {
         let value = self
-            .saw(self.culprit)
-            .map(|value| words::short(&value))
+            .observed_value(self.culprit)
+            .map(|value| words::short_value(&value))
             .unwrap_or_default();
         match (&self.culprit.f, self.culprit.completion.outcome) {
             (Function::Read, _) => format!("returned {value}"),
@@ -196,7 +196,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `a stale read by process 3`.
-    pub(crate) fn by(&self, kind: &str) -> String {
+    pub(crate) fn attribute_to_culprit(&self, kind: &str) -> String {
         format!("{kind} by process {}", self.culprit.process)
     }
 
@@ -208,17 +208,17 @@ impl<'a> Scene<'a> {
         let between = |writer: &Operation| {
             writer.returned() > denial.invoked.index && writer.invoked.index < self.culprit.returned()
         };
-        if denial.returned() > self.culprit.invoked.index || self.writers(value).any(between) {
+        if denial.returned() > self.culprit.invoked.index || self.find_writers(value).any(between) {
             return None;
         }
-        let text = words::short(value);
+        let text = words::short_value(value);
         Some(Lie::new(
-            self.by("a value that had been ruled out was found"),
+            self.attribute_to_culprit("a value that had been ruled out was found"),
             format!(
                 "{} was told that the value is not {text}, yet {}, which began later, {}, although nobody wrote {text} \
                  in between.",
-                words::brief(denial),
-                words::brief(self.culprit),
+                words::name_operation(denial),
+                words::name_operation(self.culprit),
                 self.found(),
             ),
         ))
@@ -230,14 +230,14 @@ impl<'a> Scene<'a> {
             (CellAction::Cas(from, one_to), CellAction::Cas(again, other_to))
                 if from == again && one_to != other_to =>
             {
-                let from = words::short(&from);
+                let from = words::short_value(&from);
                 Some(Lie::new(
                     format!("a lost update (processes {} and {})", one.process, other.process),
                     format!(
                         "two compare-and-sets from {from} succeeded, to {} and to {}, although {from} was there only \
                          once: a lost update.",
-                        words::short(&one_to),
-                        words::short(&other_to),
+                        words::short_value(&one_to),
+                        words::short_value(&other_to),
                     ),
                 ))
             }
@@ -251,35 +251,35 @@ impl<'a> Scene<'a> {
             return None;
         }
         let culprit = self.culprit;
-        let (brief, found) = (words::brief(culprit), self.found());
+        let (brief, found) = (words::name_operation(culprit), self.found());
         let mut writers = self
-            .writers(value)
+            .find_writers(value)
             .filter(|writer| writer.id != culprit.id)
             .peekable();
         if writers.peek().is_none() {
             let in_time = |failed: &&Operation| failed.invoked.index < culprit.returned();
             return Some(match self.failed_writers(value).find(in_time) {
                 Some(failed) => Lie::new(
-                    self.by("a dirty read"),
+                    self.attribute_to_culprit("a dirty read"),
                     format!(
                         "{brief} {found}, but the only operation that ever asked to write that, {}, was told that it \
                          failed: a dirty read.",
-                        words::brief(failed)
+                        words::name_operation(failed)
                     ),
                 ),
                 None => Lie::new(
-                    self.by("a phantom, read"),
+                    self.attribute_to_culprit("a phantom, read"),
                     format!("{brief} {found}, which nobody ever wrote: a phantom."),
                 ),
             });
         }
         if writers.all(|writer| writer.invoked.index > culprit.returned()) {
             let first = self
-                .writers(value)
+                .find_writers(value)
                 .next()
-                .map(|writer| format!(" ({})", words::brief(writer)));
+                .map(|writer| format!(" ({})", words::name_operation(writer)));
             return Some(Lie::new(
-                self.by("a read from the future"),
+                self.attribute_to_culprit("a read from the future"),
                 format!(
                     "{brief} {found} before anyone had asked to write it{}.",
                     first.unwrap_or_default()
@@ -292,59 +292,59 @@ impl<'a> Scene<'a> {
     /// A value that was there once, but no longer.
     fn about_age(&self, value: &Value) -> Option<Lie> {
         let culprit = self.culprit;
-        let (brief, found, noun) = (words::brief(culprit), self.found(), self.noun());
+        let (brief, found, noun) = (words::name_operation(culprit), self.found(), self.noun());
         let before = |operation: &&&Operation| operation.returned() < culprit.invoked.index;
         let newer = self
             .essential
             .iter()
             .filter(before)
             .max_by_key(|operation| operation.invoked.index)?;
-        let gap = gap(newer, culprit);
+        let gap = describe_gap(newer, culprit);
         // The old value must really be older. Either everyone who may have written it had completed before the
         // newer operation began (of the initial value that is always so); or it has one writer, and somebody
         // had seen it by then.
         let in_time = |operation: &&Operation| operation.invoked.index < culprit.returned();
         let completed = |operation: &Operation| operation.returned() < newer.invoked.index;
-        let older = self.writers(value).filter(in_time).all(completed)
-            || (self.writers(value).filter(in_time).count() == 1
+        let older = self.find_writers(value).filter(in_time).all(completed)
+            || (self.find_writers(value).filter(in_time).count() == 1
                 && *value != self.cell.init()
                 && self
                     .operations
                     .iter()
-                    .any(|other| completed(other) && self.saw(other).as_ref() == Some(value)));
+                    .any(|other| completed(other) && self.observed_value(other).as_ref() == Some(value)));
         if !older {
             return None;
         }
-        if let Some(new) = self.left(newer).filter(|new| new != value) {
+        if let Some(new) = self.written_value(newer).filter(|new| new != value) {
             let seen = self
                 .operations
                 .iter()
-                .any(|operation| self.saw(operation).as_ref() == Some(&new));
+                .any(|operation| self.observed_value(operation).as_ref() == Some(&new));
             let (what, kind) = if seen {
                 ("a stale read", "a stale read".to_owned())
             } else {
                 let lost = format!(
                     "a stale read or, since nobody ever saw {}, a lost write",
-                    words::short(&new)
+                    words::short_value(&new)
                 );
                 ("a stale read or a lost write, found", lost)
             };
             return Some(Lie::new(
-                self.by(what),
+                self.attribute_to_culprit(what),
                 format!(
                     "{brief} {found}, but {}, which replaced it, had completed{gap} before that {noun} began: {kind}.",
-                    words::brief(newer)
+                    words::name_operation(newer)
                 ),
             ));
         }
-        let seen = self.saw(newer).filter(|seen| seen != value)?;
+        let seen = self.observed_value(newer).filter(|seen| seen != value)?;
         Some(Lie::new(
-            self.by("a stale read"),
+            self.attribute_to_culprit("a stale read"),
             format!(
                 "{brief} {found}, but {} had seen {}, which is newer, and had completed{gap} before that {noun} began: \
                  the value went back in time.",
-                words::brief(newer),
-                words::short(&seen),
+                words::name_operation(newer),
+                words::short_value(&seen),
             ),
         ))
     }

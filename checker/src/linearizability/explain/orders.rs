@@ -19,7 +19,7 @@ const ORDERS: usize = 3;
 /// orders begin with a state in which one of the operations is legal ([`Model::precondition`]), and say so. States
 /// from which everything would be legal are passed over: since the witness is illegal whatever came before, the
 /// object cannot have been in such a state.
-pub(crate) fn longest<M: Model>(operations: &[&Operation], model: &M) -> Vec<Order> {
+pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> Vec<Order> {
     if operations.len() > OPERATIONS {
         return Vec::new();
     }
@@ -92,7 +92,7 @@ impl<M: Model> Walk<'_, M> {
             match self.model.step(state, action) {
                 Some(next) => {
                     // Whatever never completed only counts where it helps.
-                    moved |= self.required(index);
+                    moved |= self.is_required(index);
                     self.used[index] = true;
                     self.path.push((index, next.clone()));
                     self.from(&next);
@@ -102,13 +102,13 @@ impl<M: Model> Walk<'_, M> {
                 None => stuck.push(index),
             }
         }
-        self.complete |= (0..self.operations.len()).all(|index| self.used[index] || !self.required(index));
+        self.complete |= (0..self.operations.len()).all(|index| self.used[index] || !self.is_required(index));
         if !moved && !stuck.is_empty() {
             self.record(state, &stuck);
         }
     }
 
-    fn required(&self, index: usize) -> bool {
+    fn is_required(&self, index: usize) -> bool {
         self.actions[index].is_some() && self.operations[index].completion.outcome != Outcome::Info
     }
 
@@ -138,7 +138,7 @@ impl<M: Model> Walk<'_, M> {
             state: self.model.describe(state),
         };
         let refused = |&index: &usize| {
-            let brief = words::brief(self.operations[index]);
+            let brief = words::name_operation(self.operations[index]);
             let why = self.actions[index]
                 .as_ref()
                 .map(|action| self.model.explain(state, action));

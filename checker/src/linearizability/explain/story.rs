@@ -1,6 +1,6 @@
 //! A witness in words that an engineer understands in one read.
 
-use super::diagnosis::{Lie, Scene, general};
+use super::diagnosis::{Lie, Scene, general_diagnosis};
 use super::orders;
 use super::witness::Kernel;
 use crate::history::{Key, Operation, Outcome, Value};
@@ -59,7 +59,7 @@ impl<'a, M: Model> Teller<'a, M> {
     }
 
     /// The operations (indexes) that show where the values of a kernel come from.
-    pub(crate) fn sources(&self, kernel: &[usize]) -> Vec<usize> {
+    pub(crate) fn find_sources(&self, kernel: &[usize]) -> Vec<usize> {
         let essential = self.essential(kernel);
         let sources = self
             .scene(&essential)
@@ -71,16 +71,16 @@ impl<'a, M: Model> Teller<'a, M> {
 
     /// Whether orders of these alone would mislead, since what others changed is missing from them. Where a cell's values
     /// come from is shown, unless there is but one operation.
-    fn mislead(&self, shown: &[&Operation]) -> bool {
+    fn orders_mislead(&self, shown: &[&Operation]) -> bool {
         match shown {
-            [alone] => self.hides(alone, shown),
-            [.., last] => self.model.cell().is_none() && self.hides(last, shown),
+            [alone] => self.hides_changes(alone, shown),
+            [.., last] => self.model.cell().is_none() && self.hides_changes(last, shown),
             [] => false,
         }
     }
 
     /// Whether operations that are not shown may have changed something by the time that one completed.
-    fn hides(&self, operation: &Operation, shown: &[&Operation]) -> bool {
+    fn hides_changes(&self, operation: &Operation, shown: &[&Operation]) -> bool {
         let changes = |other: &&&Operation| {
             let action = self.model.action(other).ok().flatten();
             action.is_some_and(|action| !self.model.pure(&action))
@@ -116,15 +116,15 @@ impl<'a, M: Model> Teller<'a, M> {
             let sentence = format!(
                 "{} was given the token {given} after {} had been given {before}: tokens have to rise, or whoever was \
                  only slow can still do harm.",
-                words::brief(culprit),
-                words::brief(earlier)
+                words::name_operation(culprit),
+                words::name_operation(earlier)
             );
             (earlier, Lie::new(what, sentence))
         })
     }
 
     /// Which outcomes were considered of operations that had not completed when the culprit did.
-    fn unknown(&self, culprit: &Operation) -> Option<String> {
+    fn describe_unknown_outcomes(&self, culprit: &Operation) -> Option<String> {
         let end = culprit.returned();
         let pending: Vec<&Operation> = self
             .operations
@@ -134,13 +134,13 @@ impl<'a, M: Model> Teller<'a, M> {
             .filter(|operation| operation.completion.outcome == Outcome::Info)
             .filter(|operation| self.ops.binary_search_by_key(&operation.id, |op| op.id).is_ok())
             .collect();
-        let named = |operation: &&Operation| words::brief(operation);
+        let named = |operation: &&Operation| words::name_operation(operation);
         match &pending[..] {
             [] => None,
             [one] => Some(format!(
                 "{} never learned its outcome; that it took effect, at any time from then on, was considered, and that \
                  it never did.",
-                words::sentence(&named(one))
+                words::capitalize(&named(one))
             )),
             many => {
                 let mut names: Vec<String> = many.iter().take(SHOWN_PENDING).map(named).collect();
@@ -158,14 +158,14 @@ impl<'a, M: Model> Teller<'a, M> {
     }
 
     /// The witness that a kernel makes, and the lie in a few words.
-    pub(crate) fn tell(&self, kernel: &Kernel, key: Option<&Key>) -> (Witness, Option<String>) {
+    pub(crate) fn explain_kernel(&self, kernel: &Kernel, key: Option<&Key>) -> (Witness, Option<String>) {
         let essential = self.essential(&kernel.ops);
         let culprit = essential
             .iter()
             .copied()
             .max_by_key(|operation| operation.returned());
         let mut shown = essential.clone();
-        let mut lie = culprit.map(general);
+        let mut lie = culprit.map(general_diagnosis);
         if let Some(scene) = self.scene(&essential) {
             shown.extend(scene.sources());
             lie = Some(scene.lie());
@@ -176,7 +176,7 @@ impl<'a, M: Model> Teller<'a, M> {
             lie = Some(back);
         }
         let idle = !kernel.minimal && kernel.ops.len() > 2;
-        self.told(shown, culprit, key, lie, idle)
+        self.build_witness(shown, culprit, key, lie, idle)
     }
 
     /// The witness that all operations make together, told with a lie that is known.
@@ -187,10 +187,10 @@ impl<'a, M: Model> Teller<'a, M> {
             .copied()
             .filter(|operation| operation.completion.outcome != Outcome::Info)
             .max_by_key(|operation| operation.returned());
-        self.told(shown, culprit, key, Some(lie), false)
+        self.build_witness(shown, culprit, key, Some(lie), false)
     }
 
-    fn told(
+    fn build_witness(
         &self,
         mut shown: Vec<&Operation>,
         culprit: Option<&Operation>,
@@ -203,7 +203,7 @@ impl<'a, M: Model> Teller<'a, M> {
         let mut story: Vec<String> = shown
             .iter()
             .take(SHOWN_OPERATIONS)
-            .map(|operation| words::did(operation))
+            .map(|operation| words::describe_operation(operation))
             .collect();
         if shown.len() > SHOWN_OPERATIONS {
             story.push(format!(
@@ -212,7 +212,7 @@ impl<'a, M: Model> Teller<'a, M> {
             ));
         }
         let (what, sentence) = lie.map(|Lie { what, sentence }| (what, sentence)).unzip();
-        story.extend(sentence.map(|sentence| words::sentence(&sentence)));
+        story.extend(sentence.map(|sentence| words::capitalize(&sentence)));
         if perhaps_idle {
             story.push(
                 "Together these are a violation; perhaps fewer of them would be one too, which was not tried to the \
@@ -220,10 +220,10 @@ impl<'a, M: Model> Teller<'a, M> {
                     .to_owned(),
             );
         }
-        story.extend(culprit.and_then(|culprit| self.unknown(culprit)));
-        let orders = match self.mislead(&shown) {
+        story.extend(culprit.and_then(|culprit| self.describe_unknown_outcomes(culprit)));
+        let orders = match self.orders_mislead(&shown) {
             true => Vec::new(),
-            false => orders::longest(&shown, self.model),
+            false => orders::longest_orders(&shown, self.model),
         };
         let witness = Witness {
             key: key.cloned(),

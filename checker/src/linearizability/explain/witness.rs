@@ -12,7 +12,7 @@ use crate::linearizability::Method;
 use crate::linearizability::decide::Decide;
 use crate::linearizability::methods::race::Rules;
 use crate::linearizability::methods::search::Answer;
-use crate::linearizability::problem::{Evidence, Found, Op};
+use crate::linearizability::problem::{Evidence, MethodResult, Op};
 
 // A proven violation is explained also when the time for checking is up, though by more operations then; these bound
 // what that may cost.
@@ -40,7 +40,7 @@ pub(crate) struct Kernel {
 /// Reduces evidence to a minimal kernel. `sources` tells which operations show where the values of a kernel come
 /// from; since these will be shown in any case, a kernel that relies on them is preferred to one that does not. When the
 /// budget's time is up, what is illegal so far is the kernel.
-pub(crate) fn minimise<S: Decide>(
+pub(crate) fn minimise_evidence<S: Decide>(
     ops: &[Op],
     spec: &mut S,
     evidence: Evidence,
@@ -54,7 +54,7 @@ pub(crate) fn minimise<S: Decide>(
         states: 0,
         gave_up: false,
     };
-    let (ops, mut kernel) = minimiser.earliest(evidence);
+    let (ops, mut kernel) = minimiser.earliest_illegal_prefix(evidence);
     if let Some(phantom) = minimiser.spec.find_phantom(&ops) {
         return Kernel {
             ops: vec![phantom],
@@ -64,11 +64,11 @@ pub(crate) fn minimise<S: Decide>(
     minimiser.ops = &ops;
     kernel.retain(|&index| ops.get(index).is_some_and(|op| op.required));
     // What made an unknown operation count may be missing from the evidence.
-    if kernel.is_empty() || !minimiser.suffices(&kernel) {
+    if kernel.is_empty() || !minimiser.kernel_suffices(&kernel) {
         kernel = (0..ops.len()).filter(|&index| ops[index].required).collect();
         kernel = minimiser.shortest_tail(kernel);
     }
-    minimiser.reduce(&mut kernel);
+    minimiser.weaken_operations(&mut kernel);
     for _ in 0..ROUNDS {
         if budget.expired() {
             break;
@@ -82,7 +82,7 @@ pub(crate) fn minimise<S: Decide>(
         let mut richer = [new.clone(), kernel.clone()].concat();
         for index in kernel.iter().chain(&new) {
             let rest: Vec<usize> = richer.iter().copied().filter(|other| other != index).collect();
-            if !rest.is_empty() && minimiser.illegal(&rest) {
+            if !rest.is_empty() && minimiser.is_illegal(&rest) {
                 richer = rest;
             }
         }
@@ -112,7 +112,7 @@ struct Minimiser<'a, S: Decide> {
 
 impl<S: Decide> Minimiser<'_, S> {
     /// The shortest prefix of the history that is illegal, and evidence from it.
-    fn earliest(&mut self, evidence: Evidence) -> (Vec<Op>, Vec<usize>) {
+    fn earliest_illegal_prefix(&mut self, evidence: Evidence) -> (Vec<Op>, Vec<usize>) {
         let Evidence {
             operations: evidence,
             earliest,
@@ -124,7 +124,7 @@ impl<S: Decide> Minimiser<'_, S> {
                 .map(|&index| self.ops[index].returned)
                 .max()
                 .unwrap_or(0);
-            return (prefix(self.ops, last), evidence);
+            return (prefix_until(self.ops, last), evidence);
         }
         let mut best = (self.ops.to_vec(), evidence);
         let mut returns: Vec<u64> = self
@@ -156,19 +156,19 @@ impl<S: Decide> Minimiser<'_, S> {
                 high.saturating_sub(stride)
             };
             stride *= 2;
-            let mut prefix = prefix(self.ops, returns[middle]);
+            let mut prefix = prefix_until(self.ops, returns[middle]);
             match self.spec.decide(&mut prefix, Method::Cheapest, &attempt).answer {
-                Found::Illegal(Evidence {
+                MethodResult::Illegal(Evidence {
                     operations: evidence, ..
                 }) => {
                     high = known(&prefix, &evidence).map_or(middle, |place| place.min(middle));
                     best = (prefix, evidence);
                 }
-                Found::Legal | Found::Unknown(_) => low = middle + 1,
+                MethodResult::Legal | MethodResult::Unknown(_) => low = middle + 1,
             }
         }
         let at = returns.get(high).copied().unwrap_or(0);
-        (prefix(&best.0, at), best.1)
+        (prefix_until(&best.0, at), best.1)
     }
 
     fn attempt(&self) -> Budget {
@@ -181,7 +181,7 @@ impl<S: Decide> Minimiser<'_, S> {
         let mut count = 1;
         while count < evidence.len() {
             let tail = &evidence[evidence.len() - count..];
-            if self.illegal(tail) {
+            if self.is_illegal(tail) {
                 return tail.to_vec();
             }
             count *= 2;
@@ -190,7 +190,7 @@ impl<S: Decide> Minimiser<'_, S> {
     }
 
     /// Weakens operations, many at a time and then one by one, as long as the rest is illegal.
-    fn reduce(&mut self, kernel: &mut Vec<usize>) {
+    fn weaken_operations(&mut self, kernel: &mut Vec<usize>) {
         let mut chunk = kernel.len() / 2;
         while chunk >= 1 {
             let mut start = 0;
@@ -198,7 +198,7 @@ impl<S: Decide> Minimiser<'_, S> {
             while start < kernel.len() {
                 let end = (start + chunk).min(kernel.len());
                 let rest: Vec<usize> = kernel[..start].iter().chain(&kernel[end..]).copied().collect();
-                if !rest.is_empty() && self.illegal(&rest) {
+                if !rest.is_empty() && self.is_illegal(&rest) {
                     *kernel = rest;
                     reduced = true;
                 } else {
@@ -212,7 +212,7 @@ impl<S: Decide> Minimiser<'_, S> {
     }
 
     /// Whether the kernel alone, all else being optional, has no legal order. When in doubt: no.
-    fn illegal(&mut self, kernel: &[usize]) -> bool {
+    fn is_illegal(&mut self, kernel: &[usize]) -> bool {
         if self.states > STATES_IN_ALL || self.budget.expired() {
             self.gave_up = true;
             return false;
@@ -221,9 +221,9 @@ impl<S: Decide> Minimiser<'_, S> {
     }
 
     /// The same, asked once however late it is.
-    fn suffices(&mut self, kernel: &[usize]) -> bool {
+    fn kernel_suffices(&mut self, kernel: &[usize]) -> bool {
         if !self.budget.expired() {
-            return self.illegal(kernel);
+            return self.is_illegal(kernel);
         }
         let attempt = Budget::unlimited().with_states(STATES_WHEN_LATE);
         self.proves(kernel, &attempt.with_bytes(self.budget.bytes))
@@ -277,13 +277,13 @@ impl<S: Decide> Minimiser<'_, S> {
         before.sort_unstable_by_key(|op| op.invoked);
         let decided = self.spec.decide(&mut before, Method::Cheapest, attempt);
         self.states += decided.states;
-        self.gave_up |= matches!(decided.answer, Found::Unknown(_));
-        matches!(decided.answer, Found::Illegal(_))
+        self.gave_up |= matches!(decided.answer, MethodResult::Unknown(_));
+        matches!(decided.answer, MethodResult::Illegal(_))
     }
 }
 
 /// What was known when the event at `at` had happened: later invocations are gone, later completions unknown.
-fn prefix(ops: &[Op], at: u64) -> Vec<Op> {
+fn prefix_until(ops: &[Op], at: u64) -> Vec<Op> {
     let cut = |op: &Op| {
         if op.returned > at {
             Op {

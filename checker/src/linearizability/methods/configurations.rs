@@ -16,7 +16,7 @@ pub(crate) fn clear<const N: usize>(bits: &mut Bits<N>, slot: u32) {
 }
 
 /// The slots whose bits are set, rising.
-pub(crate) fn ones<const N: usize>(bits: Bits<N>) -> impl Iterator<Item = u32> {
+pub(crate) fn set_bits<const N: usize>(bits: Bits<N>) -> impl Iterator<Item = u32> {
     bits.into_iter().enumerate().flat_map(|(position, mut word)| {
         std::iter::from_fn(move || {
             (word != 0).then(|| {
@@ -61,7 +61,7 @@ impl<const N: usize> Config<N> {
     }
 
     /// Notes that it has used one more of a class of operations that never completed.
-    pub(crate) fn spend(&mut self, class: usize) {
+    pub(crate) fn use_pending(&mut self, class: usize) {
         let (word, shift) = (class / LANES % 2, class % LANES * 4);
         if self.counts[word] >> shift & 7 < 7 {
             self.counts[word] += 1 << shift;
@@ -70,7 +70,7 @@ impl<const N: usize> Config<N> {
 
     /// Whether it can do all that another with the same state can, as far as operations in flight go and the quick
     /// look at what was used.
-    fn covers(&self, other: &Self, pure: &Bits<N>) -> bool {
+    fn dominates(&self, other: &Self, pure: &Bits<N>) -> bool {
         let mut worse = 0;
         for (word, pure) in pure.iter().enumerate() {
             let different = (self.taken[word] ^ other.taken[word]) & !self.free[word];
@@ -130,17 +130,17 @@ impl<const N: usize> Set<N> {
     }
 
     /// Makes room for one more count in each configuration; none has used any of it yet.
-    pub(crate) fn widen(&mut self, stride: usize) {
+    pub(crate) fn add_counter(&mut self, stride: usize) {
         let mut used = Vec::with_capacity(self.configs.len() * stride);
         for place in 0..self.configs.len() {
-            used.extend_from_slice(self.used(place));
+            used.extend_from_slice(self.used_counts(place));
             used.resize((place + 1) * stride, 0);
         }
         (self.used, self.stride) = (used, stride);
     }
 
     /// What a configuration has used.
-    pub(crate) fn used(&self, place: usize) -> &[u16] {
+    pub(crate) fn used_counts(&self, place: usize) -> &[u16] {
         &self.used[place * self.stride..][..self.stride]
     }
 
@@ -159,7 +159,7 @@ impl<const N: usize> Set<N> {
                 continue;
             }
             let spent = &self.used[place * self.stride..][..self.stride];
-            if known.covers(&config, pure) && spent.iter().zip(used).all(|(known, new)| known <= new) {
+            if known.dominates(&config, pure) && spent.iter().zip(used).all(|(known, new)| known <= new) {
                 if config.cost < known.cost
                     && (known.taken, known.free) == (config.taken, config.free)
                     && spent == used
@@ -169,7 +169,7 @@ impl<const N: usize> Set<N> {
                 }
                 return;
             }
-            if config.covers(known, pure) && spent.iter().zip(used).all(|(known, new)| new <= known) {
+            if config.dominates(known, pure) && spent.iter().zip(used).all(|(known, new)| new <= known) {
                 self.configs[place].dead = true;
                 match self.links.get_mut(last as usize) {
                     Some(link) => *link = at,
@@ -186,7 +186,7 @@ impl<const N: usize> Set<N> {
     }
 
     /// Forgets the dead.
-    pub(crate) fn bury(&mut self) {
+    pub(crate) fn remove_dead(&mut self) {
         if self.configs.iter().any(|config| config.dead) {
             self.retain(|config| !config.dead);
         }
@@ -204,11 +204,11 @@ impl<const N: usize> Set<N> {
         }
         self.configs.truncate(kept);
         self.used.truncate(kept * self.stride);
-        self.rebuild();
+        self.rebuild_index();
     }
 
     /// Finds configurations by their states again.
-    pub(crate) fn rebuild(&mut self) {
+    pub(crate) fn rebuild_index(&mut self) {
         self.heads.fill(NONE);
         self.links.clear();
         for (place, config) in self.configs.iter().enumerate() {
@@ -228,7 +228,7 @@ impl<const N: usize> Set<N> {
         for &(_, _, place) in &costs[most.min(costs.len())..] {
             self.configs[place].dead = true;
         }
-        self.bury();
+        self.remove_dead();
     }
 }
 
@@ -261,7 +261,7 @@ mod tests {
                 }
                 set.insert(one, &[], &pure);
                 set.insert(other, &[], &pure);
-                set.bury();
+                set.remove_dead();
                 assert_eq!(set.configs.len(), 1);
                 assert_eq!((set.configs[0].taken[0], set.configs[0].free[0]), better);
             }
@@ -270,24 +270,26 @@ mod tests {
         let mut set = Set::default();
         set.insert(config(0b1, 0), &[], &pure);
         set.insert(config(0, 0), &[], &pure);
-        set.bury();
+        set.remove_dead();
         assert_eq!(set.configs.len(), 2);
     }
 
     #[test]
     fn what_has_used_less_is_kept() {
         let mut set = Set::default();
-        set.widen(2);
+        set.add_counter(2);
         for used in [[1, 1], [2, 0], [0, 1], [0, 2], [2, 1]] {
             let cost = u32::from(used[0] + used[1]);
             set.insert(Config { cost, ..config(0, 0) }, &used, &[0]);
         }
-        set.bury();
-        let mut kept: Vec<&[u16]> = (0..set.configs.len()).map(|place| set.used(place)).collect();
+        set.remove_dead();
+        let mut kept: Vec<&[u16]> = (0..set.configs.len())
+            .map(|place| set.used_counts(place))
+            .collect();
         kept.sort_unstable();
         assert_eq!(kept, [&[0, 1][..], &[2, 0]]);
         set.keep_best(1, |_| 0);
-        assert_eq!(set.used(0), [0, 1]);
+        assert_eq!(set.used_counts(0), [0, 1]);
     }
 
     #[test]
@@ -299,7 +301,7 @@ mod tests {
         };
         for classes in [3, 20, 40] {
             let mut set: Set<1> = Set::default();
-            set.widen(classes);
+            set.add_counter(classes);
             let mut all: Vec<Vec<u16>> = Vec::new();
             for _ in 0..300 {
                 let mut used = vec![0; classes];
@@ -308,12 +310,12 @@ mod tests {
                 for _ in 0..15 + draw(15) {
                     let class = draw(3) as usize * (classes / 3);
                     used[class] += 1;
-                    new.spend(class);
+                    new.use_pending(class);
                 }
                 set.insert(new, &used, &[0]);
                 all.push(used);
             }
-            set.bury();
+            set.remove_dead();
             let within = |one: &[u16], other: &[u16]| one.iter().zip(other).all(|(one, other)| one <= other);
             let mut best: Vec<&[u16]> = Vec::new();
             for used in &all {
@@ -322,7 +324,9 @@ mod tests {
                     best.push(used);
                 }
             }
-            let mut kept: Vec<&[u16]> = (0..set.configs.len()).map(|place| set.used(place)).collect();
+            let mut kept: Vec<&[u16]> = (0..set.configs.len())
+                .map(|place| set.used_counts(place))
+                .collect();
             kept.sort_unstable();
             best.sort_unstable();
             assert_eq!(kept, best);

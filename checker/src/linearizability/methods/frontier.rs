@@ -25,12 +25,12 @@
 //! - **Symmetry.** Of operations in flight that cannot be told apart, the one that completes first goes first.
 //!   Those that never completed are counted.
 
-use super::configurations::{Bits, Config, Set, clear, has, ones, set};
+use super::configurations::{Bits, Config, Set, clear, has, set, set_bits};
 use crate::linearizability::problem::Spec;
 
 /// An operation that was invoked.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Invoked {
+pub(crate) struct Invocation {
     /// Where it stands while it is in flight.
     pub slot: u32,
     pub class: u32,
@@ -66,8 +66,8 @@ pub(crate) struct Frontier<const N: usize> {
     live: Bits<N>,
     pure: Bits<N>,
     blind: Bits<N>,
-    flight: Vec<Invoked>,
-    pending: Vec<Pending>,
+    flight: Vec<Invocation>,
+    pending: Vec<PendingClass>,
     now: Set<N>,
     next: Set<N>,
     forced: Set<N>,
@@ -80,7 +80,7 @@ pub(crate) struct Frontier<const N: usize> {
 
 /// Operations that never completed and cannot be told apart.
 #[derive(Clone, Copy, Debug)]
-struct Pending {
+struct PendingClass {
     class: u32,
     available: u16,
     blind: bool,
@@ -114,8 +114,14 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Announces operations that never complete. They come before the first event.
-    pub(crate) fn announce<S: Spec + ?Sized>(&mut self, spec: &S, class: u32, counted: bool, cost: u32) {
-        self.pending.push(Pending {
+    pub(crate) fn announce_pending<S: Spec + ?Sized>(
+        &mut self,
+        spec: &S,
+        class: u32,
+        counted: bool,
+        cost: u32,
+    ) {
+        self.pending.push(PendingClass {
             class,
             available: 0,
             blind: spec.blind(class),
@@ -123,7 +129,7 @@ impl<const N: usize> Frontier<N> {
             cost,
         });
         for set in [&mut self.now, &mut self.next, &mut self.forced] {
-            set.widen(self.pending.len());
+            set.add_counter(self.pending.len());
         }
     }
 
@@ -142,7 +148,7 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// One of the announced operations is invoked.
-    pub(crate) fn pend(&mut self, position: usize) {
+    pub(crate) fn invoke_pending(&mut self, position: usize) {
         let available = &mut self.pending[position].available;
         match available.checked_add(1) {
             Some(more) => *available = more,
@@ -152,8 +158,8 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// An operation that will complete is invoked.
-    pub(crate) fn invoke<S: Spec + ?Sized>(&mut self, spec: &mut S, invoked: Invoked) {
-        let Invoked {
+    pub(crate) fn invoke<S: Spec + ?Sized>(&mut self, spec: &mut S, invoked: Invocation) {
+        let Invocation {
             slot,
             class,
             required,
@@ -213,7 +219,7 @@ impl<const N: usize> Frontier<N> {
         self.forced.clear();
         for place in 0..self.now.configs.len() {
             let config = self.now.configs[place];
-            self.reach(config, None, place, slot);
+            self.reach_configuration(config, None, place, slot);
         }
         let mut used = Vec::new();
         let mut place = 0;
@@ -223,14 +229,14 @@ impl<const N: usize> Frontier<N> {
                     return Err(Stop::Limit);
                 }
                 used.clear();
-                used.extend_from_slice(self.forced.used(place));
-                self.force(spec, config, &mut used, slot);
+                used.extend_from_slice(self.forced.used_counts(place));
+                self.expand_by_one(spec, config, &mut used, slot);
             }
             place += 1;
         }
         self.leave(slot);
         std::mem::swap(&mut self.now, &mut self.next);
-        self.now.bury();
+        self.now.remove_dead();
         if self.now.configs.len() > self.most {
             let live = self.live;
             let idle = |config: &Config<N>| {
@@ -238,7 +244,7 @@ impl<const N: usize> Frontier<N> {
                 for (word, (taken, free)) in waiting.iter_mut().zip(config.taken.iter().zip(&config.free)) {
                     *word &= !taken & !free;
                 }
-                ones(waiting).count()
+                set_bits(waiting).count()
             };
             self.now.keep_best(self.most, idle);
             self.cut = true;
@@ -259,7 +265,7 @@ impl<const N: usize> Frontier<N> {
     /// A configuration before the completion of the operation in `own`: it is done with if that has taken effect
     /// or was hidden; and if it has not taken effect, it still may. `used` is what the configuration has used, or
     /// else that of the one at `place`.
-    fn reach(&mut self, config: Config<N>, used: Option<&[u16]>, place: usize, own: u32) {
+    fn reach_configuration(&mut self, config: Config<N>, used: Option<&[u16]>, place: usize, own: u32) {
         let Frontier {
             now,
             next,
@@ -267,7 +273,7 @@ impl<const N: usize> Frontier<N> {
             pure,
             ..
         } = self;
-        let used = used.unwrap_or_else(|| now.used(place));
+        let used = used.unwrap_or_else(|| now.used_counts(place));
         let taken = has(&config.taken, own);
         if taken || has(&config.free, own) {
             let mut done = config;
@@ -281,9 +287,15 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Lets one more operation take effect, in every way.
-    fn force<S: Spec + ?Sized>(&mut self, spec: &mut S, config: Config<N>, used: &mut [u16], own: u32) {
-        for slot in ones(self.waiting(&config)) {
-            if slot != own && self.yields(&config, slot) {
+    fn expand_by_one<S: Spec + ?Sized>(
+        &mut self,
+        spec: &mut S,
+        config: Config<N>,
+        used: &mut [u16],
+        own: u32,
+    ) {
+        for slot in set_bits(self.waiting_slots(&config)) {
+            if slot != own && self.yields_to_twin(&config, slot) {
                 continue;
             }
             let Some(state) = spec.step(config.state, self.flight[slot as usize].class) else {
@@ -294,11 +306,11 @@ impl<const N: usize> Frontier<N> {
             set(&mut after.taken, slot);
             clear(&mut after.free, slot);
             let blind = has(&self.blind, slot);
-            self.settle(spec, &mut after, blind, slot);
-            self.reach(after, Some(used), 0, own);
+            self.apply_forced_effects(spec, &mut after, blind, slot);
+            self.reach_configuration(after, Some(used), 0, own);
         }
         for position in 0..self.pending.len() {
-            let Pending {
+            let PendingClass {
                 class,
                 available,
                 blind,
@@ -308,38 +320,45 @@ impl<const N: usize> Frontier<N> {
             if available == 0 || (counted && used[position] >= available) {
                 continue;
             }
-            let twin = ones(self.waiting(&config)).any(|slot| self.flight[slot as usize].class == class);
+            let twin =
+                set_bits(self.waiting_slots(&config)).any(|slot| self.flight[slot as usize].class == class);
             let Some(state) = spec.step(config.state, class).filter(|_| !twin) else {
                 continue;
             };
             let mut after = config;
             after.state = state;
             after.cost = after.cost.saturating_add(cost);
-            self.settle(spec, &mut after, blind, PENDING | position as u32);
+            self.apply_forced_effects(spec, &mut after, blind, PENDING | position as u32);
             if after.state == config.state && after.free == config.free {
                 continue;
             }
             if counted {
-                after.spend(position);
+                after.use_pending(position);
             }
             used[position] += u16::from(counted);
-            self.reach(after, Some(used), 0, own);
+            self.reach_configuration(after, Some(used), 0, own);
             used[position] -= u16::from(counted);
         }
     }
 
     /// What follows from an effect by itself.
-    fn settle<S: Spec + ?Sized>(&mut self, spec: &mut S, config: &mut Config<N>, blind: bool, what: u32) {
+    fn apply_forced_effects<S: Spec + ?Sized>(
+        &mut self,
+        spec: &mut S,
+        config: &mut Config<N>,
+        blind: bool,
+        what: u32,
+    ) {
         if blind {
             for (free, (blind, taken)) in config.free.iter_mut().zip(self.blind.iter().zip(&config.taken)) {
                 *free |= blind & !taken;
             }
         }
-        let mut reads = self.waiting(config);
+        let mut reads = self.waiting_slots(config);
         for (word, pure) in reads.iter_mut().zip(&self.pure) {
             *word &= pure;
         }
-        for slot in ones(reads) {
+        for slot in set_bits(reads) {
             if spec.settles(config.state, self.flight[slot as usize].class) {
                 set(&mut config.taken, slot);
             }
@@ -355,7 +374,7 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// The slots in flight whose operations have not taken effect.
-    fn waiting(&self, config: &Config<N>) -> Bits<N> {
+    fn waiting_slots(&self, config: &Config<N>) -> Bits<N> {
         let mut words = self.live;
         for (word, taken) in words.iter_mut().zip(&config.taken) {
             *word &= !taken;
@@ -364,9 +383,9 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Whether another operation that cannot be told apart goes first.
-    fn yields(&self, config: &Config<N>, slot: u32) -> bool {
+    fn yields_to_twin(&self, config: &Config<N>, slot: u32) -> bool {
         let this = self.flight[slot as usize];
-        ones(self.waiting(config)).any(|other| {
+        set_bits(self.waiting_slots(config)).any(|other| {
             let that = self.flight[other as usize];
             that.class == this.class
                 && that.returned < this.returned
@@ -375,12 +394,12 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// The states of all configurations, for their owner to renumber.
-    pub(crate) fn states(&mut self) -> impl Iterator<Item = &mut u32> {
+    pub(crate) fn states_mut(&mut self) -> impl Iterator<Item = &mut u32> {
         self.now.configs.iter_mut().map(|config| &mut config.state)
     }
 
     /// The classes of everything in flight or pending, for their owner to renumber.
-    pub(crate) fn classes(&mut self) -> impl Iterator<Item = &mut u32> {
+    pub(crate) fn classes_mut(&mut self) -> impl Iterator<Item = &mut u32> {
         let live = self.live;
         let flight = self.flight.iter_mut().enumerate();
         let flying = flight
@@ -390,8 +409,8 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// After states were renumbered.
-    pub(crate) fn renumbered(&mut self) {
-        self.now.rebuild();
+    pub(crate) fn on_renumbered(&mut self) {
+        self.now.rebuild_index();
     }
 
     /// How many configurations there are.

@@ -12,12 +12,12 @@
 //! stands earlier was invoked.
 
 use crate::linearizability::cells::{Act, CellSpec};
-use crate::linearizability::problem::{Found, Op};
+use crate::linearizability::problem::{MethodResult, Op};
 
 const NONE: u32 = u32::MAX;
 
 /// Decides a key whose operations are appends and reads of lists; none if it cannot.
-pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<Found> {
+pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
     match Lists::build(ops, spec) {
         Ok(lists) => Some(lists.judge()),
         Err(found) => found,
@@ -25,9 +25,9 @@ pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<Found> {
 }
 
 /// The order that the lists give, of operations for which [`decide`] found one.
-pub(crate) fn order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
+pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
     let lists = Lists::build(ops, spec).ok()?;
-    let elements = lists.elements(lists.longest);
+    let elements = lists.list_elements(lists.longest);
     let mut order = Vec::with_capacity(ops.len());
     let mut reads = lists
         .reads
@@ -69,8 +69,8 @@ struct Lists<'a> {
 }
 
 impl<'a> Lists<'a> {
-    fn build(ops: &'a [Op], spec: &'a CellSpec) -> Result<Self, Option<Found>> {
-        let start = spec.values.list(spec.initial).ok_or(None)?.length;
+    fn build(ops: &'a [Op], spec: &'a CellSpec) -> Result<Self, Option<MethodResult>> {
+        let start = spec.values.list_origin(spec.initial).ok_or(None)?.length;
         let mut lists = Lists {
             ops,
             spec,
@@ -85,13 +85,13 @@ impl<'a> Lists<'a> {
         for (index, op) in ops.iter().enumerate() {
             match spec.act(op) {
                 act if !op.required && act.pure() => {}
-                Act::Append(piece) => match spec.values.element(&spec.pieces[piece as usize]) {
+                Act::Append(piece) => match spec.values.element_number(&spec.pieces[piece as usize]) {
                     Some(element) => lists.append(element, index as u32)?,
                     None if op.required => unseen.push(piece),
                     None => {}
                 },
                 Act::Read(list) => {
-                    let Some(length) = spec.values.list(list).map(|path| path.length) else {
+                    let Some(length) = spec.values.list_origin(list).map(|path| path.length) else {
                         no_list = no_list.or(Some(vec![index]));
                         continue;
                     };
@@ -107,7 +107,7 @@ impl<'a> Lists<'a> {
         if unseen.windows(2).any(|pair| pair[0] == pair[1]) {
             return Err(None);
         }
-        for element in lists.elements(spec.initial) {
+        for element in lists.list_elements(spec.initial) {
             if lists
                 .appends
                 .get(element as usize)
@@ -117,12 +117,12 @@ impl<'a> Lists<'a> {
             }
         }
         match no_list {
-            Some(evidence) => Err(Some(Found::Illegal(evidence.into()))),
+            Some(evidence) => Err(Some(MethodResult::Illegal(evidence.into()))),
             None => Ok(lists),
         }
     }
 
-    fn append(&mut self, element: u32, op: u32) -> Result<(), Option<Found>> {
+    fn append(&mut self, element: u32, op: u32) -> Result<(), Option<MethodResult>> {
         if self.appends.is_empty() {
             self.appends = vec![NONE; self.spec.values.elements()];
         }
@@ -134,26 +134,26 @@ impl<'a> Lists<'a> {
     }
 
     fn length(&self, list: u32) -> u32 {
-        self.spec.values.list(list).map_or(0, |path| path.length)
+        self.spec.values.list_origin(list).map_or(0, |path| path.length)
     }
 
     /// A list's elements, the first first.
-    fn elements(&self, list: u32) -> Vec<u32> {
+    fn list_elements(&self, list: u32) -> Vec<u32> {
         let mut elements = Vec::new();
-        let mut path = self.spec.values.list(list);
+        let mut path = self.spec.values.list_origin(list);
         while let Some(step) = path.filter(|step| step.length > 0) {
             elements.push(step.element);
-            path = self.spec.values.list(step.before);
+            path = self.spec.values.list_origin(step.before);
         }
         elements.reverse();
         elements
     }
 
-    fn judge(&self) -> Found {
+    fn judge(&self) -> MethodResult {
         let mut on_path = vec![false; self.spec.values.len()];
         let mut list = self.longest;
         on_path[list as usize] = true;
-        while let Some(step) = self.spec.values.list(list).filter(|step| step.length > 0) {
+        while let Some(step) = self.spec.values.list_origin(list).filter(|step| step.length > 0) {
             list = step.before;
             on_path[list as usize] = true;
         }
@@ -166,11 +166,11 @@ impl<'a> Lists<'a> {
                 continue;
             };
             if !on_path[list as usize] {
-                return Found::Illegal(self.apart(read).into());
+                return MethodResult::Illegal(self.find_diverging_reads(read).into());
             }
             let seen = self.length(list);
             if seen < self.start {
-                return Found::Illegal(vec![read as usize].into());
+                return MethodResult::Illegal(vec![read as usize].into());
             }
             let (first, last) = &mut reads[seen as usize];
             if *first == NONE || op.returned < self.ops[*first as usize].returned {
@@ -179,18 +179,18 @@ impl<'a> Lists<'a> {
             *last = read;
         }
         if !on_path[self.spec.initial as usize] {
-            return Found::Illegal(vec![self.longest_read as usize].into());
+            return MethodResult::Illegal(vec![self.longest_read as usize].into());
         }
-        self.compare(&self.elements(self.longest), &reads)
+        self.compare(&self.list_elements(self.longest), &reads)
     }
 
     /// Two reads of which neither is a prefix of the other, or one that the initial list is no prefix of.
-    fn apart(&self, read: u32) -> Vec<usize> {
+    fn find_diverging_reads(&self, read: u32) -> Vec<usize> {
         vec![self.longest_read as usize, read as usize]
     }
 
     /// Walks the given order and compares it with real time.
-    fn compare(&self, elements: &[u32], reads: &[(u32, u32)]) -> Found {
+    fn compare(&self, elements: &[u32], reads: &[(u32, u32)]) -> MethodResult {
         let mut seen = vec![false; self.spec.values.elements()];
         // The latest invocation so far, and whose.
         let (mut latest, mut whose) = (0, NONE);
@@ -209,7 +209,7 @@ impl<'a> Lists<'a> {
                         .filter(|&first| first != NONE);
                     let first = shows.min_by_key(|&read| self.ops[read as usize].returned);
                     let first: Vec<usize> = first.map(|read| read as usize).into_iter().collect();
-                    return Found::Illegal(first.into());
+                    return MethodResult::Illegal(first.into());
                 }
                 if append != NONE {
                     let op = &self.ops[append as usize];
@@ -220,7 +220,7 @@ impl<'a> Lists<'a> {
                             .find(|&first| first != NONE);
                         let mut evidence = vec![whose as usize, append as usize];
                         evidence.extend(shows.map(|read| read as usize));
-                        return Found::Illegal(evidence.into());
+                        return MethodResult::Illegal(evidence.into());
                     }
                     if whose == NONE || op.invoked > latest {
                         (latest, whose) = (op.invoked, append);
@@ -230,7 +230,7 @@ impl<'a> Lists<'a> {
             let (first, last) = reads[length];
             if first != NONE {
                 if whose != NONE && self.ops[first as usize].returned < latest {
-                    return Found::Illegal(vec![whose as usize, first as usize].into());
+                    return MethodResult::Illegal(vec![whose as usize, first as usize].into());
                 }
                 let invoked = self.ops[last as usize].invoked;
                 if whose == NONE || invoked > latest {
@@ -241,16 +241,16 @@ impl<'a> Lists<'a> {
                 }
             }
         }
-        self.unseen(&seen, (latest, whose), (latest_read, whose_read))
+        self.find_unseen(&seen, (latest, whose), (latest_read, whose_read))
     }
 
     /// Acknowledged appends that no read shows must fit behind everything.
-    fn unseen(&self, seen: &[bool], latest: (u64, u32), latest_read: (u64, u32)) -> Found {
+    fn find_unseen(&self, seen: &[bool], latest: (u64, u32), latest_read: (u64, u32)) -> MethodResult {
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| op.required) {
             let Act::Append(piece) = self.spec.act(op) else {
                 continue;
             };
-            let element = self.spec.values.element(&self.spec.pieces[piece as usize]);
+            let element = self.spec.values.element_number(&self.spec.pieces[piece as usize]);
             if element.is_some_and(|element| seen[element as usize]) {
                 continue;
             }
@@ -258,10 +258,10 @@ impl<'a> Lists<'a> {
                 if whose != NONE && op.returned < at {
                     let mut evidence = vec![index, whose as usize];
                     evidence.extend((self.longest_read != NONE).then_some(self.longest_read as usize));
-                    return Found::Illegal(evidence.into());
+                    return MethodResult::Illegal(evidence.into());
                 }
             }
         }
-        Found::Legal
+        MethodResult::Legal
     }
 }

@@ -15,14 +15,14 @@
 
 mod window;
 
-use super::frontier::{Effect, Frontier, Invoked, PENDING, Stop};
-use super::search::{Answer, Plan, Search, Step, WIDEST};
+use super::frontier::{Effect, Frontier, Invocation, PENDING, Stop};
+use super::search::{Answer, Plan, Search, SearchEvent, WIDEST};
 use crate::budget::{Budget, Meter, Spent};
 use crate::linearizability::Method;
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
 /// How a race ended.
-pub(crate) struct Raced {
+pub(crate) struct RaceResult {
     pub answer: Answer,
     pub states: u64,
     /// If there is no legal order: whether it is known that there was one up to the completion that is named.
@@ -78,19 +78,19 @@ const BEAM: usize = 32;
 const BROADENING: usize = 8;
 
 /// Looks for a legal order of `ops`, which stand in the order of invocation, from any of the roots.
-pub(crate) fn race<S: Spec + ?Sized>(
+pub(crate) fn race_methods<S: Spec + ?Sized>(
     ops: &[Op],
     spec: &mut S,
     roots: &[u32],
     rules: Rules,
     budget: &Budget,
-) -> Raced {
+) -> RaceResult {
     let plan = Plan::new(ops);
     match plan.width {
         0..=64 => Race::<1>::new(&plan, ops, roots, rules, budget).run(spec),
         65..=512 => Race::<8>::new(&plan, ops, roots, rules, budget).run(spec),
         513..=WIDEST => Race::<64>::new(&plan, ops, roots, rules, budget).run(spec),
-        width => Raced {
+        width => RaceResult {
             answer: Answer::TooWide(width),
             states: 0,
             earliest: false,
@@ -150,7 +150,7 @@ impl<'a, const N: usize> Race<'a, N> {
         }
     }
 
-    fn run<S: Spec + ?Sized>(mut self, spec: &mut S) -> Raced {
+    fn run<S: Spec + ?Sized>(mut self, spec: &mut S) -> RaceResult {
         for (counted, &class) in self.counted.iter_mut().zip(&self.plan.pending) {
             *counted = !spec.repeatable(class);
         }
@@ -169,8 +169,8 @@ impl<'a, const N: usize> Race<'a, N> {
                 } else {
                     patience
                 };
-                if let Some(answer) = self.search.go(spec, &mut self.meter, turn) {
-                    return self.searched(spec, answer);
+                if let Some(answer) = self.search.continue_search(spec, &mut self.meter, turn) {
+                    return self.finish_by_search(spec, answer);
                 }
             }
             let turn = if alone == Method::Frontier {
@@ -190,28 +190,34 @@ impl<'a, const N: usize> Race<'a, N> {
             } else {
                 GROWTH
             };
-            if let Some(raced) = self.refine(spec, &mut walk, turn.saturating_mul(share)) {
+            if let Some(raced) = self.run_refinement(spec, &mut walk, turn.saturating_mul(share)) {
                 return raced;
             }
             if round > 0 {
-                if let Some(raced) = self.beam(spec, beam, turn) {
+                if let Some(raced) = self.run_beam(spec, beam, turn) {
                     return raced;
                 }
                 beam = beam.saturating_mul(BROADENING);
             }
             patience = patience.saturating_mul(GROWTH);
         }
-        self.ended(Answer::Spent(Spent::Time), false, self.rules.loser(), None)
+        self.finish_with(Answer::Spent(Spent::Time), false, self.rules.loser(), None)
     }
 
-    fn searched<S: Spec + ?Sized>(mut self, spec: &mut S, answer: Answer) -> Raced {
+    fn finish_by_search<S: Spec + ?Sized>(mut self, spec: &mut S, answer: Answer) -> RaceResult {
         let wanted = self.rules.order && answer == Answer::Legal;
-        let order = wanted.then(|| self.search.order(spec)).flatten();
-        self.ended(answer, true, Method::Search, order)
+        let order = wanted.then(|| self.search.build_order(spec)).flatten();
+        self.finish_with(answer, true, Method::Search, order)
     }
 
-    fn ended(&self, answer: Answer, earliest: bool, winner: Method, order: Option<Vec<usize>>) -> Raced {
-        Raced {
+    fn finish_with(
+        &self,
+        answer: Answer,
+        earliest: bool,
+        winner: Method,
+        order: Option<Vec<usize>>,
+    ) -> RaceResult {
+        RaceResult {
             answer,
             states: self.meter.states(),
             earliest,
@@ -225,7 +231,7 @@ impl<'a, const N: usize> Race<'a, N> {
         let mut frontier = Frontier::new(self.roots, most, trace);
         let Plan { pending, supply, .. } = self.plan;
         for ((&class, &supply), &counted) in pending.iter().zip(supply).zip(&self.counted) {
-            frontier.announce(spec, class, counted || exact, PRICE / supply.max(1));
+            frontier.announce_pending(spec, class, counted || exact, PRICE / supply.max(1));
         }
         Walk {
             frontier,
@@ -236,12 +242,12 @@ impl<'a, const N: usize> Race<'a, N> {
     }
 
     /// One turn of the frontier, with refinement.
-    fn refine<S: Spec + ?Sized>(
+    fn run_refinement<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
         walk: &mut Option<Walk<N>>,
         turn: u64,
-    ) -> Option<Raced> {
+    ) -> Option<RaceResult> {
         let mut spent = 0;
         loop {
             let mut current = match walk.take() {
@@ -262,23 +268,23 @@ impl<'a, const N: usize> Race<'a, N> {
             match end {
                 Turn::Through => {
                     let path = current.frontier.trail().unwrap_or_default();
-                    if self.overused(&path) {
+                    if self.overuses_pending(&path) {
                         // Some more are counted now.
                         continue;
                     }
                     let order = self.rules.order.then(|| self.replay(spec, &path)).flatten();
-                    return Some(self.ended(Answer::Legal, true, Method::Frontier, order));
+                    return Some(self.finish_with(Answer::Legal, true, Method::Frontier, order));
                 }
                 Turn::Past => {
                     let path = current.frontier.trail().unwrap_or_default();
-                    if !self.overused(&path) {
+                    if !self.overuses_pending(&path) {
                         *walk = Some(current);
                     }
                 }
                 Turn::Stuck(event) => {
                     let earliest = !self.counted.contains(&false) || self.search.furthest() >= event;
                     let op = self.plan.steps[event].op as usize;
-                    return Some(self.ended(Answer::Illegal(op), earliest, Method::Frontier, None));
+                    return Some(self.finish_with(Answer::Illegal(op), earliest, Method::Frontier, None));
                 }
                 Turn::Over => {
                     *walk = Some(current);
@@ -287,26 +293,28 @@ impl<'a, const N: usize> Race<'a, N> {
                 Turn::GivenUp if self.counted.contains(&false) => self.counted.fill(true),
                 Turn::GivenUp => return None,
                 Turn::Spent(spent) => {
-                    return Some(self.ended(Answer::Spent(spent), false, self.rules.loser(), None));
+                    return Some(self.finish_with(Answer::Spent(spent), false, self.rules.loser(), None));
                 }
             }
         }
     }
 
     /// A beam, from the beginning to the end or until it has had its turn.
-    fn beam<S: Spec + ?Sized>(&mut self, spec: &mut S, most: usize, turn: u64) -> Option<Raced> {
+    fn run_beam<S: Spec + ?Sized>(&mut self, spec: &mut S, most: usize, turn: u64) -> Option<RaceResult> {
         let mut walk = self.walk(spec, most, true);
         match self.advance(spec, &mut walk, turn, u64::MAX) {
             Turn::Through => {
                 let path = walk.frontier.trail().unwrap_or_default();
                 let order = self.rules.order.then(|| self.replay(spec, &path)).flatten();
-                Some(self.ended(Answer::Legal, true, Method::Frontier, order))
+                Some(self.finish_with(Answer::Legal, true, Method::Frontier, order))
             }
             Turn::Stuck(event) if !walk.frontier.was_cut() => {
                 let op = self.plan.steps[event].op as usize;
-                Some(self.ended(Answer::Illegal(op), true, Method::Frontier, None))
+                Some(self.finish_with(Answer::Illegal(op), true, Method::Frontier, None))
             }
-            Turn::Spent(spent) => Some(self.ended(Answer::Spent(spent), false, self.rules.loser(), None)),
+            Turn::Spent(spent) => {
+                Some(self.finish_with(Answer::Spent(spent), false, self.rules.loser(), None))
+            }
             Turn::Stuck(_) | Turn::Past | Turn::Over | Turn::GivenUp => None,
         }
     }
@@ -319,7 +327,7 @@ impl<'a, const N: usize> Race<'a, N> {
         // One event may take more than what is left of the turn, but not much more.
         let most = end.saturating_add(turn.saturating_mul(GROWTH));
         let mut spent = None;
-        while let Some(&Step { op, completes, .. }) = plan.steps.get(walk.cursor) {
+        while let Some(&SearchEvent { op, completes, .. }) = plan.steps.get(walk.cursor) {
             if walk.states > end {
                 return Turn::Over;
             }
@@ -336,14 +344,14 @@ impl<'a, const N: usize> Race<'a, N> {
                 ..
             } = ops[index];
             if returned == NEVER {
-                walk.frontier.pend(slot as usize);
+                walk.frontier.invoke_pending(slot as usize);
             } else if completes {
                 let held = spec.bytes();
                 let Walk { frontier, states, .. } = walk;
                 let most = most.min(states.saturating_add(event));
                 let mut charge = |bytes| {
                     *states += 1;
-                    match meter.charge(bytes + held) {
+                    match meter.charge_configuration(bytes + held) {
                         Ok(()) => *states <= most,
                         Err(limit) => {
                             spent = Some(limit);
@@ -359,7 +367,7 @@ impl<'a, const N: usize> Race<'a, N> {
             } else {
                 walk.frontier.invoke(
                     spec,
-                    Invoked {
+                    Invocation {
                         slot,
                         class,
                         returned,
@@ -374,7 +382,7 @@ impl<'a, const N: usize> Race<'a, N> {
 
     /// Whether a way to the end uses pending operations more often than they are there; these are counted from
     /// now on.
-    fn overused(&mut self, path: &[Effect]) -> bool {
+    fn overuses_pending(&mut self, path: &[Effect]) -> bool {
         let mut left = vec![0i64; self.plan.pending.len()];
         let mut overused = false;
         let mut cursor = 0;
@@ -412,7 +420,7 @@ impl<'a, const N: usize> Race<'a, N> {
         let mut hidden: Vec<(usize, usize)> = Vec::new();
         let mut state = *self.roots.first()?;
         let mut path = path.iter().peekable();
-        for (event, &Step { op, completes, .. }) in plan.steps.iter().enumerate() {
+        for (event, &SearchEvent { op, completes, .. }) in plan.steps.iter().enumerate() {
             let op = op as usize;
             let Op {
                 class,
@@ -496,7 +504,7 @@ mod tests {
             make_stale(&mut events, *permille, *back);
         }
         let history = History::from_events(events).expect("generated histories are well-formed");
-        let compiled = CellSpec::compile(&Cell::cas_register(), history.operations.iter());
+        let compiled = CellSpec::compile_operations(&Cell::cas_register(), history.operations.iter());
         let (mut ops, spec) = compiled.expect("the model knows these operations");
         spec.share_classes(&mut ops);
         (ops, spec)
@@ -514,7 +522,7 @@ mod tests {
                     ..Rules::new(method)
                 };
                 let budget = Budget::unlimited();
-                let raced = race(&ops, &mut spec, &[0], rules, &budget);
+                let raced = race_methods(&ops, &mut spec, &[0], rules, &budget);
                 (raced.answer, raced.earliest, raced.winner)
             };
             let (expected, ..) = run(Method::Search, 0);

@@ -30,7 +30,7 @@ use std::mem::size_of;
 
 use rustc_hash::FxHashMap;
 
-use super::configurations::{Bits, clear, has, ones, set};
+use super::configurations::{Bits, clear, has, set, set_bits};
 use crate::budget::{Meter, Spent};
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
@@ -52,14 +52,14 @@ pub(crate) enum Answer {
 pub(crate) const WIDEST: usize = 4096;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Step {
+pub(crate) struct SearchEvent {
     pub(crate) op: u32,
     pub(crate) completes: bool,
 }
 
 /// The events in their order. Operations stand in the order of invocation, so that only the completions have to
 /// be sorted; and positions are mostly dense enough for each to find its place by itself.
-fn steps(ops: &[Op]) -> Vec<Step> {
+fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
     let completed = |(_, op): &(usize, &Op)| op.returned != NEVER;
     let count = ops.len() + ops.iter().enumerate().filter(completed).count();
     let mut steps = Vec::with_capacity(count);
@@ -90,23 +90,23 @@ fn steps(ops: &[Op]) -> Vec<Step> {
     let mut completions = completions.into_iter().peekable();
     for (index, op) in ops.iter().enumerate() {
         while let Some(done) = completions.next_if(|&done| ops[done as usize].returned < op.invoked) {
-            steps.push(Step {
+            steps.push(SearchEvent {
                 op: done,
                 completes: true,
             });
         }
-        steps.push(Step {
+        steps.push(SearchEvent {
             op: index as u32,
             completes: false,
         });
     }
-    steps.extend(completions.map(|op| Step { op, completes: true }));
+    steps.extend(completions.map(|op| SearchEvent { op, completes: true }));
     steps
 }
 
 /// The order of events, and a slot for each operation while it is in flight.
 pub(crate) struct Plan {
-    pub(crate) steps: Vec<Step>,
+    pub(crate) steps: Vec<SearchEvent>,
     /// For an operation that never completed, the place of its action among `pending`.
     pub(crate) slot: Vec<u32>,
     pub(crate) width: usize,
@@ -117,7 +117,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn new(ops: &[Op]) -> Self {
-        let steps = steps(ops);
+        let steps = ordered_events(ops);
         let mut pending: Vec<u32> = ops
             .iter()
             .filter(|op| op.returned == NEVER)
@@ -194,7 +194,7 @@ impl<const N: usize> Default for Memo<N> {
 
 impl<const N: usize> Memo<N> {
     /// Whether the place was explored with no more used than this.
-    fn covers(&self, place: &Place<N>, used: &[u32]) -> bool {
+    fn dominates(&self, place: &Place<N>, used: &[u32]) -> bool {
         let mut entry = self.places.get(place).copied().unwrap_or(NONE);
         while entry != NONE {
             let known = &self.counts[entry as usize * used.len()..][..used.len()];
@@ -286,7 +286,7 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// The order that the choices on the stack make, once they have led to the end.
-    pub(crate) fn order<S: Spec + ?Sized>(&mut self, spec: &mut S) -> Option<Vec<usize>> {
+    pub(crate) fn build_order<S: Spec + ?Sized>(&mut self, spec: &mut S) -> Option<Vec<usize>> {
         let frames = std::mem::take(&mut self.stack);
         let mut waiting: Vec<VecDeque<u32>> = vec![VecDeque::new(); self.plan.pending.len()];
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| op.returned == NEVER) {
@@ -295,11 +295,11 @@ impl<'a, const N: usize> Search<'a, N> {
             }
         }
         let mut order = Vec::with_capacity(self.ops.len());
-        self.seek(0);
+        self.seek_event(0);
         let (mut state, mut taken) = (self.root, [0; N]);
         let width = self.plan.width as u32;
         for frame in frames {
-            self.settle(spec, state, &mut taken, |op| order.push(op as usize));
+            self.advance_to_choice(spec, state, &mut taken, |op| order.push(op as usize));
             let own = self.plan.steps[self.cursor].op;
             let op = match frame.choice - 1 {
                 0 => {
@@ -317,13 +317,13 @@ impl<'a, const N: usize> Search<'a, N> {
             state = spec.step(state, class)?;
             order.push(op as usize);
         }
-        self.settle(spec, state, &mut taken, |op| order.push(op as usize));
+        self.advance_to_choice(spec, state, &mut taken, |op| order.push(op as usize));
         Some(order)
     }
 
     /// Goes on until the question is decided, the budget is spent, or so many configurations have been explored
     /// without getting any further; then the answer is none.
-    pub(crate) fn go<S: Spec + ?Sized>(
+    pub(crate) fn continue_search<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
         meter: &mut Meter,
@@ -346,22 +346,22 @@ impl<'a, const N: usize> Search<'a, N> {
                 });
             };
             self.root = root;
-            self.seek(0);
+            self.seek_event(0);
             self.using.fill(0);
-            if let Some(answer) = self.arrive(spec, meter, root, [0; N], None) {
+            if let Some(answer) = self.push_configuration(spec, meter, root, [0; N], None) {
                 return Some(answer);
             }
         }
     }
 
     /// Moves to just before the event `step`.
-    fn seek(&mut self, step: usize) {
+    fn seek_event(&mut self, step: usize) {
         while self.cursor < step {
             self.forward();
         }
         while self.cursor > step {
             self.cursor -= 1;
-            let Step { op, completes, .. } = self.plan.steps[self.cursor];
+            let SearchEvent { op, completes, .. } = self.plan.steps[self.cursor];
             let slot = self.plan.slot[op as usize];
             if completes {
                 set(&mut self.live, slot);
@@ -375,7 +375,7 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     fn forward(&mut self) {
-        let Step { op, completes, .. } = self.plan.steps[self.cursor];
+        let SearchEvent { op, completes, .. } = self.plan.steps[self.cursor];
         let slot = self.plan.slot[op as usize];
         if completes {
             clear(&mut self.live, slot);
@@ -390,12 +390,12 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// The slots in flight whose operations have not taken effect.
-    fn waiting(&self, taken: &Bits<N>) -> impl Iterator<Item = u32> + use<N> {
+    fn waiting_slots(&self, taken: &Bits<N>) -> impl Iterator<Item = u32> + use<N> {
         let mut words: Bits<N> = self.live;
         for (word, taken) in words.iter_mut().zip(taken) {
             *word &= !taken;
         }
-        ones(words)
+        set_bits(words)
     }
 
     fn occupant(&self, slot: u32) -> &'a Op {
@@ -404,21 +404,21 @@ impl<'a, const N: usize> Search<'a, N> {
 
     /// Goes on from the cursor to the next completion of an operation that has not taken effect. Pure actions
     /// take effect as soon as they are legal, and `placed` is told.
-    fn settle<S: Spec + ?Sized>(
+    fn advance_to_choice<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
         state: u32,
         taken: &mut Bits<N>,
         mut placed: impl FnMut(u32),
     ) {
-        for slot in self.waiting(taken) {
+        for slot in self.waiting_slots(taken) {
             let class = self.occupant(slot).class;
             if spec.settles(state, class) {
                 set(taken, slot);
                 placed(self.occupant[slot as usize]);
             }
         }
-        while let Some(&Step { op, completes, .. }) = self.plan.steps.get(self.cursor) {
+        while let Some(&SearchEvent { op, completes, .. }) = self.plan.steps.get(self.cursor) {
             let Op { class, returned, .. } = self.ops[op as usize];
             let slot = self.plan.slot[op as usize];
             if completes {
@@ -435,7 +435,7 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// Settles, and pushes the configuration reached, which has used what `using` says, unless it was explored before.
-    fn arrive<S: Spec + ?Sized>(
+    fn push_configuration<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
         meter: &mut Meter,
@@ -443,7 +443,7 @@ impl<'a, const N: usize> Search<'a, N> {
         mut taken: Bits<N>,
         from: Option<usize>,
     ) -> Option<Answer> {
-        self.settle(spec, state, &mut taken, |_| ());
+        self.advance_to_choice(spec, state, &mut taken, |_| ());
         if self.cursor > self.furthest {
             (self.furthest, self.progress) = (self.cursor, self.states);
             if self.memo.places.len() > GENERATION {
@@ -460,12 +460,12 @@ impl<'a, const N: usize> Search<'a, N> {
             taken,
             fresh,
         };
-        if self.memo.covers(&place, &self.using) || self.older.covers(&place, &self.using) {
+        if self.memo.dominates(&place, &self.using) || self.older.dominates(&place, &self.using) {
             return None;
         }
         self.memo.insert(place, &self.using);
         self.states += 1;
-        if let Err(spent) = meter.charge(self.bytes() + spec.bytes()) {
+        if let Err(spent) = meter.charge_configuration(self.bytes() + spec.bytes()) {
             return Some(Answer::Spent(spent));
         }
         self.stack.push(Frame {
@@ -498,7 +498,7 @@ impl<'a, const N: usize> Search<'a, N> {
             fresh,
             mut choice,
         } = self.stack.last()?;
-        self.seek(step as usize);
+        self.seek_event(step as usize);
         let returning = self.plan.steps[step as usize].op;
         let own = self.plan.slot[returning as usize];
         let width = self.plan.width as u32;
@@ -513,7 +513,7 @@ impl<'a, const N: usize> Search<'a, N> {
                 0 if !self.ops[returning as usize].required && fresh => {
                     self.stack.last_mut()?.choice = choice;
                     self.forward();
-                    return Some(self.arrive(spec, meter, state, taken, None));
+                    return Some(self.push_configuration(spec, meter, state, taken, None));
                 }
                 0 => continue,
                 1 => {
@@ -522,7 +522,10 @@ impl<'a, const N: usize> Search<'a, N> {
                 }
                 _ if this - 2 < width => {
                     let slot = this - 2;
-                    if slot == own || !has(&self.live, slot) || has(&taken, slot) || self.yields(slot, &taken)
+                    if slot == own
+                        || !has(&self.live, slot)
+                        || has(&taken, slot)
+                        || self.yields_to_twin(slot, &taken)
                     {
                         continue;
                     }
@@ -537,7 +540,9 @@ impl<'a, const N: usize> Search<'a, N> {
                         return Some(None);
                     };
                     let twin = |slot| self.occupant(slot).class == class;
-                    if self.using[position] >= self.available[position] || self.waiting(&taken).any(twin) {
+                    if self.using[position] >= self.available[position]
+                        || self.waiting_slots(&taken).any(twin)
+                    {
                         continue;
                     }
                     let next = spec.step(state, class).filter(|next| *next != state);
@@ -547,14 +552,14 @@ impl<'a, const N: usize> Search<'a, N> {
             };
             let Some(next) = next else { continue };
             self.stack.last_mut()?.choice = choice;
-            return Some(self.arrive(spec, meter, next, taken, Some(step as usize)));
+            return Some(self.push_configuration(spec, meter, next, taken, Some(step as usize)));
         }
     }
 
     /// Whether another operation that cannot be told apart goes first.
-    fn yields(&self, slot: u32, taken: &Bits<N>) -> bool {
+    fn yields_to_twin(&self, slot: u32, taken: &Bits<N>) -> bool {
         let this = self.occupant(slot);
-        self.waiting(taken).any(|other| {
+        self.waiting_slots(taken).any(|other| {
             let other = self.occupant(other);
             other.class == this.class && other.returned < this.returned && (other.required || !this.required)
         })

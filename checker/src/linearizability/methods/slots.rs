@@ -35,7 +35,7 @@ impl Slot {
 
     /// Whether the value is here, or may come here. Nobody can predict which of the two it is; so there is one branch
     /// for both.
-    fn suits(&self, value: i64) -> bool {
+    fn fits_value(&self, value: i64) -> bool {
         let (differs, taken) = (self.value ^ value, i64::from(!self.first));
         // The sign of a number together with that of its opposite tells whether it is not zero.
         (differs | differs.wrapping_neg()) & taken.wrapping_neg() >= 0
@@ -93,8 +93,8 @@ impl Table {
             usize::MAX
         };
         let place = match self.slots.get(home) {
-            Some(slot) if slot.suits(value) => home,
-            _ => self.seek(value),
+            Some(slot) if slot.fits_value(value) => home,
+            _ => self.probe_for(value),
         };
         let slot = &mut self.slots[place];
         self.used += usize::from(slot.is_empty());
@@ -104,7 +104,7 @@ impl Table {
 
     /// Where a value is that is not at home, or may come.
     #[inline(never)]
-    fn seek(&mut self, value: i64) -> usize {
+    fn probe_for(&mut self, value: i64) -> usize {
         if self.used >= self.most {
             self.rebuild((self.slots.len() * 2).max(64));
         }
@@ -112,7 +112,7 @@ impl Table {
             let mut place = self.home(value);
             let mut steps = 0;
             while self.scattered || steps < CROWD {
-                if self.slots[place].suits(value) {
+                if self.slots[place].fits_value(value) {
                     return place;
                 }
                 place = (place + 1) & (self.slots.len() - 1);
@@ -124,7 +124,7 @@ impl Table {
     }
 
     /// Makes room for about so many values, of which some are there already.
-    pub(crate) fn expect(&mut self, values: usize) {
+    pub(crate) fn reserve(&mut self, values: usize) {
         let room = (values / 2 * 3).next_power_of_two();
         if room > self.slots.len() {
             self.rebuild(room);

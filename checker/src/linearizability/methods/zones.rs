@@ -37,7 +37,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use crate::linearizability::cells::{Act, CellSpec, FEW};
-use crate::linearizability::problem::{Found, Op};
+use crate::linearizability::problem::{MethodResult, Op};
 
 const NONE: u32 = u32::MAX;
 
@@ -52,27 +52,27 @@ struct Cluster {
 }
 
 /// Decides a key whose operations are reads, writes and compare-and-sets; none if it cannot.
-pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<Found> {
-    if spec.values.len() <= FEW && repeats(ops, spec) {
+pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
+    if spec.values.len() <= FEW && values_repeat(ops, spec) {
         return None;
     }
-    let useless = spec.unread(ops)?;
+    let useless = spec.find_unread(ops)?;
     let zones = match Zones::build(ops, spec, &useless) {
         Ok(zones) => zones,
         Err(found) => return found,
     };
     let blocks = match zones.blocks() {
         Ok(blocks) => blocks,
-        Err(evidence) => return Some(Found::Illegal(evidence.into())),
+        Err(evidence) => return Some(MethodResult::Illegal(evidence.into())),
     };
-    if let Some(evidence) = zones.conflict(&blocks) {
-        return Some(Found::Illegal(evidence.into()));
+    if let Some(evidence) = zones.find_conflict(&blocks) {
+        return Some(MethodResult::Illegal(evidence.into()));
     }
-    (zones.differs.is_empty() || zones.place_failures(blocks).is_some()).then_some(Found::Legal)
+    (zones.differs.is_empty() || zones.place_failures(blocks).is_some()).then_some(MethodResult::Legal)
 }
 
 /// Whether there are more effects than values, so that some value has two writers.
-fn repeats(ops: &[Op], spec: &CellSpec) -> bool {
+fn values_repeat(ops: &[Op], spec: &CellSpec) -> bool {
     let effects = ops
         .iter()
         .filter(|op| op.required && spec.act(op).installs().is_some());
@@ -80,8 +80,8 @@ fn repeats(ops: &[Op], spec: &CellSpec) -> bool {
 }
 
 /// The canonical order, of operations for which [`decide`] found one.
-pub(crate) fn order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
-    let useless = spec.unread(ops)?;
+pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
+    let useless = spec.find_unread(ops)?;
     let zones = Zones::build(ops, spec, &useless).ok()?;
     let failures = zones.place_failures(zones.blocks().ok()?)?;
     let position = failures.position;
@@ -138,7 +138,7 @@ impl Block {
 }
 
 impl<'a> Zones<'a> {
-    fn build(ops: &'a [Op], spec: &'a CellSpec, useless: &'a [bool]) -> Result<Self, Option<Found>> {
+    fn build(ops: &'a [Op], spec: &'a CellSpec, useless: &'a [bool]) -> Result<Self, Option<MethodResult>> {
         let none = Cluster {
             writer: NONE,
             successor: NONE,
@@ -185,7 +185,7 @@ impl<'a> Zones<'a> {
         }
         match contradiction.or(twice) {
             // Only now is it certain that every value has one writer.
-            Some(evidence) => Err(Some(Found::Illegal(evidence.into()))),
+            Some(evidence) => Err(Some(MethodResult::Illegal(evidence.into()))),
             None => Ok(Zones {
                 ops,
                 spec,
@@ -210,7 +210,7 @@ impl<'a> Zones<'a> {
                 if let Some(witness) = seen
                     .into_iter()
                     .filter(|&op| op != NONE)
-                    .min_by_key(|&op| self.returned(op))
+                    .min_by_key(|&op| self.return_position(op))
                 {
                     return Err(vec![witness as usize]);
                 }
@@ -219,17 +219,17 @@ impl<'a> Zones<'a> {
             members += 1;
             let heads = initial || matches!(self.act(cluster.writer), Act::Write(_));
             if heads {
-                blocks.push(self.block(value, &mut reached)?);
+                blocks.push(self.build_block(value, &mut reached)?);
             }
         }
         if reached < members {
-            return Err(self.cycle(&blocks));
+            return Err(self.find_cycle(&blocks));
         }
         Ok(blocks)
     }
 
     /// Follows a chain from its head and compares its order with real time.
-    fn block(&self, head: u32, reached: &mut usize) -> Result<Block, Vec<usize>> {
+    fn build_block(&self, head: u32, reached: &mut usize) -> Result<Block, Vec<usize>> {
         let mut block = Block {
             head,
             f: u64::MAX,
@@ -252,19 +252,19 @@ impl<'a> Zones<'a> {
             // Each must not have completed before something that comes earlier in the order was invoked.
             for op in [writer, first_read] {
                 if op != NONE {
-                    if self.ended(op) <= block.s {
+                    if self.end_position(op) <= block.s {
                         return Err(vec![block.last as usize, op as usize]);
                     }
-                    if self.ended(op) < block.f {
-                        (block.f, block.first) = (self.ended(op), op);
+                    if self.end_position(op) < block.f {
+                        (block.f, block.first) = (self.end_position(op), op);
                     }
                 }
-                if op == writer && op != NONE && self.began(op) > block.s {
-                    (block.s, block.last) = (self.began(op), op);
+                if op == writer && op != NONE && self.start_position(op) > block.s {
+                    (block.s, block.last) = (self.start_position(op), op);
                 }
             }
-            if last_read != NONE && self.began(last_read) > block.s {
-                (block.s, block.last) = (self.began(last_read), last_read);
+            if last_read != NONE && self.start_position(last_read) > block.s {
+                (block.s, block.last) = (self.start_position(last_read), last_read);
             }
             match successor {
                 NONE => return Ok(block),
@@ -274,7 +274,7 @@ impl<'a> Zones<'a> {
     }
 
     /// The compare-and-sets of a cycle, given that some cluster hangs off no head.
-    fn cycle(&self, blocks: &[Block]) -> Vec<usize> {
+    fn find_cycle(&self, blocks: &[Block]) -> Vec<usize> {
         let mut reached = vec![false; self.clusters.len()];
         for block in blocks {
             let mut value = block.head;
@@ -307,12 +307,12 @@ impl<'a> Zones<'a> {
     }
 
     /// Operations that show that two blocks must each come before the other.
-    fn conflict(&self, blocks: &[Block]) -> Option<Vec<usize>> {
+    fn find_conflict(&self, blocks: &[Block]) -> Option<Vec<usize>> {
         let mut forward: Vec<&Block> = blocks.iter().filter(|block| block.forward()).collect();
         forward.sort_unstable_by_key(|block| block.f);
         for pair in forward.windows(2) {
             if pair[1].f < pair[0].s {
-                return Some(self.evidence(pair[0], pair[1]));
+                return Some(self.build_evidence(pair[0], pair[1]));
             }
         }
         for block in blocks.iter().filter(|block| !block.forward()) {
@@ -321,18 +321,18 @@ impl<'a> Zones<'a> {
                 count => forward[count - 1],
             };
             if block.f < inside.s {
-                return Some(self.evidence(inside, block));
+                return Some(self.build_evidence(inside, block));
             }
         }
         None
     }
 
     /// The operations that give two blocks their zones, and the writers that tie these together.
-    fn evidence(&self, one: &Block, other: &Block) -> Vec<usize> {
+    fn build_evidence(&self, one: &Block, other: &Block) -> Vec<usize> {
         let mut ops = Vec::new();
         for block in [one, other] {
             let ends = [block.first, block.last].into_iter().filter(|&op| op != NONE);
-            let mut ahead = ends.clone().map(|op| self.belongs(op)).collect::<Vec<_>>();
+            let mut ahead = ends.clone().map(|op| self.cluster_of(op)).collect::<Vec<_>>();
             ops.extend(ends.map(|op| op as usize));
             ahead.dedup();
             let mut value = Some(block.head);
@@ -354,7 +354,7 @@ impl<'a> Zones<'a> {
     }
 
     /// The cluster of an operation: of what it wrote, or else of what it saw.
-    fn belongs(&self, op: u32) -> u32 {
+    fn cluster_of(&self, op: u32) -> u32 {
         let act = self.act(op);
         act.installs().or(act.observes()).unwrap_or(self.spec.initial)
     }
@@ -437,16 +437,16 @@ impl<'a> Zones<'a> {
         self.spec.act(&self.ops[op as usize])
     }
 
-    fn returned(&self, op: u32) -> u64 {
+    fn return_position(&self, op: u32) -> u64 {
         self.ops[op as usize].returned
     }
 
     /// Positions shifted by one; 0 is before everything.
-    fn began(&self, op: u32) -> u64 {
+    fn start_position(&self, op: u32) -> u64 {
         self.ops[op as usize].invoked + 1
     }
 
-    fn ended(&self, op: u32) -> u64 {
+    fn end_position(&self, op: u32) -> u64 {
         self.ops[op as usize].returned.saturating_add(1)
     }
 }

@@ -23,14 +23,14 @@ struct SuccessBody {
 #[derive(Deserialize)]
 struct FailureBody {
     error: String,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_present")]
     observed: Option<Value>,
     version: Option<u64>,
     leader: Option<NodeId>,
 }
 
 /// A field that is present is `Some`, also when it is `null`.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+fn deserialize_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Plain::deserialize(deserializer).map(|Plain(value)| Some(value))
 }
 

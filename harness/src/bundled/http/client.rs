@@ -39,7 +39,7 @@ pub enum End {
 
 /// A request that came to its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended<Tag> {
+pub struct FinishedRequest<Tag> {
     /// Names the request.
     pub tag: Tag,
     /// What became of it.
@@ -48,7 +48,7 @@ pub struct Ended<Tag> {
 
 /// A request to send.
 #[derive(Clone, Debug)]
-pub struct Outgoing<Tag> {
+pub struct OutgoingRequest<Tag> {
     /// Who sends it: requests of one lane to one place share a connection.
     pub lane: u64,
     /// The node, whatever its address is at the moment.
@@ -70,7 +70,7 @@ pub struct Connections<Tag> {
     first_token: usize,
     connections: Vec<Connection<Tag>>,
     by_place: FxHashMap<(u64, u16), usize>,
-    ended: Vec<Ended<Tag>>,
+    ended: Vec<FinishedRequest<Tag>>,
     /// No deadline is earlier.
     earliest: Option<Instant>,
     scratch: Box<[u8]>,
@@ -110,7 +110,7 @@ impl<Tag> Connections<Tag> {
     }
 
     /// The requests that came to their end since the last call.
-    pub fn ended(&mut self) -> std::vec::Drain<'_, Ended<Tag>> {
+    pub fn take_finished(&mut self) -> std::vec::Drain<'_, FinishedRequest<Tag>> {
         self.ended.drain(..)
     }
 
@@ -118,8 +118,8 @@ impl<Tag> Connections<Tag> {
     ///
     /// # Panics
     /// If they do.
-    pub fn send(&mut self, outgoing: Outgoing<Tag>) {
-        let Outgoing {
+    pub fn send(&mut self, outgoing: OutgoingRequest<Tag>) {
+        let OutgoingRequest {
             lane,
             place,
             address,
@@ -165,7 +165,7 @@ impl<Tag> Connections<Tag> {
     }
 
     /// Takes notice that a socket is ready; an event of another token is ignored.
-    pub fn ready(&mut self, event: &Event) {
+    pub fn on_ready(&mut self, event: &Event) {
         let Some(index) = event.token().0.checked_sub(self.first_token) else {
             return;
         };
@@ -186,7 +186,7 @@ impl<Tag> Connections<Tag> {
             match connection.read(&mut self.scratch) {
                 Ok(Some((status, body, keep))) => {
                     if let Some(open) = connection.open.take() {
-                        self.ended.push(Ended {
+                        self.ended.push(FinishedRequest {
                             tag: open.tag,
                             end: End::Response { status, body },
                         });
@@ -203,7 +203,7 @@ impl<Tag> Connections<Tag> {
     }
 
     /// Gives up requests whose time is over.
-    pub fn expire(&mut self, now: Instant) {
+    pub fn expire_requests(&mut self, now: Instant) {
         if self.earliest.is_none_or(|earliest| now < earliest) {
             return;
         }
@@ -219,7 +219,7 @@ impl<Tag> Connections<Tag> {
                         } else {
                             End::TimedOut
                         };
-                        self.ended.push(Ended { tag: open.tag, end });
+                        self.ended.push(FinishedRequest { tag: open.tag, end });
                     }
                 }
                 Some(open) => {
@@ -248,7 +248,7 @@ impl<Tag> Connections<Tag> {
             } else {
                 End::Lost(why)
             };
-            self.ended.push(Ended { tag: open.tag, end });
+            self.ended.push(FinishedRequest { tag: open.tag, end });
         }
     }
 }

@@ -86,7 +86,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
 ///
 /// # Errors
 /// What is wrong, with what would be right.
-pub fn transaction(parts: Vec<Plain>) -> Result<Vec<MicroOp>, String> {
+pub fn parse_transaction(parts: Vec<Plain>) -> Result<Vec<MicroOp>, String> {
     const PART_IS: &str = r#"a part of a transaction is ["read",key], ["write",key,value], ["append",key,value] or ["add",key,integer]"#;
     let parts = parts.iter().map(|Plain(part)| MicroOp::from_value(part));
     parts.collect::<Option<_>>().ok_or_else(|| PART_IS.to_owned())
@@ -128,7 +128,7 @@ mod tests {
             "[7]",
         ] {
             let parts: Vec<Plain> = serde_json::from_str(text).expect(text);
-            assert!(transaction(parts).is_err(), "{text}");
+            assert!(parse_transaction(parts).is_err(), "{text}");
         }
     }
 }

@@ -38,8 +38,8 @@ pub fn encode(method: &str, path: &str, session: Option<(u64, u64)>, body: &[u8]
 ///
 /// # Errors
 /// Why the key-value interface has no such call.
-pub fn call(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Vec<u8>, String> {
-    calls::request(call, session, seen).map(|request| encode_request(&request))
+pub fn encode_call(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Vec<u8>, String> {
+    calls::build_request(call, session, seen).map(|request| encode_request(&request))
 }
 
 /// Encodes a change of the members.
@@ -58,7 +58,7 @@ pub fn reconfigure(change: Reconfigure) -> Vec<u8> {
 /// Encodes a request.
 pub fn encode_request(request: &Request) -> Vec<u8> {
     let session = request.session.map(|session| (session.client, session.sequence));
-    let path = |key: &str| format!("/kv/{}", encoded(key));
+    let path = |key: &str| format!("/kv/{}", percent_encode(key));
     let post = |path: &str, body: serde_json::Value| encode("POST", path, session, &to_bytes(&body));
     match &request.command {
         Command::Read { key } => {
@@ -91,7 +91,7 @@ fn to_bytes(value: &impl serde::Serialize) -> Vec<u8> {
 }
 
 /// A key as a path's segment.
-fn encoded(key: &str) -> String {
+fn percent_encode(key: &str) -> String {
     let mut path = String::with_capacity(key.len());
     for byte in key.bytes() {
         match byte {
@@ -114,7 +114,8 @@ mod tests {
             key: key.into(),
             value,
         };
-        String::from_utf8(super::call(&call, Some((7, 3)), 0).expect("there is such a call")).expect("text")
+        String::from_utf8(super::encode_call(&call, Some((7, 3)), 0).expect("there is such a call"))
+            .expect("text")
     }
 
     #[test]

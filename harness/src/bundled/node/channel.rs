@@ -87,14 +87,14 @@ impl<M> Channel<M> {
     }
 
     /// The stamp of the next message.
-    pub fn stamp(&mut self) -> Stamp {
-        let stamp = self.greeting();
+    pub fn next_stamp(&mut self) -> Stamp {
+        let stamp = self.greeting_stamp();
         self.next_out += 1;
         stamp
     }
 
     /// The stamp of a frame without a message.
-    pub fn greeting(&self) -> Stamp {
+    pub fn greeting_stamp(&self) -> Stamp {
         Stamp {
             from: self.mine,
             to: self.theirs,
@@ -111,7 +111,7 @@ impl<M> Channel<M> {
 
     /// Takes in a frame, with its message if it has one, at `now`; adds what comes of it to `out`. Says whether the
     /// peer has to be greeted, since it does not know this end.
-    pub fn take(
+    pub fn receive_frame(
         &mut self,
         stamp: Stamp,
         message: Option<M>,
@@ -173,10 +173,10 @@ mod tests {
         let (mut one, mut other) = (Channel::new(0), Channel::new(0));
         let mut out = Vec::new();
         assert!(
-            other.take(one.greeting(), None, ms(0), &mut out),
+            other.receive_frame(one.greeting_stamp(), None, ms(0), &mut out),
             "it does not know it"
         );
-        assert!(!one.take(other.greeting(), None, ms(0), &mut out));
+        assert!(!one.receive_frame(other.greeting_stamp(), None, ms(0), &mut out));
         assert_eq!(out, [Arrival::Broken, Arrival::Broken]);
         (one, other)
     }
@@ -184,10 +184,10 @@ mod tests {
     #[test]
     fn what_is_overtaken_or_doubled_arrives_once_and_in_order() {
         let (mut one, mut other) = pair();
-        let stamps: Vec<Stamp> = (0..4).map(|_| one.stamp()).collect();
+        let stamps: Vec<Stamp> = (0..4).map(|_| one.next_stamp()).collect();
         let mut out: Arrived = Vec::new();
         for place in [0, 2, 2, 3, 1, 0] {
-            other.take(stamps[place], Some(place as u64), ms(place as u64), &mut out);
+            other.receive_frame(stamps[place], Some(place as u64), ms(place as u64), &mut out);
         }
         assert_eq!(out, [0, 1, 2, 3].map(Arrival::Message));
     }
@@ -196,16 +196,19 @@ mod tests {
     fn a_gap_that_does_not_close_breaks_the_connection_for_both() {
         let (mut one, mut other) = pair();
         let mut out: Arrived = Vec::new();
-        let (_lost, second, third) = (one.stamp(), one.stamp(), one.stamp());
-        assert!(!other.take(second, Some(2), ms(0), &mut out));
-        assert!(other.take(third, Some(3), ms(101), &mut out), "it greets");
+        let (_lost, second, third) = (one.next_stamp(), one.next_stamp(), one.next_stamp());
+        assert!(!other.receive_frame(second, Some(2), ms(0), &mut out));
+        assert!(
+            other.receive_frame(third, Some(3), ms(101), &mut out),
+            "it greets"
+        );
         assert_eq!(out, [Arrival::Broken]);
         // What was sent before the other end knows is void.
-        assert!(other.take(one.stamp(), Some(4), ms(102), &mut out));
+        assert!(other.receive_frame(one.next_stamp(), Some(4), ms(102), &mut out));
         out.clear();
-        one.take(other.greeting(), None, ms(103), &mut out);
+        one.receive_frame(other.greeting_stamp(), None, ms(103), &mut out);
         assert_eq!(out, [Arrival::Broken]);
-        other.take(one.stamp(), Some(5), ms(104), &mut out);
+        other.receive_frame(one.next_stamp(), Some(5), ms(104), &mut out);
         assert_eq!(out, [Arrival::Broken, Arrival::Message(5)]);
     }
 
@@ -214,8 +217,11 @@ mod tests {
         let (mut one, _) = pair();
         let mut again: Channel<u64> = Channel::new(1);
         let mut out: Arrived = Vec::new();
-        assert!(one.take(again.stamp(), Some(1), ms(5), &mut out), "it greets");
-        again.take(one.stamp(), Some(7), ms(6), &mut out);
+        assert!(
+            one.receive_frame(again.next_stamp(), Some(1), ms(5), &mut out),
+            "it greets"
+        );
+        again.receive_frame(one.next_stamp(), Some(7), ms(6), &mut out);
         assert_eq!(out, [Arrival::Broken, Arrival::Broken, Arrival::Message(7)]);
     }
 
@@ -230,7 +236,7 @@ mod tests {
         for now in 0..60_000u64 {
             if now % 7 == 0 {
                 let end = rng.random_range(0..2);
-                let stamp = ends[end].stamp();
+                let stamp = ends[end].next_stamp();
                 for _ in 0..rng.random_range(1..3) {
                     let lost = rng.random_range(0..100) < 3;
                     let delay = rng.random_range(1..30);
@@ -246,9 +252,9 @@ mod tests {
                     break;
                 };
                 let mut out = Vec::new();
-                if ends[end].take(stamp, message, ms(now), &mut out) {
+                if ends[end].receive_frame(stamp, message, ms(now), &mut out) {
                     count += 1;
-                    agenda.insert((now + 1, count), (1 - end, ends[end].greeting(), None));
+                    agenda.insert((now + 1, count), (1 - end, ends[end].greeting_stamp(), None));
                 }
                 for arrival in out {
                     match arrival {

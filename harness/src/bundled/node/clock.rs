@@ -50,7 +50,7 @@ impl NodeClock {
     }
 
     /// Bends it anew. The monotonic clock never jumps; the wall clock may, that is the point.
-    pub fn bend(&mut self, real: Duration, bends: Bends) {
+    pub fn set_fault(&mut self, real: Duration, bends: Bends) {
         self.shown = self.monotonic(real);
         self.anchor = real;
         self.bends = bends;
@@ -82,7 +82,7 @@ impl NodeClock {
     }
 
     /// How long in real time until the monotonic clock shows `due`.
-    pub fn until(&self, real: Duration, due: Duration) -> Duration {
+    pub fn real_time_until(&self, real: Duration, due: Duration) -> Duration {
         let left = due.saturating_sub(self.monotonic(real));
         if self.bends.rate_ppm == 0 {
             left
@@ -122,7 +122,7 @@ mod tests {
         let mut clock = NodeClock::new(S(0), S(100), Bends::default());
         let mut last = Duration::ZERO;
         for (second, rate_ppm) in [1_000_000, -500_000, 0, -2_000_000, 40].into_iter().enumerate() {
-            clock.bend(
+            clock.set_fault(
                 S(second as u64),
                 Bends {
                     rate_ppm,
@@ -148,7 +148,7 @@ mod tests {
                 ..Bends::default()
             },
         );
-        assert_eq!(fast.until(S(0), S(10)), S(5));
+        assert_eq!(fast.real_time_until(S(0), S(10)), S(5));
         assert_eq!(fast.monotonic(S(5)), S(10));
     }
 
@@ -164,7 +164,7 @@ mod tests {
             },
         );
         assert_eq!(clock.wall(S(10), S(1_000)), S(1_012));
-        clock.bend(S(10), Bends::default());
+        clock.set_fault(S(10), Bends::default());
         assert_eq!(clock.wall(S(11), S(1_001)), S(1_001));
     }
 

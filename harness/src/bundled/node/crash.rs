@@ -46,7 +46,7 @@ pub(super) fn crash(store: &mut Store, tail: Tail, inbox: &mpsc::Receiver<Job>, 
     }
     let mut torn_bytes = 0;
     if tail == Tail::Torn {
-        torn_bytes = tear(store, &held, &mut rng).unwrap_or(0) as u64;
+        torn_bytes = tear_pending_write(store, &held, &mut rng).unwrap_or(0) as u64;
     }
     let report = Report::Crashing {
         lost_records,
@@ -58,7 +58,7 @@ pub(super) fn crash(store: &mut Store, tail: Tail, inbox: &mpsc::Receiver<Job>, 
 }
 
 /// Writes what waits up to a point inside one of its records or its first snapshot. Returns the number of bytes written.
-fn tear(store: &mut Store, held: &[Piece], rng: &mut ChaCha8Rng) -> std::io::Result<usize> {
+fn tear_pending_write(store: &mut Store, held: &[Piece], rng: &mut ChaCha8Rng) -> std::io::Result<usize> {
     let mut log = Vec::new();
     let mut records = Vec::new();
     for piece in held {
@@ -126,7 +126,8 @@ mod tests {
                 bytes: b"state".to_vec(),
             };
             let held = [frame(1), frame(2), snapshot, frame(4)];
-            tear(&mut open().store, &held, &mut ChaCha8Rng::seed_from_u64(seed)).expect("written");
+            tear_pending_write(&mut open().store, &held, &mut ChaCha8Rng::seed_from_u64(seed))
+                .expect("written");
 
             let mut opened = open();
             assert!(opened.durable.records.iter().all(|(_, record)| *record == RECORD));

@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
-use perjury_systems::context::Written;
+use perjury_systems::context::LogWrite;
 use perjury_systems::replica::{Lsn, Replica};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -77,9 +77,9 @@ impl Disk {
     }
 
     /// Takes something to write.
-    pub fn write<R: Replica>(&mut self, lsn: Lsn, what: Written<R>) {
+    pub fn write<R: Replica>(&mut self, lsn: Lsn, what: LogWrite<R>) {
         match what {
-            Written::Record(record) => {
+            LogWrite::Record(record) => {
                 if !matches!(self.pending.last(), Some(Piece::Frames { .. })) {
                     self.pending.push(Piece::Frames {
                         bytes: Vec::new(),
@@ -93,7 +93,7 @@ impl Disk {
                     *last = lsn;
                 }
             }
-            Written::Snapshot(bytes) => self.pending.push(Piece::Snapshot { lsn, bytes }),
+            LogWrite::Snapshot(bytes) => self.pending.push(Piece::Snapshot { lsn, bytes }),
         }
     }
 
@@ -113,12 +113,12 @@ impl Disk {
     }
 
     /// The thread is free again.
-    pub fn idle(&mut self) {
+    pub fn on_idle(&mut self) {
         self.busy = false;
     }
 
     /// This is wrong with the disk from now on.
-    pub fn ail(&mut self, ailment: DiskCondition) {
+    pub fn set_disk_fault(&mut self, ailment: DiskCondition) {
         let _ = self.jobs.send(Job::Ail(ailment));
     }
 

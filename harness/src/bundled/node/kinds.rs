@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 
 /// The names of an enumeration's variants, in the order of their numbers, as its own deserialisation tells them.
-pub fn kinds<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
+pub fn variant_names<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
     match T::deserialize(Probe) {
         Err(Variants(names)) => names,
         Ok(_) => &[],
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn kinds_of_messages_are_known_by_their_numbers() {
-        let kinds = kinds::<raft::Message>();
+        let kinds = variant_names::<raft::Message>();
         assert_eq!(kinds[..3], ["PreVote", "PreVoteReply", "Vote"]);
         let message = raft::Message::VoteReply {
             term: 3,

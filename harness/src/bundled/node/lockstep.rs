@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use perjury_simulator::lockstep::effect;
+use perjury_simulator::lockstep::effect_hash;
 use perjury_systems::api::{Request, Response};
 use perjury_systems::context::Output;
 use perjury_systems::driver::{self, Driver};
@@ -15,7 +15,7 @@ use super::config::{Clocks, Command, NodeAction, Report, Turn};
 use super::disk::{Disk, DiskEvent};
 use super::peers::Peers;
 use super::protocol::{Mail, status_page};
-use super::server::Ask;
+use super::server::ServerQuery;
 use super::trace::TraceFile;
 use super::{EXIT_DISK, log};
 
@@ -98,8 +98,8 @@ impl<R: Replica> InStep<R> {
                 let from = self.messages.entry(frame.from).or_default();
                 from.extend(frame.message);
             }
-            Mail::Ask(Ask::Request { request, answer }) => self.requests.push_back((request, answer)),
-            Mail::Ask(Ask::Status { answer }) => {
+            Mail::Ask(ServerQuery::Request { request, answer }) => self.requests.push_back((request, answer)),
+            Mail::Ask(ServerQuery::Status { answer }) => {
                 drop(answer.send(status_page(&self.driver, self.incarnation, 0)));
             }
             Mail::Disk(DiskEvent::Failed(error)) => {
@@ -107,7 +107,7 @@ impl<R: Replica> InStep<R> {
             }
             Mail::Disk(DiskEvent::Durable { lsn, idle }) => {
                 if idle {
-                    self.disk.idle();
+                    self.disk.on_idle();
                 }
                 return Ok(idle.then_some(lsn));
             }
@@ -145,11 +145,11 @@ impl<R: Replica> InStep<R> {
                     self.step(Event::Request { id, request }, clocks);
                 }
             }
-            NodeAction::Timers => self.driver.fire(clocks, &mut self.out),
-            NodeAction::Disconnected { peer } => self.driver.disconnected(peer, clocks, &mut self.out),
+            NodeAction::Timers => self.driver.fire_due_timers(clocks, &mut self.out),
+            NodeAction::Disconnected { peer } => self.driver.on_disconnected(peer, clocks, &mut self.out),
             NodeAction::Durable { lsn } => {
                 self.sync(lsn, inbox).await?;
-                self.driver.durable(lsn, clocks, &mut self.out);
+                self.driver.on_durable(lsn, clocks, &mut self.out);
             }
             NodeAction::Keep { writes } => {
                 let written = self.unsynced.iter().filter_map(|output| match output {
@@ -194,7 +194,7 @@ impl<R: Replica> InStep<R> {
 
     /// Does what it wants done, as far as it gets, and says that it did.
     fn end_turn(&mut self, turn: Turn) -> Result<(), Ends> {
-        let effect = effect(&self.out, self.driver.replica());
+        let effect = effect_hash(&self.out, self.driver.replica());
         if let Some(trace) = &mut self.trace {
             for output in &self.out {
                 if let Output::Trace(what) = output {
@@ -213,7 +213,7 @@ impl<R: Replica> InStep<R> {
             match output {
                 Output::Write { .. } | Output::Release(_) => self.unsynced.push_back(output),
                 Output::Send { to, message } => {
-                    self.sent += u64::from(self.peers.knows(to));
+                    self.sent += u64::from(self.peers.has_peer(to));
                     self.peers.send(to, &message, None);
                 }
                 Output::Reply { id, response } => {

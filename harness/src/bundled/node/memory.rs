@@ -69,7 +69,7 @@ impl Replica for Memory {
                 reason: "memory is one node and stays one".into(),
             }),
             (command, Some(session)) if self.store.read(command).is_none() => {
-                match self.sessions.admit(session) {
+                match self.sessions.admit_request(session) {
                     Admission::New => {
                         let result = self.apply(command);
                         self.sessions

@@ -97,7 +97,7 @@ impl Peers {
     }
 
     /// Whether there is such a peer.
-    pub fn knows(&self, peer: NodeId) -> bool {
+    pub fn has_peer(&self, peer: NodeId) -> bool {
         self.queues.contains_key(&peer)
     }
 
@@ -109,7 +109,7 @@ impl Peers {
     }
 
     /// Tells a peer of this end of the channel.
-    pub fn greet(&mut self, to: NodeId, stamp: Stamp) {
+    pub fn greet_peer(&mut self, to: NodeId, stamp: Stamp) {
         self.put(to, Some(stamp), |mut buffer| {
             buffer.push(GREETING);
             buffer

@@ -20,7 +20,7 @@ use super::config::{Command, NodeConfig, Report};
 use super::disk::{Disk, DiskEvent};
 use super::lockstep::InStep;
 use super::peers::{self, Frame, Peers};
-use super::server::{self, Ask};
+use super::server::{self, ServerQuery};
 use super::trace::TraceFile;
 use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, fail, log, storage};
 use crate::bundled::http::status::StatusPage;
@@ -37,7 +37,7 @@ const SWEEP: Duration = Duration::from_secs(1);
 /// What the protocol is told.
 pub(super) enum Mail<R: Replica> {
     Frame(Frame<R::Message>),
-    Ask(Ask),
+    Ask(ServerQuery),
     Disk(DiskEvent),
     Command(Command),
 }
@@ -78,7 +78,7 @@ pub(super) fn run<R: Replica>(config: NodeConfig) -> ExitCode {
 }
 
 /// A stream of this incarnation's own, as the simulator names it; `purpose` keeps streams apart.
-fn stream(config: &NodeConfig, purpose: &str) -> ChaCha8Rng {
+fn random_stream(config: &NodeConfig, purpose: &str) -> ChaCha8Rng {
     perjury_nemesis::stream(
         config.seed,
         &format!("{purpose}/{}/{}", config.me.0, config.incarnation),
@@ -87,15 +87,20 @@ fn stream(config: &NodeConfig, purpose: &str) -> ChaCha8Rng {
 
 async fn serve<R: Replica>(
     config: NodeConfig,
-    opened: storage::Opened<R::Record>,
+    opened: storage::OpenedStorage<R::Record>,
 ) -> Result<(), (u8, String)> {
     let cannot = |what: &'static str| move |error: std::io::Error| (EXIT_START, format!("{what}: {error}"));
     let (post, inbox) = mpsc::unbounded_channel::<Mail<R>>();
 
     let tell_disk = post.clone();
-    let disk = Disk::start(opened.store, config.disk, stream(&config, "disk"), move |event| {
-        let _ = tell_disk.send(Mail::Disk(event));
-    })
+    let disk = Disk::start(
+        opened.store,
+        config.disk,
+        random_stream(&config, "disk"),
+        move |event| {
+            let _ = tell_disk.send(Mail::Disk(event));
+        },
+    )
     .map_err(cannot("cannot start the disk's thread"))?;
 
     let for_peers = TcpListener::bind(("127.0.0.1", 0))
@@ -144,7 +149,7 @@ async fn serve<R: Replica>(
         ),
     };
     let mut out = Vec::new();
-    let rng = stream(&config, "node");
+    let rng = random_stream(&config, "node");
     let driver = Driver::<R>::recover(&config.cluster, config.me, opened.durable, rng, clocks, &mut out);
     let peers = Peers::start(config.me, &config.peers);
     report.say();
@@ -201,7 +206,7 @@ pub(super) fn status_page<R: Replica>(
         status: driver.replica().status(),
         incarnation,
         durable: driver.durable_until().0,
-        gated: driver.gated(),
+        gated: driver.count_gated(),
         wall_ahead_ms,
         mutant: driver.replica().mutant_counts(),
     }
@@ -233,7 +238,7 @@ impl<R: Replica> Protocol<R> {
             let wait = self
                 .driver
                 .next_timer()
-                .map_or(SWEEP, |due| self.clock.until(real, due).min(SWEEP));
+                .map_or(SWEEP, |due| self.clock.real_time_until(real, due).min(SWEEP));
             if !wait.is_zero() {
                 // A time-out is as good as a mail: the timers are looked at below.
                 let _ = tokio::time::timeout(wait, inbox.recv_many(&mut mails, MAILS_PER_TURN)).await;
@@ -241,30 +246,32 @@ impl<R: Replica> Protocol<R> {
             for mail in mails.drain(..) {
                 match mail {
                     Mail::Frame(frame) => self.receive(frame),
-                    Mail::Ask(Ask::Request { request, answer }) => self.request(request, answer),
-                    Mail::Ask(Ask::Status { answer }) => drop(answer.send(self.status())),
+                    Mail::Ask(ServerQuery::Request { request, answer }) => self.request(request, answer),
+                    Mail::Ask(ServerQuery::Status { answer }) => drop(answer.send(self.status())),
                     Mail::Disk(DiskEvent::Durable { lsn, idle }) => {
                         if idle {
-                            self.disk.idle();
+                            self.disk.on_idle();
                         }
                         let clocks = self.clocks();
-                        self.driver.durable(lsn, clocks, &mut self.out);
+                        self.driver.on_durable(lsn, clocks, &mut self.out);
                     }
                     Mail::Disk(DiskEvent::Failed(error)) => {
                         return Err((EXIT_DISK, format!("the disk failed, so this node stops: {error}")));
                     }
-                    Mail::Command(Command::Clock(bends)) => self.clock.bend(self.started.elapsed(), bends),
-                    Mail::Command(Command::Disk(ailment)) => self.disk.ail(ailment),
+                    Mail::Command(Command::Clock(bends)) => {
+                        self.clock.set_fault(self.started.elapsed(), bends)
+                    }
+                    Mail::Command(Command::Disk(ailment)) => self.disk.set_disk_fault(ailment),
                     Mail::Command(Command::Crash(tail)) => self.disk.crash(tail),
                     Mail::Command(Command::Turn(_)) => log("a node that goes its own way takes no turns"),
                     Mail::Command(Command::Stop) => return self.carry_out(),
                 }
             }
             let clocks = self.clocks();
-            self.driver.fire(clocks, &mut self.out);
+            self.driver.fire_due_timers(clocks, &mut self.out);
             self.carry_out()?;
             if self.swept.elapsed() >= SWEEP {
-                self.sweep();
+                self.expire_requests();
             }
         }
     }
@@ -289,8 +296,8 @@ impl<R: Replica> Protocol<R> {
             return;
         };
         let mut arrivals = Vec::new();
-        if channel.take(stamp, message, self.started.elapsed(), &mut arrivals) {
-            self.peers.greet(from, channel.greeting());
+        if channel.receive_frame(stamp, message, self.started.elapsed(), &mut arrivals) {
+            self.peers.greet_peer(from, channel.greeting_stamp());
         }
         for arrival in arrivals {
             match arrival {
@@ -300,7 +307,7 @@ impl<R: Replica> Protocol<R> {
                     self.out
                         .retain(|output| !matches!(output, Output::Send { to, .. } if *to == from));
                     let clocks = self.clocks();
-                    self.driver.disconnected(from, clocks, &mut self.out);
+                    self.driver.on_disconnected(from, clocks, &mut self.out);
                 }
             }
         }
@@ -352,7 +359,7 @@ impl<R: Replica> Protocol<R> {
                 Output::Write { lsn, what } => self.disk.write::<R>(lsn, what),
                 Output::Release(before) => self.disk.release(before),
                 Output::Send { to, message } => {
-                    let stamp = self.channels.get_mut(&to).map(Channel::stamp);
+                    let stamp = self.channels.get_mut(&to).map(Channel::next_stamp);
                     self.peers.send(to, &message, stamp);
                 }
                 Output::Reply { id, response } => {
@@ -370,7 +377,7 @@ impl<R: Replica> Protocol<R> {
     }
 
     /// Forgets requests whose clients are gone, and answers those that waited too long.
-    fn sweep(&mut self) {
+    fn expire_requests(&mut self) {
         self.swept = Instant::now();
         let now = self.swept;
         let old: Vec<u64> = self

@@ -25,7 +25,7 @@ pub struct Flip {
 ///
 /// # Errors
 /// If the log cannot be read or written.
-pub fn flip(directory: &Path, rng: &mut ChaCha8Rng) -> io::Result<Option<Flip>> {
+pub fn flip_bit(directory: &Path, rng: &mut ChaCha8Rng) -> io::Result<Option<Flip>> {
     let mut records = needed_records(directory)?;
     records.pop();
     if records.is_empty() {
@@ -111,7 +111,7 @@ mod tests {
             let folder = tempfile::tempdir().expect("a directory");
             log(folder.path(), 8);
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let flip = flip(folder.path(), &mut rng)
+            let flip = flip_bit(folder.path(), &mut rng)
                 .expect("flipped")
                 .expect("there is a record");
             assert!(matches!(
@@ -130,7 +130,7 @@ mod tests {
             let folder = tempfile::tempdir().expect("a directory");
             log(folder.path(), 8);
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            flip(folder.path(), &mut rng).expect("flipped");
+            flip_bit(folder.path(), &mut rng).expect("flipped");
             let opened = open::<u64>(folder.path(), true).expect("it starts");
             assert!(opened.ignored_damage);
             let end = opened.durable.end;
@@ -147,11 +147,15 @@ mod tests {
     fn the_last_record_is_left_alone() {
         let folder = tempfile::tempdir().expect("a directory");
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        assert!(flip(folder.path(), &mut rng).expect("nothing to read").is_none());
+        assert!(
+            flip_bit(folder.path(), &mut rng)
+                .expect("nothing to read")
+                .is_none()
+        );
         let mut store = open::<u64>(folder.path(), false).expect("empty").store;
         let (mut bytes, mut scratch) = (Vec::new(), Vec::new());
         encode_record(Lsn(1), &7_u64, &mut scratch, &mut bytes);
         store.write(&bytes, Lsn(1)).expect("written");
-        assert!(flip(folder.path(), &mut rng).expect("read").is_none());
+        assert!(flip_bit(folder.path(), &mut rng).expect("read").is_none());
     }
 }

@@ -22,7 +22,7 @@ use crate::bundled::http::status::StatusPage;
 use crate::bundled::http::{CLIENT_HEADER, SEQUENCE_HEADER};
 
 /// What the server asks the protocol.
-pub(crate) enum Ask {
+pub(crate) enum ServerQuery {
     Request {
         request: Request,
         answer: oneshot::Sender<Response>,
@@ -35,11 +35,11 @@ pub(crate) enum Ask {
 #[derive(Clone)]
 struct Gate {
     me: NodeId,
-    ask: Arc<dyn Fn(Ask) + Send + Sync>,
+    ask: Arc<dyn Fn(ServerQuery) + Send + Sync>,
 }
 
 /// Serves clients.
-pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ask) + Send + Sync>) {
+pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(ServerQuery) + Send + Sync>) {
     let router = Router::new()
         .route("/kv/{key}", get(read).put(write).delete(delete))
         .route("/kv/{key}/cas", post(cas))
@@ -60,7 +60,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ask
 }
 
 /// What a client may add to a path: `?w=2&r=2`.
-fn wish(query: Option<&str>) -> Result<RequestOptions, String> {
+fn parse_options(query: Option<&str>) -> Result<RequestOptions, String> {
     let mut wish = RequestOptions::default();
     for part in query
         .unwrap_or_default()
@@ -87,7 +87,8 @@ async fn read(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> HttpResponse {
-    gate.wish(&headers, Ok(Command::Read { key }), query).await
+    gate.request_with_query(&headers, Ok(Command::Read { key }), query)
+        .await
 }
 
 async fn write(
@@ -98,7 +99,7 @@ async fn write(
     body: Bytes,
 ) -> HttpResponse {
     let command = parse::<Plain>(&body, "7").map(|Plain(value)| Command::Write { key, value });
-    gate.wish(&headers, command, query).await
+    gate.request_with_query(&headers, command, query).await
 }
 
 async fn delete(
@@ -107,7 +108,8 @@ async fn delete(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> HttpResponse {
-    gate.wish(&headers, Ok(Command::Delete { key }), query).await
+    gate.request_with_query(&headers, Ok(Command::Delete { key }), query)
+        .await
 }
 
 #[derive(Deserialize)]
@@ -133,7 +135,7 @@ async fn cas(
 
 async fn txn(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -> HttpResponse {
     let command = parse::<Vec<Plain>>(&body, r#"[["read","x"],["write","y",1]]"#)
-        .and_then(|parts| json::transaction(parts).map(Command::Txn));
+        .and_then(|parts| json::parse_transaction(parts).map(Command::Txn));
     gate.request(&headers, command).await
 }
 
@@ -183,10 +185,10 @@ async fn leadership(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -
 
 async fn status(State(gate): State<Gate>) -> HttpResponse {
     let (answer, answered) = oneshot::channel();
-    (gate.ask)(Ask::Status { answer });
+    (gate.ask)(ServerQuery::Status { answer });
     match answered.await {
         Ok(page) => json_response(StatusCode::OK, &page),
-        Err(_) => stopping(),
+        Err(_) => stopping_response(),
     }
 }
 
@@ -233,10 +235,10 @@ fn session(headers: &HeaderMap) -> Result<Option<Session>, String> {
 
 impl Gate {
     async fn request(&self, headers: &HeaderMap, command: Result<Command, String>) -> HttpResponse {
-        self.wish(headers, command, None).await
+        self.request_with_query(headers, command, None).await
     }
 
-    async fn wish(
+    async fn request_with_query(
         &self,
         headers: &HeaderMap,
         command: Result<Command, String>,
@@ -246,7 +248,7 @@ impl Gate {
             Ok(Request {
                 session: session(headers)?,
                 command: command?,
-                wish: wish(query.as_deref())?,
+                wish: parse_options(query.as_deref())?,
             })
         };
         let request = match request() {
@@ -254,10 +256,10 @@ impl Gate {
             Err(reason) => return refuse(&Failure::Invalid { reason }, Some(self.me), None),
         };
         let (answer, answered) = oneshot::channel();
-        (self.ask)(Ask::Request { request, answer });
+        (self.ask)(ServerQuery::Request { request, answer });
         match answered.await {
             Ok(response) => respond(&response),
-            Err(_) => stopping(),
+            Err(_) => stopping_response(),
         }
     }
 }
@@ -344,7 +346,7 @@ fn refuse(failure: &Failure, node: Option<NodeId>, term: Option<u64>) -> HttpRes
 }
 
 /// The protocol has ended: what became of the request, nobody knows.
-fn stopping() -> HttpResponse {
+fn stopping_response() -> HttpResponse {
     let reason = "this node is stopping".to_owned();
     refuse(&Failure::Indefinite { reason }, None, None)
 }
@@ -374,10 +376,10 @@ mod tests {
             r: Some(3),
             seen: Some(7),
         };
-        assert_eq!(wish(Some("w=2&r=3&seen=7")), Ok(two));
-        assert_eq!(wish(None), Ok(RequestOptions::default()));
+        assert_eq!(parse_options(Some("w=2&r=3&seen=7")), Ok(two));
+        assert_eq!(parse_options(None), Ok(RequestOptions::default()));
         for nonsense in ["w", "w=", "w=x", "w=-1", "n=3", "w=70000"] {
-            assert!(wish(Some(nonsense)).is_err(), "{nonsense}");
+            assert!(parse_options(Some(nonsense)).is_err(), "{nonsense}");
         }
     }
 }

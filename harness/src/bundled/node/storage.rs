@@ -65,7 +65,7 @@ impl std::error::Error for OpenError {}
 
 /// What was found in a directory.
 #[derive(Debug)]
-pub struct Opened<Record> {
+pub struct OpenedStorage<Record> {
     /// For the replica.
     pub durable: Durable<Record>,
     /// For what it writes from now on.
@@ -78,7 +78,7 @@ pub struct Opened<Record> {
     torn: Option<Record>,
 }
 
-impl<Record: Serialize> Opened<Record> {
+impl<Record: Serialize> OpenedStorage<Record> {
     /// Takes a torn last record for a whole one, as a reader without checksums does. Only a planted mistake calls this.
     ///
     /// # Errors
@@ -133,7 +133,10 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// [`OpenError::Corrupt`] for anything that a crash cannot have caused.
-pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Result<Opened<Record>, OpenError> {
+pub fn open<Record: DeserializeOwned>(
+    directory: &Path,
+    careless: bool,
+) -> Result<OpenedStorage<Record>, OpenError> {
     let io = |path: &Path| {
         let path = path.to_owned();
         move |error| OpenError::Io { path, error }
@@ -258,7 +261,7 @@ pub fn open<Record: DeserializeOwned>(directory: &Path, careless: bool) -> Resul
     for path in listing.leftovers {
         fs::remove_file(&path).map_err(io(&path))?;
     }
-    Ok(Opened {
+    Ok(OpenedStorage {
         durable: Durable {
             snapshot,
             records,

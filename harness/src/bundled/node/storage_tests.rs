@@ -1,6 +1,6 @@
 use super::*;
 
-fn open(directory: &Path) -> Opened<u64> {
+fn open(directory: &Path) -> OpenedStorage<u64> {
     super::open::<u64>(directory, false).expect("no damage")
 }
 
@@ -16,7 +16,7 @@ fn write(store: &mut Store, values: &[u64]) {
     store.sync().expect("synced");
 }
 
-fn values(opened: &Opened<u64>) -> Vec<u64> {
+fn values(opened: &OpenedStorage<u64>) -> Vec<u64> {
     opened.durable.records.iter().map(|(_, value)| *value).collect()
 }
 

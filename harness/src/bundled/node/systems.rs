@@ -37,22 +37,22 @@ pub fn names() -> Vec<&'static str> {
 /// # Errors
 /// An unknown system, setting or mutant, or a value out of range, with what would be right.
 pub fn validate(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
-    with_runnable!(system, R => R::validate(cluster)).unwrap_or_else(|| Err(unknown(system)))
+    with_runnable!(system, R => R::validate(cluster)).unwrap_or_else(|| Err(unknown_system(system)))
 }
 
 /// Runs a node until it is killed.
 pub(super) fn run(config: NodeConfig) -> ExitCode {
     let system = config.system.clone();
     with_runnable!(&*system, R => protocol::run::<R>(config))
-        .unwrap_or_else(|| super::fail(super::EXIT_START, &unknown(&system).0))
+        .unwrap_or_else(|| super::fail(super::EXIT_START, &unknown_system(&system).0))
 }
 
 /// The names of a system's messages, by the numbers that their bytes begin with.
 pub fn message_kinds(system: &str) -> &'static [&'static str] {
-    with_runnable!(system, R => super::kinds::kinds::<<R as Replica>::Message>()).unwrap_or_default()
+    with_runnable!(system, R => super::kinds::variant_names::<<R as Replica>::Message>()).unwrap_or_default()
 }
 
-fn unknown(system: &str) -> ConfigError {
+fn unknown_system(system: &str) -> ConfigError {
     ConfigError(format!(
         "there is no system {system:?}; there are: {}",
         names().join(", ")

@@ -12,7 +12,7 @@ use perjury_systems::api::Failure;
 use super::nodes::Heard;
 use super::{ProcessEnvironment, Tag};
 use crate::bundled::environment::Summary;
-use crate::bundled::http::client::Outgoing;
+use crate::bundled::http::client::OutgoingRequest;
 use crate::bundled::http::{answer, request};
 use crate::event_loop::Step;
 
@@ -66,9 +66,9 @@ impl ProcessEnvironment {
                 if drive.finished {
                     return drive.environment.stop_since(drive.begin);
                 }
-                drive.collect();
+                drive.collect_finished();
             }
-            drive.turn(&mut events);
+            drive.wait_for_inputs(&mut events);
         }
     }
 }
@@ -87,7 +87,7 @@ impl Drive<'_> {
             Action::Notice(notice) => {
                 if let Notice::Phase { phase, .. } = notice {
                     let recovers = phase == Phase::Recover;
-                    self.environment.faults.recovers(recovers, Instant::now());
+                    self.environment.faults.set_recovering(recovers, Instant::now());
                 }
                 (self.listener)(&notice);
             }
@@ -106,11 +106,11 @@ impl Drive<'_> {
         } = attempt;
         let seen = self.seen.get(&client).copied().unwrap_or(0);
         let answer = match (
-            self.environment.nodes.http(node),
-            request::call(&call, session, seen),
+            self.environment.nodes.http_address(node),
+            request::encode_call(&call, session, seen),
         ) {
             (Some(address), Ok(bytes)) => {
-                self.environment.connections.send(Outgoing {
+                self.environment.connections.send(OutgoingRequest {
                     lane: client as u64,
                     place: node.0,
                     address,
@@ -130,10 +130,10 @@ impl Drive<'_> {
     }
 
     /// Waits until something happens, and turns it into inputs.
-    fn turn(&mut self, events: &mut Events) {
+    fn wait_for_inputs(&mut self, events: &mut Events) {
         let now = Instant::now();
         self.environment.tick(now);
-        self.collect();
+        self.collect_finished();
         let limit = if self.inputs.is_empty() {
             self.next_deadline()
                 .map(|at| at.saturating_duration_since(Instant::now()))
@@ -147,9 +147,9 @@ impl Drive<'_> {
         }
         for event in &*events {
             match event.token().0 {
-                token if token >= super::FIRST_CONNECTION => self.environment.connections.ready(event),
+                token if token >= super::FIRST_CONNECTION => self.environment.connections.on_ready(event),
                 _ => {
-                    for (node, heard) in self.environment.hear(event.token()) {
+                    for (node, heard) in self.environment.read_node_output(event.token()) {
                         self.heard(node, heard);
                     }
                 }
@@ -159,12 +159,12 @@ impl Drive<'_> {
             self.inputs.push_back(Input::Interrupt);
         }
         let now = Instant::now();
-        self.environment.connections.expire(now);
+        self.environment.connections.expire_requests(now);
         if self.wake.is_some_and(|at| self.nanos(now) >= at) {
             self.wake = None;
             self.inputs.push_back(Input::Woke);
         }
-        self.collect();
+        self.collect_finished();
     }
 
     fn next_deadline(&self) -> Option<Instant> {
@@ -187,16 +187,16 @@ impl Drive<'_> {
             });
         }
         if let Heard::Exited { .. } = &heard {
-            self.environment.watch.gone(node);
+            self.environment.watch.on_gone(node);
         }
         self.environment.fault_heard(node, &heard);
-        self.look();
+        self.report_view();
     }
 
     /// Turns what has come to its end into inputs.
-    fn collect(&mut self) {
+    fn collect_finished(&mut self) {
         let mut looked = false;
-        for ended in self.environment.connections.ended() {
+        for ended in self.environment.connections.take_finished() {
             match ended.tag {
                 Tag::Attempt { id, client, call } => {
                     let (answer, position) = answer::conclude(&call, &ended.end);
@@ -207,7 +207,7 @@ impl Drive<'_> {
                     self.inputs.push_back(Input::Answer { attempt: id, answer });
                 }
                 Tag::Look { node } => {
-                    self.environment.watch.looked(node, &ended.end, Instant::now());
+                    self.environment.watch.on_page(node, &ended.end, Instant::now());
                     looked = true;
                 }
                 Tag::Operator => {}
@@ -218,14 +218,14 @@ impl Drive<'_> {
                 }
             }
         }
-        self.inputs.extend(self.environment.faults.done());
+        self.inputs.extend(self.environment.faults.take_finished());
         if looked {
-            self.look();
+            self.report_view();
         }
     }
 
     /// Tells the runner if the cluster looks different.
-    fn look(&mut self) {
+    fn report_view(&mut self) {
         let view = self.environment.watch.view(&self.environment.nodes);
         if self.view.as_ref() != Some(&view) {
             self.view = Some(view.clone());

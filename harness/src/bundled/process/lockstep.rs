@@ -16,7 +16,7 @@ use super::link::{Arrivals, HoldSchedule};
 use super::nodes::Heard;
 use super::{ProcessEnvironment, Tag};
 use crate::bundled::environment::{LockstepResult, Summary};
-use crate::bundled::http::client::{End, Outgoing};
+use crate::bundled::http::client::{End, OutgoingRequest};
 use crate::bundled::http::{answer, request};
 use crate::bundled::node::{Clocks, NodeAction, Turn};
 use crate::event_loop::Step;
@@ -43,7 +43,7 @@ impl InStep {
     pub fn new(lockstep: Arc<Lockstep>, kinds: &'static [&'static str]) -> Self {
         let begin = Instant::now();
         let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
-        for (at, cue) in &lockstep.log.cues {
+        for (at, cue) in &lockstep.log.events {
             if let LockstepEvent::Turn(Simulated {
                 node,
                 what: TurnKind::Message { from, name, nth },
@@ -93,7 +93,7 @@ impl Count {
     }
 }
 
-/// Why it goes on no more: in one sentence.
+/// The reason why the replay stopped.
 type Stopped = String;
 
 struct LockstepReplay<'a> {
@@ -150,7 +150,7 @@ impl ProcessEnvironment {
             finished: false,
             led: LockstepResult::default(),
         };
-        for (number, (at, cue)) in lockstep.log.cues.iter().enumerate() {
+        for (number, (at, cue)) in lockstep.log.events.iter().enumerate() {
             if conductor.finished {
                 break;
             }
@@ -229,7 +229,7 @@ impl LockstepReplay<'_> {
                     }) => {
                         let seen = self.seen.get(&client).copied().unwrap_or(0);
                         (
-                            request::call(&call, session, seen),
+                            request::encode_call(&call, session, seen),
                             Tag::Attempt { id, client, call },
                         )
                     }
@@ -267,7 +267,7 @@ impl LockstepReplay<'_> {
     }
 
     fn kill(&mut self, number: usize, since: Duration, node: Node, keeps: u64) -> Result<(), Stopped> {
-        if self.environment.nodes.http(node).is_none() {
+        if self.environment.nodes.http_address(node).is_none() {
             return Ok(());
         }
         if keeps > 0 {
@@ -305,10 +305,10 @@ impl LockstepReplay<'_> {
     }
 
     fn ask(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
-        let address = self.environment.nodes.http(node);
+        let address = self.environment.nodes.http_address(node);
         let address = address.ok_or_else(|| format!("{node} serves nobody"))?;
         self.asked += 1;
-        self.environment.connections.send(Outgoing {
+        self.environment.connections.send(OutgoingRequest {
             lane: self.asked,
             place: node.0,
             address,
@@ -388,10 +388,10 @@ impl LockstepReplay<'_> {
             .map_err(|error| format!("nothing can be waited for: {error}"))?;
         for event in &events {
             if event.token().0 >= super::FIRST_CONNECTION {
-                self.environment.connections.ready(event);
+                self.environment.connections.on_ready(event);
                 continue;
             }
-            for (node, heard) in self.environment.hear(event.token()) {
+            for (node, heard) in self.environment.read_node_output(event.token()) {
                 match heard {
                     Heard::Ready | Heard::Slowed | Heard::Crashing { .. } => {}
                     Heard::Turned {
@@ -408,7 +408,7 @@ impl LockstepReplay<'_> {
                 }
             }
         }
-        for ended in self.environment.connections.ended() {
+        for ended in self.environment.connections.take_finished() {
             self.responses += u64::from(matches!(ended.end, End::Response { .. }));
             if let Tag::Attempt { id, client, call } = ended.tag {
                 let (answer, position) = answer::conclude(&call, &ended.end);

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::Tag;
 use super::nodes::Nodes;
 use super::watch::Watch;
-use crate::bundled::http::client::{Connections, End, Outgoing};
+use crate::bundled::http::client::{Connections, End, OutgoingRequest};
 use crate::bundled::http::request;
 
 /// How long a cluster may take to let a node go.
@@ -59,9 +59,9 @@ impl Repair {
             return;
         }
         self.next = now + REPAIR;
-        let spokesman = watch.spokesman(nodes);
+        let spokesman = watch.reconfiguration_target(nodes);
         let Some((asked, (voters, _))) =
-            spokesman.and_then(|node| Some((node, watch.members(node, self.since)?)))
+            spokesman.and_then(|node| Some((node, watch.members_known_to(node, self.since)?)))
         else {
             return;
         };
@@ -69,8 +69,8 @@ impl Repair {
             .members()
             .into_iter()
             .find(|member| !voters.contains(member));
-        if let (Some(missing), Some(address)) = (missing, nodes.http(asked)) {
-            let join = Outgoing {
+        if let (Some(missing), Some(address)) = (missing, nodes.http_address(asked)) {
+            let join = OutgoingRequest {
                 lane: FIRST_LANE - 1,
                 place: asked.0,
                 address,
@@ -147,7 +147,7 @@ impl Change {
     }
 
     /// Takes in an answer.
-    pub fn answered(&mut self, end: &End, now: Instant) {
+    pub fn on_answered(&mut self, end: &End, now: Instant) {
         self.asking = false;
         self.refused = matches!(end, End::Response { status: 400, .. });
         self.hint = None;
@@ -177,8 +177,8 @@ impl Change {
         watch: &Watch,
         connections: &mut Connections<Tag>,
     ) -> Progress {
-        let spokesman = watch.spokesman(nodes);
-        let members = spokesman.and_then(|node| watch.members(node, self.since));
+        let spokesman = watch.reconfiguration_target(nodes);
+        let members = spokesman.and_then(|node| watch.members_known_to(node, self.since));
         while let (Some(node), Some((voters, learners))) = (self.nodes.front(), &members)
             && !self.asking
         {
@@ -209,7 +209,7 @@ impl Change {
         }
         self.next = now + EVERY;
         if let Some(asked) = self.hint.take().or(spokesman)
-            && let Some(address) = nodes.http(asked)
+            && let Some(address) = nodes.http_address(asked)
         {
             let member = NodeId(node.0);
             let change = if self.leaving {
@@ -218,7 +218,7 @@ impl Change {
                 Reconfigure::Join(member)
             };
             self.asking = true;
-            connections.send(Outgoing {
+            connections.send(OutgoingRequest {
                 lane: FIRST_LANE + u64::from(self.fault),
                 place: asked.0,
                 address,

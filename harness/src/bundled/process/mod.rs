@@ -124,7 +124,7 @@ impl ProcessEnvironment {
         let kinds = config
             .messages
             .then(|| crate::bundled::node::message_kinds(&config.setup.system));
-        let leaderless = registry::system(&config.setup.system).is_some_and(|system| system.leaderless);
+        let leaderless = registry::find_system(&config.setup.system).is_some_and(|system| system.leaderless);
         let in_step = config.lockstep.take().map(|lockstep| {
             InStep::new(
                 lockstep,
@@ -176,7 +176,7 @@ impl ProcessEnvironment {
         self.nodes
             .all()
             .into_iter()
-            .filter_map(|node| Some((node, self.nodes.http(node)?)))
+            .filter_map(|node| Some((node, self.nodes.http_address(node)?)))
             .collect()
     }
 
@@ -212,7 +212,7 @@ impl ProcessEnvironment {
             self.wait(&mut events, Some(left))
                 .map_err(|error| StartError(format!("cannot wait: {error}")))?;
             for event in &events {
-                for (node, heard) in self.hear(event.token()) {
+                for (node, heard) in self.read_node_output(event.token()) {
                     match heard {
                         Heard::Ready => waiting.retain(|other| *other != node),
                         Heard::Exited { reason, .. } => {
@@ -237,7 +237,7 @@ impl ProcessEnvironment {
     }
 
     /// What the node with this token says, if it is a node's.
-    fn hear(&mut self, token: Token) -> Vec<(Node, Heard)> {
+    fn read_node_output(&mut self, token: Token) -> Vec<(Node, Heard)> {
         let (Some(node), Some(guard)) = (self.nodes.of_token(token), &mut self.guard) else {
             return Vec::new();
         };
@@ -273,13 +273,13 @@ impl ProcessEnvironment {
             && self.wait(&mut events, Some(left)).is_ok()
         {
             for event in &events {
-                self.hear(event.token());
+                self.read_node_output(event.token());
             }
         }
         let mut summary = Summary {
             links: self.links.traffic(),
             restarts: self.nodes.restarts(),
-            messages: self.links.messages(begin),
+            messages: self.links.recorded_messages(begin),
             ..Summary::default()
         };
         for counts in self.watch.mutant_counts() {
@@ -293,18 +293,18 @@ impl ProcessEnvironment {
         let now = Instant::now();
         let mut events = Events::with_capacity(256);
         self.watch.look_now(now, &self.nodes, &mut self.connections);
-        while self.watch.looking()
+        while self.watch.is_looking()
             && let Some(deadline) = self.connections.next_deadline()
             && let Some(left) = (deadline + Duration::from_millis(1)).checked_duration_since(Instant::now())
             && self.wait(&mut events, Some(left)).is_ok()
         {
             for event in &events {
-                self.connections.ready(event);
+                self.connections.on_ready(event);
             }
-            self.connections.expire(Instant::now());
-            for ended in self.connections.ended() {
+            self.connections.expire_requests(Instant::now());
+            for ended in self.connections.take_finished() {
                 if let Tag::Look { node } = ended.tag {
-                    self.watch.looked(node, &ended.end, Instant::now());
+                    self.watch.on_page(node, &ended.end, Instant::now());
                 }
             }
         }

@@ -58,7 +58,7 @@ pub(super) struct Nodes {
 /// A node, running or not.
 #[derive(Debug)]
 struct Slot {
-    running: Option<Running>,
+    running: Option<NodeProcess>,
     starts: u64,
     peers: BTreeMap<NodeId, SocketAddr>,
     /// The faults because of which it is down, frozen, or its clock wrong.
@@ -74,7 +74,7 @@ struct Slot {
 
 /// A node's process.
 #[derive(Debug)]
-struct Running {
+struct NodeProcess {
     child: Child,
     input: ChildStdin,
     output: pipe::Receiver,
@@ -91,7 +91,7 @@ impl Nodes {
             .map(Node)
             .map(|node| {
                 let peers = links
-                    .addresses(node)
+                    .peer_addresses(node)
                     .into_iter()
                     .map(|(to, at)| (NodeId(to.0), at))
                     .collect();
@@ -119,8 +119,8 @@ impl Nodes {
 
     /// Those that are members from the start, if the system lets members go and come; nobody otherwise.
     pub fn members(&self) -> Vec<Node> {
-        let system = registry::system(&self.config.setup.system);
-        if system.is_none_or(|system| system.cannot.contains(&kinds::MEMBERSHIP)) {
+        let system = registry::find_system(&self.config.setup.system);
+        if system.is_none_or(|system| system.unsupported_faults.contains(&kinds::MEMBERSHIP)) {
             return Vec::new();
         }
         let members = self.config.setup.cluster().members;
@@ -137,7 +137,7 @@ impl Nodes {
     }
 
     /// Where a node serves clients, if it does.
-    pub fn http(&self, node: Node) -> Option<SocketAddr> {
+    pub fn http_address(&self, node: Node) -> Option<SocketAddr> {
         self.slots.get(&node)?.running.as_ref()?.http
     }
 
@@ -174,7 +174,7 @@ impl Nodes {
                 .traces
                 .then(|| self.config.folder.join(format!("{node}.trace.jsonl"))),
             peers: slot.peers.clone(),
-            clock: combined(slot.bends.values()),
+            clock: combine_clock_faults(slot.bends.values()),
             disk: slot.ailment,
             in_step: slot.first_turn.take(),
         };
@@ -196,7 +196,7 @@ impl Nodes {
             .write_all(line.as_bytes())
             .and_then(|()| output.set_nonblocking(true))
             .and_then(|()| registry.register(&mut output, token(node), Interest::READABLE));
-        slot.running = Some(Running {
+        slot.running = Some(NodeProcess {
             child,
             input,
             output,
@@ -238,7 +238,7 @@ impl Nodes {
             match serde_json::from_slice(&line) {
                 Ok(Report::Ready { http, peers }) => {
                     running.http = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, http)));
-                    links.target(node, Some(SocketAddr::from((Ipv4Addr::LOCALHOST, peers))));
+                    links.set_target(node, Some(SocketAddr::from((Ipv4Addr::LOCALHOST, peers))));
                     if !slot.pauses.is_empty() {
                         send_signal(running, Signal::SIGSTOP);
                     }
@@ -268,21 +268,21 @@ impl Nodes {
             }
         }
         if ended && let Some(mut running) = slot.running.take() {
-            links.target(node, None);
+            links.set_target(node, None);
             // Its output has ended, so it has too; if it only closed it, it has no business living on.
             send_signal(&running, Signal::SIGKILL);
             let status = running.child.wait();
             guard.forget(running.child.id());
             let code = status.as_ref().ok().and_then(ExitStatus::code);
-            // Its disk is such that it has to stop.
-            let has_to = (slot.ailment.full && code == Some(EXIT_DISK.into()))
+            // The injected disk fault makes it exit.
+            let expected_exit = (slot.ailment.full && code == Some(EXIT_DISK.into()))
                 || (slot.flip.is_some() && code == Some(EXIT_CORRUPT.into()));
             let reason = match status {
                 Ok(status) => describe_exit(status, &log),
                 Err(error) => format!("nobody knows how: {error}"),
             };
             heard.push(Heard::Exited {
-                asked: running.asked || has_to,
+                asked: running.asked || expected_exit,
                 reason,
             });
         }
@@ -309,7 +309,7 @@ impl Nodes {
 
     /// Kills a node's process; [`Heard::Exited`] follows.
     pub fn kill(&mut self, node: Node) {
-        if let Some(running) = self.running(node) {
+        if let Some(running) = self.process_mut(node) {
             running.asked = true;
             send_signal(running, Signal::SIGKILL);
         }
@@ -317,7 +317,7 @@ impl Nodes {
 
     /// Tells a node to die in a moment; [`Heard::Crashing`] and [`Heard::Exited`] follow, unless it is frozen.
     pub fn crash(&mut self, node: Node, command: Command) {
-        if let Some(running) = self.running(node) {
+        if let Some(running) = self.process_mut(node) {
             running.asked = true;
             tell(running, command);
         }
@@ -332,7 +332,7 @@ impl Nodes {
 
     /// Tells a node what to do next; [`Heard::Turned`] follows.
     pub fn take_turn(&mut self, node: Node, turn: Turn) {
-        if let Some(running) = self.running(node) {
+        if let Some(running) = self.process_mut(node) {
             tell(running, Command::Turn(turn));
         }
     }
@@ -371,7 +371,7 @@ impl Nodes {
     }
 
     /// Bends a node's clock, or (none) sets right what this fault bent; false if it has no process.
-    pub fn bend(&mut self, node: Node, fault: u32, bend: Option<ClockFault>) -> bool {
+    pub fn set_clock_fault(&mut self, node: Node, fault: u32, bend: Option<ClockFault>) -> bool {
         let Some(slot) = self.slots.get_mut(&node) else {
             return false;
         };
@@ -379,14 +379,14 @@ impl Nodes {
             Some(bend) => drop(slot.bends.insert(fault, bend)),
             None => drop(slot.bends.remove(&fault)),
         }
-        let bends = combined(slot.bends.values());
+        let bends = combine_clock_faults(slot.bends.values());
         slot.running
             .as_mut()
             .is_some_and(|running| tell(running, Command::Clock(bends)))
     }
 
     /// This is wrong with a node's disk from now on.
-    pub fn ail(&mut self, node: Node, ailment: DiskCondition) {
+    pub fn set_disk_fault(&mut self, node: Node, ailment: DiskCondition) {
         let Some(slot) = self.slots.get_mut(&node) else {
             return;
         };
@@ -403,7 +403,7 @@ impl Nodes {
             return Ok(false);
         };
         let name = format!("disk/{}/{}", node.0, slot.starts);
-        slot.flip = rot::flip(
+        slot.flip = rot::flip_bit(
             &directory,
             &mut perjury_nemesis::stream(self.config.setup.noise(), &name),
         )?;
@@ -422,7 +422,7 @@ impl Nodes {
         }
     }
 
-    fn running(&mut self, node: Node) -> Option<&mut Running> {
+    fn process_mut(&mut self, node: Node) -> Option<&mut NodeProcess> {
         self.slots.get_mut(&node)?.running.as_mut()
     }
 
@@ -447,12 +447,12 @@ fn token(node: Node) -> Token {
     Token(FIRST_TOKEN + usize::from(node.0))
 }
 
-fn send_signal(running: &Running, signal: Signal) -> bool {
+fn send_signal(running: &NodeProcess, signal: Signal) -> bool {
     // The process is not reaped before its slot is emptied, so that its number still means it.
     i32::try_from(running.child.id()).is_ok_and(|pid| signal::kill(Pid::from_raw(pid), signal).is_ok())
 }
 
-fn tell(running: &mut Running, command: Command) -> bool {
+fn tell(running: &mut NodeProcess, command: Command) -> bool {
     let Ok(mut line) = serde_json::to_string(&command) else {
         return false;
     };
@@ -462,7 +462,7 @@ fn tell(running: &mut Running, command: Command) -> bool {
 }
 
 /// Several bends at once: offsets and rates add up, the last strobe counts.
-fn combined<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> Bends {
+fn combine_clock_faults<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> Bends {
     bends.fold(Bends::default(), |mut all, bend| {
         match *bend {
             ClockFault::Jump { offset_ms } => all.offset_ms = all.offset_ms.saturating_add(offset_ms),

@@ -9,7 +9,7 @@ use perjury_systems::replica::{MutantCounts, Role};
 
 use super::Tag;
 use super::nodes::Nodes;
-use crate::bundled::http::client::{Connections, End, Outgoing};
+use crate::bundled::http::client::{Connections, End, OutgoingRequest};
 use crate::bundled::http::request;
 use crate::bundled::http::status::StatusPage;
 
@@ -25,7 +25,7 @@ const LANE: u64 = u64::MAX;
 /// What the status pages said.
 #[derive(Debug)]
 pub(super) struct Watch {
-    pages: BTreeMap<Node, Seen>,
+    pages: BTreeMap<Node, NodeStatus>,
     leaderless: bool,
     next: Option<Instant>,
     counts: BTreeMap<(Node, u64), MutantCounts>,
@@ -33,7 +33,7 @@ pub(super) struct Watch {
 
 /// What is known of a node.
 #[derive(Debug, Default)]
-struct Seen {
+struct NodeStatus {
     looking: bool,
     /// None if the last look found nobody.
     page: Option<StatusPage>,
@@ -44,7 +44,7 @@ struct Seen {
 
 impl Watch {
     pub fn new(nodes: &[Node], leaderless: bool) -> Self {
-        let pages = nodes.iter().map(|node| (*node, Seen::default())).collect();
+        let pages = nodes.iter().map(|node| (*node, NodeStatus::default())).collect();
         Watch {
             pages,
             leaderless,
@@ -59,7 +59,7 @@ impl Watch {
     }
 
     /// Looks if it is time to.
-    pub fn look(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
+    pub fn poll_if_due(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
         if self.next.is_none_or(|next| now >= next) {
             self.next = Some(now + EVERY);
             self.look_now(now, nodes, connections);
@@ -69,12 +69,12 @@ impl Watch {
     /// Looks at every node that is up and not being looked at.
     pub fn look_now(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
         for (&node, seen) in self.pages.iter_mut().filter(|(_, seen)| !seen.looking) {
-            let Some(address) = nodes.http(node) else {
+            let Some(address) = nodes.http_address(node) else {
                 seen.page = None;
                 continue;
             };
             seen.looking = true;
-            connections.send(Outgoing {
+            connections.send(OutgoingRequest {
                 lane: LANE,
                 place: node.0,
                 address,
@@ -86,12 +86,12 @@ impl Watch {
     }
 
     /// Whether any look has not come to its end.
-    pub fn looking(&self) -> bool {
+    pub fn is_looking(&self) -> bool {
         self.pages.values().any(|seen| seen.looking)
     }
 
     /// Takes in what a look found.
-    pub fn looked(&mut self, node: Node, end: &End, now: Instant) {
+    pub fn on_page(&mut self, node: Node, end: &End, now: Instant) {
         let Some(seen) = self.pages.get_mut(&node) else {
             return;
         };
@@ -110,7 +110,7 @@ impl Watch {
     }
 
     /// A node's process is gone.
-    pub fn gone(&mut self, node: Node) {
+    pub fn on_gone(&mut self, node: Node) {
         if let Some(seen) = self.pages.get_mut(&node) {
             seen.page = None;
         }
@@ -132,7 +132,7 @@ impl Watch {
     }
 
     /// Who is asked to change the members: the leader, or, where nobody ever leads, the node with the newest configuration.
-    pub fn spokesman(&self, nodes: &Nodes) -> Option<Node> {
+    pub fn reconfiguration_target(&self, nodes: &Nodes) -> Option<Node> {
         if !self.leaderless {
             return self.view(nodes).leader.map(|(leader, _)| leader);
         }
@@ -149,7 +149,7 @@ impl Watch {
     }
 
     /// The voters and learners as this node knew them at some time after `since`.
-    pub fn members(&self, node: Node, since: Instant) -> Option<(Vec<Node>, Vec<Node>)> {
+    pub fn members_known_to(&self, node: Node, since: Instant) -> Option<(Vec<Node>, Vec<Node>)> {
         let seen = self.pages.get(&node)?;
         // The page was made before the answer came, but not before the look began.
         if seen.answered? < since + LIMIT {
@@ -161,7 +161,7 @@ impl Watch {
     }
 
     /// Since when a node has answered nothing; none if it never did.
-    pub fn answered(&self, node: Node) -> Option<Instant> {
+    pub fn last_answer(&self, node: Node) -> Option<Instant> {
         self.pages.get(&node)?.answered
     }
 

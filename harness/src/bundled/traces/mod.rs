@@ -80,7 +80,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
             ),
             steps => (
                 Verdict::Valid,
-                unbroken(steps, "recorded steps", judge.measured().as_deref()),
+                describe_unbroken(steps, "recorded steps", judge.measured().as_deref()),
             ),
         };
         judgement.finding = Some(Finding::new(INVARIANTS, verdict, sentence, method(entries.len())));
@@ -114,7 +114,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
 }
 
 /// Says that nothing broke an invariant, and what was measured besides.
-pub fn unbroken(count: u64, of: &str, measured: Option<&str>) -> String {
+pub fn describe_unbroken(count: u64, of: &str, measured: Option<&str>) -> String {
     let measured = measured.map(|told| format!(" {told}")).unwrap_or_default();
     format!("No invariant of the protocol was broken in {count} {of}.{measured}")
 }

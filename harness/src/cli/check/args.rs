@@ -8,7 +8,7 @@ use perjury_checker::formats::Keys;
 use perjury_checker::models::NilRead;
 
 use super::memory;
-use super::transactions::Judged;
+use super::transactions::TransactionCheck;
 use crate::cli::parse::duration;
 
 /// The options of `check`.
@@ -23,7 +23,7 @@ pub struct CheckArgs {
     #[arg(long, short, env = "PERJURY_MODEL")]
     pub model: Option<String>,
     #[command(flatten)]
-    pub transactions: Judged,
+    pub transactions: TransactionCheck,
     /// Format of the file; `perjury list formats` names them. Recognised if not given.
     #[arg(long, short, env = "PERJURY_FORMAT")]
     pub format: Option<String>,
@@ -44,7 +44,7 @@ pub struct CheckArgs {
     #[arg(long, env = "PERJURY_CHECK_LIMIT", default_value = "60s", value_parser = duration)]
     pub check_limit: Duration,
     /// Memory limit, as 500M or 2G; half of what is free if not given. What is undecided beyond it is unknown.
-    #[arg(long, env = "PERJURY_MEMORY_LIMIT", value_name = "SIZE", value_parser = memory::size)]
+    #[arg(long, env = "PERJURY_MEMORY_LIMIT", value_name = "SIZE", value_parser = memory::parse_size)]
     pub memory_limit: Option<u64>,
     /// Store each history as a run in this folder, with report and junit.xml.
     #[arg(long, value_name = "DIR")]

@@ -22,7 +22,7 @@ impl Memory {
     /// The limit that is given, or half of what is free.
     pub fn new(limit: Option<u64>) -> Self {
         Memory {
-            limit: limit.unwrap_or_else(|| free().map_or(u64::MAX, |free| free / 2)),
+            limit: limit.unwrap_or_else(|| free_bytes().map_or(u64::MAX, |free| free / 2)),
             began: Instant::now(),
             asked: Arc::default(),
         }
@@ -47,12 +47,12 @@ impl Memory {
 }
 
 /// An input that ends with an error when the memory is spent.
-pub struct Watched<R> {
+pub struct MemoryLimitedInput<R> {
     pub input: R,
     pub memory: Memory,
 }
 
-impl<R: Read> Read for Watched<R> {
+impl<R: Read> Read for MemoryLimitedInput<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.memory.is_spent() {
             return Err(io::Error::from(io::ErrorKind::OutOfMemory));
@@ -62,29 +62,29 @@ impl<R: Read> Read for Watched<R> {
 }
 
 /// A line of a file of the system, in kilobytes: `MemAvailable:   123 kB`.
-fn kilobytes(file: &str, name: &str) -> Option<u64> {
+fn read_kilobytes(file: &str, name: &str) -> Option<u64> {
     let text = std::fs::read_to_string(file).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()
 }
 
 fn resident() -> Option<u64> {
-    Some(kilobytes("/proc/self/status", "VmRSS:")? * 1024)
+    Some(read_kilobytes("/proc/self/status", "VmRSS:")? * 1024)
 }
 
 /// What is free on this machine, or in the container that this process runs in.
-fn free() -> Option<u64> {
+fn free_bytes() -> Option<u64> {
     let number = |file: &str| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
     let of_container = || {
         let most = number("/sys/fs/cgroup/memory.max")?;
         Some(most.saturating_sub(number("/sys/fs/cgroup/memory.current")?))
     };
-    let of_machine = kilobytes("/proc/meminfo", "MemAvailable:").map(|free| free * 1024);
+    let of_machine = read_kilobytes("/proc/meminfo", "MemAvailable:").map(|free| free * 1024);
     [of_machine, of_container()].into_iter().flatten().min()
 }
 
 /// Reads a size: `500M`, `2G`, `1048576`.
-pub fn size(text: &str) -> Result<u64, String> {
+pub fn parse_size(text: &str) -> Result<u64, String> {
     let plain = text.trim().to_ascii_uppercase();
     let plain = plain.trim_end_matches('B').trim_end_matches('I');
     let digits = plain.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -116,16 +116,16 @@ mod tests {
             ("1 kb", 1 << 10),
             ("77", 77),
         ] {
-            assert_eq!(size(text), Ok(bytes), "{text}");
+            assert_eq!(parse_size(text), Ok(bytes), "{text}");
         }
         for text in ["", "M", "0", "2X", "-1", "99999999999G"] {
-            assert!(size(text).is_err(), "{text}");
+            assert!(parse_size(text).is_err(), "{text}");
         }
     }
 
     #[test]
     fn an_input_ends_when_the_memory_is_spent() {
-        let mut watched = Watched {
+        let mut watched = MemoryLimitedInput {
             input: &b"text"[..],
             memory: Memory::new(Some(1)),
         };

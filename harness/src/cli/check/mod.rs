@@ -2,9 +2,9 @@
 
 pub mod args;
 pub mod memory;
+mod output;
 mod record;
 pub mod source;
-mod telling;
 mod transactions;
 
 use std::io::{BufWriter, Write};
@@ -26,7 +26,7 @@ use source::{Source, Unread};
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
 pub fn check(args: &CheckArgs) -> Outcome {
-    let how = Judging::new(args)?;
+    let how = CheckSettings::new(args)?;
     if args.report.is_some() && args.files.len() > 1 {
         return Err(Trouble::Usage(
             "--report writes one page for one history: --store keeps a run with its report for each"
@@ -58,7 +58,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
 }
 
 /// How histories are judged.
-struct Judging<'a> {
+struct CheckSettings<'a> {
     args: &'a CheckArgs,
     question: Question,
     transactions: transactions::Question,
@@ -67,7 +67,7 @@ struct Judging<'a> {
 }
 
 /// What became of one file or run.
-struct Judged {
+struct FileResult {
     findings: Vec<Finding>,
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
@@ -78,9 +78,9 @@ struct Judged {
     order: Vec<String>,
 }
 
-impl<'a> Judging<'a> {
+impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, Trouble> {
-        fn named<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, Trouble>
+        fn parse_name<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, Trouble>
         where
             T::Err: std::fmt::Display,
         {
@@ -90,22 +90,22 @@ impl<'a> Judging<'a> {
         }
         let transactions = transactions::Question::new(args)?;
         let other = args.model.as_ref().filter(|_| transactions.model.is_none());
-        Ok(Judging {
+        Ok(CheckSettings {
             args,
             transactions,
             question: Question {
-                model: named::<ModelName>(other)?,
-                initial: args.initial.as_deref().map(value).transpose()?,
+                model: parse_name::<ModelName>(other)?,
+                initial: args.initial.as_deref().map(parse_value).transpose()?,
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
-            format: named(args.format.as_ref())?,
+            format: parse_name(args.format.as_ref())?,
             memory: Memory::new(args.memory_limit),
         })
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let judged = match self.judge(Source::at(file)?) {
+        let judged = match self.judge(Source::at_path(file)?) {
             Ok(judged) => judged,
             Err(Unread::Trouble(trouble)) => return Err(trouble),
             Err(Unread::TooLarge) => too_large(&self.memory),
@@ -117,12 +117,12 @@ impl<'a> Judging<'a> {
             );
         }
         let mut out = BufWriter::new(std::io::stdout().lock());
-        telling::tell(&mut out, file, &judged, self.args)?;
+        output::print_judgement(&mut out, file, &judged, self.args)?;
         out.flush()?;
         drop(out);
         let code = exit::worst(judged.findings.iter().map(code_of));
         if self.keeps() {
-            match record::keep(self.args, file, judged, code) {
+            match record::store_judgement(self.args, file, judged, code) {
                 // A proven violation stands even if it cannot be stored.
                 Err(Trouble::Harness(why)) if code == exit::VIOLATION => say!("error: {why}"),
                 kept => kept?,
@@ -133,10 +133,10 @@ impl<'a> Judging<'a> {
 
     /// Whether somebody wants more than the verdict, which takes the whole history.
     fn keeps(&self) -> bool {
-        self.args.store.is_some() || self.args.report.is_some() || ci::listens()
+        self.args.store.is_some() || self.args.report.is_some() || ci::is_enabled()
     }
 
-    fn judge(&self, source: Source) -> Result<Judged, Unread> {
+    fn judge(&self, source: Source) -> Result<FileResult, Unread> {
         let began = Instant::now();
         let witness = self.args.witness;
         if let Source::Files(files) = &source
@@ -149,7 +149,7 @@ impl<'a> Judging<'a> {
                 format: Some(format),
                 ..Reading::default()
             };
-            return Ok(self.found(found, reading, None, began));
+            return Ok(self.transaction_result(found, reading, None, began));
         }
         let (run, reading) = match source {
             Source::Run(run) => {
@@ -173,7 +173,7 @@ impl<'a> Judging<'a> {
         if promised.is_none() || asked {
             let began = Instant::now();
             if let Some(found) = self.transactions.of_reading(&reading, witness)? {
-                return Ok(self.found(found, reading, run, began));
+                return Ok(self.transaction_result(found, reading, run, began));
             }
         }
         let options = Options {
@@ -190,7 +190,7 @@ impl<'a> Judging<'a> {
                 Err(why) => (vec![undecided(&reading, &why.to_string())], ReadAs::default()),
             },
         };
-        Ok(Judged {
+        Ok(FileResult {
             findings,
             read_as,
             reading,
@@ -201,14 +201,14 @@ impl<'a> Judging<'a> {
     }
 
     /// What was found out about transactions.
-    fn found(
+    fn transaction_result(
         &self,
-        found: transactions::Found,
+        found: transactions::TransactionResult,
         reading: Reading,
         run: Option<RunFolder>,
         began: Instant,
-    ) -> Judged {
-        Judged {
+    ) -> FileResult {
+        FileResult {
             findings: vec![found.finding],
             read_as: ReadAs {
                 format: reading.format.map(FileFormat::name),
@@ -228,7 +228,7 @@ impl<'a> Judging<'a> {
     /// What one history may cost.
     fn budget(&self) -> Budget {
         let memory = self.memory.clone();
-        let usual = budget(self.args.check_limit);
+        let usual = budget_within(self.args.check_limit);
         let bytes = usual.bytes.min(memory.limit);
         usual
             .with_bytes(bytes)
@@ -253,7 +253,7 @@ impl<'a> Judging<'a> {
 }
 
 /// A value as it is given on a command line. What begins as JSON does is meant as JSON.
-fn value(text: &str) -> Result<Value, Trouble> {
+fn parse_value(text: &str) -> Result<Value, Trouble> {
     match serde_json::from_str(text) {
         Ok(value) => Ok(value),
         Err(error) if text.trim_start().starts_with(['{', '[', '"']) => {
@@ -264,7 +264,7 @@ fn value(text: &str) -> Result<Value, Trouble> {
 }
 
 /// The default budget, spent after `limit`.
-pub fn budget(limit: Duration) -> Budget {
+pub fn budget_within(limit: Duration) -> Budget {
     let began = Instant::now();
     Budget::default().within(limit, move || began.elapsed())
 }
@@ -288,13 +288,13 @@ fn undecided(reading: &Reading, why: &str) -> Finding {
     .with_evidence(reading.history.operations.len() as u64, Vec::new())
 }
 
-fn too_large(memory: &Memory) -> Judged {
+fn too_large(memory: &Memory) -> FileResult {
     let reading = Reading::default();
     let why = format!(
         "the history does not fit into {} MiB of memory; --memory-limit allows more",
         memory.limit >> 20
     );
-    Judged {
+    FileResult {
         findings: vec![undecided(&reading, &why)],
         read_as: ReadAs::default(),
         reading,

@@ -8,13 +8,13 @@ use perjury_results::{
     Evidence, Machine, SCHEMA, Store, TestRecord, Timestamp, VerdictRecord, report, run_id,
 };
 
-use super::Judged;
+use super::FileResult;
 use super::args::CheckArgs;
 use crate::cli::{Trouble, ci, repeat, verdict};
 
 /// Keeps a judged history, as far as that was asked for.
-pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(), Trouble> {
-    let Judged {
+pub fn store_judgement(args: &CheckArgs, file: &Path, judged: FileResult, code: u8) -> Result<(), Trouble> {
+    let FileResult {
         findings,
         reading,
         run,
@@ -28,7 +28,7 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
             TestRecord {
                 id: run_id(test.seed, now),
                 started_at: now,
-                command: again(args, file),
+                command: rerun_command(args, file),
                 ..test
             }
         }
@@ -55,8 +55,8 @@ pub fn keep(args: &CheckArgs, file: &Path, judged: Judged, code: u8) -> Result<(
             agreement: None,
         },
     }
-    .named();
-    ci::tell(&evidence);
+    .with_client_names();
+    ci::publish_run(&evidence);
     if let Some(path) = &args.report {
         let trouble = |why: String| Trouble::Harness(format!("{}: {why}", path.display()));
         let page = report::render(&evidence).map_err(|error| trouble(error.to_string()))?;
@@ -78,7 +78,7 @@ fn write(
 ) -> Result<std::path::PathBuf, Trouble> {
     let mut writer = Store::at(store).create(test)?;
     for event in &events {
-        writer.event(event)?;
+        writer.write_event(event)?;
     }
     let folder = writer.finish(verdict)?;
     folder.write_reports(&folder.evidence()?)?;
@@ -100,21 +100,21 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: Machine::here(),
         started_at: now,
-        command: again(args, file),
+        command: rerun_command(args, file),
         ..TestRecord::default()
     }
 }
 
 /// The command that judges the file again, for a shell.
-fn again(args: &CheckArgs, file: &Path) -> String {
+fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     let mut line = format!(
         "{} {}",
         repeat::program("check"),
-        repeat::quoted(&file.display().to_string())
+        repeat::shell_quote(&file.display().to_string())
     );
     let mut add = |name: &str, value: Option<String>| {
         if let Some(value) = value {
-            line += &format!(" --{name} {}", repeat::quoted(&value));
+            line += &format!(" --{name} {}", repeat::shell_quote(&value));
         }
     };
     add("model", args.model.clone());
@@ -129,7 +129,7 @@ fn again(args: &CheckArgs, file: &Path) -> String {
         add("check-limit", Some(repeat::duration_arg(args.check_limit)));
     }
     if let Some(level) = &args.transactions.isolation {
-        line += &format!(" --isolation {}", repeat::quoted(level));
+        line += &format!(" --isolation {}", repeat::shell_quote(level));
     }
     if args.transactions.overdrafts {
         line += " --overdrafts";

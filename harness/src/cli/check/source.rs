@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use perjury_checker::formats::{self, FileFormat, FormatError, Reading};
 use perjury_results::RunFolder;
 
-use super::memory::{Memory, Watched};
+use super::memory::{Memory, MemoryLimitedInput};
 use crate::cli::{Trouble, export};
 
 /// Whatever can be judged.
@@ -26,7 +26,7 @@ const PIECE_BYTES: usize = 1 << 18;
 
 impl Source {
     /// Finds out what a path names, and says so where it is not the path itself.
-    pub fn at(path: &Path) -> Result<Self, Trouble> {
+    pub fn at_path(path: &Path) -> Result<Self, Trouble> {
         if !path.is_dir() {
             return Ok(match export::run_at(path)? {
                 Some(run) => Source::Run(run),
@@ -124,7 +124,7 @@ pub fn of_files(files: &[PathBuf], format: Option<FileFormat>, memory: &Memory) 
 }
 
 /// Opens a file, or standard input.
-pub fn opened(file: &Path) -> Result<Box<dyn Read>, Trouble> {
+pub fn open_input(file: &Path) -> Result<Box<dyn Read>, Trouble> {
     if file == Path::new("-") {
         return Ok(Box::new(io::stdin()));
     }
@@ -138,17 +138,17 @@ pub fn opened(file: &Path) -> Result<Box<dyn Read>, Trouble> {
 pub fn read<T>(
     files: &[&PathBuf],
     memory: &Memory,
-    reader: impl FnOnce(BufReader<Watched<Box<dyn Read>>>) -> Result<T, FormatError>,
+    reader: impl FnOnce(BufReader<MemoryLimitedInput<Box<dyn Read>>>) -> Result<T, FormatError>,
 ) -> Result<T, Unread> {
     let mut input: Box<dyn Read> = Box::new(io::empty());
     for file in files {
-        let next = opened(file)?;
+        let next = open_input(file)?;
         input = match files.len() {
             1 => next,
             _ => Box::new(input.chain(next)),
         };
     }
-    let watched = Watched {
+    let watched = MemoryLimitedInput {
         input,
         memory: memory.clone(),
     };

@@ -14,12 +14,12 @@ use perjury_checker::{Finding, History};
 
 use super::args::CheckArgs;
 use super::memory::Memory;
-use super::source::{Unread, opened, read};
+use super::source::{Unread, open_input, read};
 use crate::cli::Trouble;
 
 /// What is asked of transactions in a file.
 #[derive(Debug, Args)]
-pub struct Judged {
+pub struct TransactionCheck {
     /// Isolation level that the transactions must have. [default: strict-serializable]
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
     pub isolation: Option<String>,
@@ -44,7 +44,7 @@ pub struct Question {
 }
 
 /// What was found, and by which model.
-pub struct Found {
+pub struct TransactionResult {
     pub model: TransactionModel,
     pub finding: Finding,
     /// A legal order, line by line, if it was asked for and there is one.
@@ -81,18 +81,19 @@ impl Question {
         format: Option<FileFormat>,
         witness: bool,
         memory: &Memory,
-    ) -> Result<Option<(Found, FileFormat)>, Unread> {
+    ) -> Result<Option<(TransactionResult, FileFormat)>, Unread> {
         if self.elsewhere || file == Path::new("-") || !file.is_file() {
             return Ok(None);
         }
         let mut head = Vec::new();
-        opened(file)?
+        open_input(file)?
             .take(HEAD_BYTES)
             .read_to_end(&mut head)
             .map_err(Trouble::from)?;
         let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
             .filter(|detected| format.is_none_or(|format| format == *detected));
-        let (Some(model), Some(detected)) = (self.model.or_else(|| recognised(&head)), detected) else {
+        let (Some(model), Some(detected)) = (self.model.or_else(|| recognise_content(&head)), detected)
+        else {
             return Ok(None);
         };
         if model == TransactionModel::Bank {
@@ -106,7 +107,7 @@ impl Question {
     }
 
     /// Judges a file in every order that it leaves open; none if it holds something else.
-    pub fn of_reading(&self, reading: &Reading, witness: bool) -> Result<Option<Found>, Trouble> {
+    pub fn of_reading(&self, reading: &Reading, witness: bool) -> Result<Option<TransactionResult>, Trouble> {
         let Some(mut found) = self.of_history(&reading.history, witness)? else {
             return Ok(None);
         };
@@ -120,7 +121,7 @@ impl Question {
     }
 
     /// Judges a history; none if it holds something else.
-    fn of_history(&self, history: &History, witness: bool) -> Result<Option<Found>, Trouble> {
+    fn of_history(&self, history: &History, witness: bool) -> Result<Option<TransactionResult>, Trouble> {
         if self.elsewhere {
             return Ok(None);
         }
@@ -142,7 +143,7 @@ impl Question {
             (_, Err(_)) => model.check(history, self.level.unwrap_or_default()),
         };
         self.is_fitting(model)?;
-        Ok(Some(Found {
+        Ok(Some(TransactionResult {
             model,
             finding,
             order: Vec::new(),
@@ -158,10 +159,15 @@ impl Question {
         }
     }
 
-    fn judge(&self, model: TransactionModel, all: &Transactions, witness: bool) -> Result<Found, Trouble> {
+    fn judge(
+        &self,
+        model: TransactionModel,
+        all: &Transactions,
+        witness: bool,
+    ) -> Result<TransactionResult, Trouble> {
         self.is_fitting(model)?;
         if model == TransactionModel::LongFork {
-            return Ok(Found {
+            return Ok(TransactionResult {
                 model,
                 finding: long_fork::check(all),
                 order: Vec::new(),
@@ -169,7 +175,7 @@ impl Question {
         }
         let analysis = transactions::analyse(all);
         let order = analysis.serial_order().filter(|_| witness);
-        Ok(Found {
+        Ok(TransactionResult {
             model: match all.object() {
                 _ if all.is_empty() => model,
                 Object::Lists => TransactionModel::ListAppend,
@@ -182,7 +188,7 @@ impl Question {
 }
 
 /// What a file's beginning shows to be in it.
-fn recognised(head: &[u8]) -> Option<TransactionModel> {
+fn recognise_content(head: &[u8]) -> Option<TransactionModel> {
     transactions::recognise(head).map(|recognised| match recognised {
         // Which of both it is shows when all is read.
         Recognised::Transactions => TransactionModel::ListAppend,

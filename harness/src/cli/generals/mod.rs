@@ -1,8 +1,8 @@
 //! `perjury test --system om|sm`: agreements of Byzantine generals, with traitors who try to prevent them.
 
-mod many;
+mod campaigns;
 
-pub use many::{hunt, matrix};
+pub use campaigns::{hunt, matrix_command};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,19 +10,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
-use perjury_generals::planted::{PLANTED, Planted};
+use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_generals::rules::Mistake;
 use perjury_generals::{
-    Agreement, Broken, Campaign, Condition, Messages, Outcome as Agreed, Strategy, Tally,
+    Agreement, Campaign, Condition, Counterexample, Messages, Outcome as Agreed, Strategy, Tally,
 };
-use perjury_nemesis::menu::TRAITORS;
+use perjury_nemesis::catalogue::TRAITORS;
 use perjury_results::{AgreementRecord, MutantSeen, SCHEMA, Store, TestRecord, TriedRecord};
 use perjury_runner::{Summary, exit};
 use perjury_systems::skeleton::settings::Setting;
 
 use super::args::TestArgs;
-use super::interrupt::Armed;
-use super::runs::announce;
+use super::interrupt::InterruptGuard;
+use super::runs::print_verdict;
 use super::{Outcome, Trouble, repeat, spec, verdict};
 
 /// A protocol for generals.
@@ -84,14 +84,14 @@ pub const SETTINGS: [Setting; 4] = [
 const AGREEMENTS: u64 = 2_000;
 
 /// The protocol of this name.
-pub fn protocol(name: &str) -> Option<&'static Protocol> {
+pub fn find_protocol(name: &str) -> Option<&'static Protocol> {
     PROTOCOLS.iter().find(|protocol| protocol.name == name)
 }
 
 /// Runs the test that these options ask for.
-pub fn test(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
+pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
     let of_clients = ["--workload", "--concurrency", "--rate", "--time-limit"];
-    let ignored: Vec<&str> = spec::overruled(args)
+    let ignored: Vec<&str> = spec::overruled_options(args)
         .into_iter()
         .filter(|option| of_clients.contains(option))
         .collect();
@@ -114,7 +114,7 @@ fn campaign(
     args: &TestArgs,
     protocol: &Protocol,
     seed: u64,
-) -> Result<(Campaign, Option<&'static Planted>), Trouble> {
+) -> Result<(Campaign, Option<&'static PlantedBug>), Trouble> {
     let usage = |problem: String| Trouble::Usage(problem);
     if !args.traitors.is_empty() {
         return Err(usage(format!(
@@ -122,7 +122,7 @@ fn campaign(
             protocol.name
         )));
     }
-    let planted = planted(args, protocol)?;
+    let planted = find_planted_bug(args, protocol)?;
     let mut settings: BTreeMap<&str, &str> = args
         .settings
         .iter()
@@ -197,7 +197,7 @@ fn campaign(
     }
 }
 
-fn planted(args: &TestArgs, protocol: &Protocol) -> Result<Option<&'static Planted>, Trouble> {
+fn find_planted_bug(args: &TestArgs, protocol: &Protocol) -> Result<Option<&'static PlantedBug>, Trouble> {
     let Some(name) = &args.mutant else { return Ok(None) };
     let name = spec::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
     let planted = PLANTED.iter().find(|planted| planted.info.name == name);
@@ -227,7 +227,7 @@ fn run_once(
     args: &TestArgs,
     protocol: &Protocol,
     campaign: &Campaign,
-    planted: Option<&Planted>,
+    planted: Option<&PlantedBug>,
     over: &dyn Fn() -> bool,
 ) -> Outcome {
     let record = record(args, protocol, campaign, planted)?;
@@ -235,7 +235,7 @@ fn run_once(
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
-    let armed = Armed::new(move || stop.store(true, Ordering::SeqCst))?;
+    let armed = InterruptGuard::new(move || stop.store(true, Ordering::SeqCst))?;
     let began = Instant::now();
     let tally = campaign.run(&|| stopped.load(Ordering::SeqCst) || over());
     let took = began.elapsed();
@@ -265,13 +265,13 @@ fn run_once(
         differed: tally.failed,
     });
     let verdict = verdict::record(&record, &summary, seen, took, Duration::ZERO);
-    if let Some(shown) = shown(&tally) {
+    if let Some(shown) = agreement_to_show(&tally) {
         writer.folder().write_agreement(&shown)?;
     }
     let folder = writer.finish(&verdict)?;
     let evidence = folder.evidence()?;
     folder.write_reports(&evidence)?;
-    announce(&folder, &evidence, args.json)?;
+    print_verdict(&folder, &evidence, args.json)?;
     Ok(exit_code)
 }
 
@@ -279,7 +279,7 @@ fn record(
     args: &TestArgs,
     protocol: &Protocol,
     campaign: &Campaign,
-    planted: Option<&Planted>,
+    planted: Option<&PlantedBug>,
 ) -> Result<TestRecord, Trouble> {
     let like_any = TestArgs {
         system: "raft".to_owned(),
@@ -315,7 +315,7 @@ fn record(
         line += &format!(" --mutant {mutant}");
     }
     for (name, value) in &record.settings {
-        line += &format!(" --set {}", repeat::quoted(&format!("{name}={value}")));
+        line += &format!(" --set {}", repeat::shell_quote(&format!("{name}={value}")));
     }
     line += &format!(
         " --seed {}{}",
@@ -336,7 +336,7 @@ fn findings(tally: &Tally) -> Vec<Finding> {
         };
         let sentence = broken.map_or_else(
             || format!("It held in {} agreements.", tally.agreements),
-            Broken::sentence,
+            Counterexample::sentence,
         );
         let method = broken.map_or_else(String::new, |broken| {
             format!("broken in {} of {} agreements", broken.times, tally.agreements)
@@ -347,12 +347,12 @@ fn findings(tally: &Tally) -> Vec<Finding> {
     Condition::ALL.map(finding).into()
 }
 
-fn witness(broken: &Broken) -> Witness {
+fn witness(broken: &Counterexample) -> Witness {
     Witness::from_story(broken.story())
 }
 
 /// The agreement that the report shows: the smallest that failed, or one that held.
-fn shown(tally: &Tally) -> Option<AgreementRecord> {
+fn agreement_to_show(tally: &Tally) -> Option<AgreementRecord> {
     let (agreement, strategy, outcome): (&Agreement, Option<Strategy>, &Agreed) = match tally.broken.first() {
         Some(broken) => (&broken.agreement, broken.strategy, &broken.outcome),
         None => tally

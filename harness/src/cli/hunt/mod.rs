@@ -8,13 +8,15 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use perjury_runner::{Options, exit};
-use perjury_simulator::{Campaign, Distinct, Effort, Found, Setup, Shard, Swarm, Tally, all_marks, distinct};
+use perjury_simulator::{
+    Campaign, Distinct, Effort, FailedRun, Setup, Shard, Swarm, Tally, all_marks, group_failures,
+};
 use perjury_systems::registry;
 use serde::{Deserialize, Serialize};
 
 use super::args::{DrawArgs, HuntArgs};
 use super::execute::PreparedTest;
-use super::interrupt::{Armed, interrupted};
+use super::interrupt::{InterruptGuard, is_interrupted};
 use super::shards::{self, Kind, ShardWriter};
 use super::store::StoreArg;
 use super::test::record_run;
@@ -47,7 +49,7 @@ struct HuntOptions {
 impl HuntOptions {
     fn campaign(&self, jobs: u16) -> Result<Campaign, Trouble> {
         let campaign = Campaign {
-            swarm: swarm(&self.drawn)?,
+            swarm: build_swarm(&self.drawn)?,
             first_seed: self.seed,
             runs: self.runs.unwrap_or(u64::MAX),
             jobs: usize::from(jobs),
@@ -63,8 +65,8 @@ impl HuntOptions {
 
 /// Runs a campaign, or a shard of it, and says what it found.
 pub fn hunt(args: &HuntArgs) -> Outcome {
-    if let Some(protocol) = generals::protocol(&args.drawn.system) {
-        args.part.refuse(&args.drawn.system)?;
+    if let Some(protocol) = generals::find_protocol(&args.drawn.system) {
+        args.part.refuse_option(&args.drawn.system)?;
         return generals::hunt(args, protocol);
     }
     let first_seed = args.part.choose_seed(args.seed)?;
@@ -83,11 +85,11 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let create = |shard| ShardWriter::create(&args.store, Kind::Hunt, shard, serde_json::json!(options));
     let mut writer = args.part.shard.map(create).transpose()?;
     let mut names = shard::MarkNames::default();
-    let _armed = Armed::new(|| say!("interrupted: waiting for the runs in progress"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs in progress"))?;
     let began = Instant::now();
     let all: Vec<&str> = all_marks(&args.drawn.system).map(|mark| mark.name).collect();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
-    let stop = move || interrupted() || over();
+    let stop = move || is_interrupted() || over();
     let mut told = Instant::now();
     let every = if std::io::stderr().is_terminal() {
         Duration::from_millis(500)
@@ -106,16 +108,16 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     .map_err(|error| Trouble::Usage(error.to_string()))?;
     end_progress();
     shards::finish(writer, &|| {
-        if shard.share(campaign.runs) == 0 {
+        if shard.share_of(campaign.runs) == 0 {
             say!("shard {shard} has nothing to do: there are more shards than runs");
             return Ok(exit::VALID);
         }
-        report(&options, shard, &tally, began.elapsed(), &args.store, args.json)
+        report_campaign(&options, shard, &tally, began.elapsed(), &args.store, args.json)
     })
 }
 
 /// Prints the result of a campaign and keeps its failures.
-fn report(
+fn report_campaign(
     options: &HuntOptions,
     shard: Shard,
     tally: &Tally,
@@ -125,7 +127,7 @@ fn report(
 ) -> Outcome {
     let all: Vec<&str> = all_marks(&options.drawn.system).map(|mark| mark.name).collect();
     say!("{}", line(tally, &all, elapsed));
-    let unreached = tally.unreached(all.iter().copied());
+    let unreached = tally.unreached_marks(all.iter().copied());
     if !unreached.is_empty() {
         let unreached: Vec<&str> = unreached.into_iter().collect();
         say!("never reached: {}", unreached.join(", "));
@@ -145,11 +147,11 @@ fn report(
     // Grouping shrinks runs, which can take longer than a shard does; `merge` does it once for all.
     let kinds = if options.keep_going && shard == Shard::WHOLE {
         say!("grouping {} failed runs", tally.found.len());
-        let stop = || interrupted();
-        distinct(&tally.found, !options.drawn.black_box, EFFORT, &stop)
+        let stop = || is_interrupted();
+        group_failures(&tally.found, !options.drawn.black_box, EFFORT, &stop)
             .map_err(|error| Trouble::Usage(error.to_string()))?
     } else {
-        let alone = |found: &Found| Distinct {
+        let alone = |found: &FailedRun| Distinct {
             found: found.clone(),
             shape: Vec::new(),
             runs: tally.properties[&found.property()],
@@ -163,7 +165,7 @@ fn report(
     };
     let mut kept = Vec::new();
     for kind in &kinds {
-        kept.push(keep(&options.drawn, store, &kind.found));
+        kept.push(store_failure(&options.drawn, store, &kind.found));
     }
     let took = line(tally, &all, elapsed);
     let overspent = tally.costs.overspent.join("\n");
@@ -200,7 +202,7 @@ fn report(
         exit::VIOLATION
     } else if tally.trouble > 0 {
         exit::HARNESS
-    } else if interrupted() {
+    } else if is_interrupted() {
         exit::INTERRUPTED
     } else if tally.runs == 0 {
         exit::UNKNOWN
@@ -210,9 +212,9 @@ fn report(
 }
 
 /// What runs are drawn from.
-pub fn swarm(args: &DrawArgs) -> Result<Swarm, Trouble> {
-    let (mutant, settings) = spec::planted(&args.system, args.mutant.as_deref(), &args.settings)?;
-    let workload = spec::workload(&args.system, args.workload.as_deref(), &settings, None)?;
+pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, Trouble> {
+    let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
+    let workload = spec::choose_workload(&args.system, args.workload.as_deref(), &settings, None)?;
     let mut options = Options::default();
     if let Some(nodes) = args.nodes {
         options.nodes = nodes;
@@ -220,7 +222,7 @@ pub fn swarm(args: &DrawArgs) -> Result<Swarm, Trouble> {
     let mut base = Setup::new(&args.system, workload, options);
     base.settings = settings;
     base.scheduler = args.scheduler;
-    let mut swarm = match mutant.as_deref().and_then(registry::mutant) {
+    let mut swarm = match mutant.as_deref().and_then(registry::find_mutant) {
         Some(mutant) => Swarm::for_mutant(base, mutant),
         None => Swarm::new(base),
     };
@@ -248,7 +250,7 @@ fn end_progress() {
 }
 
 fn line(tally: &Tally, all: &[&str], took: Duration) -> String {
-    let reached = all.len() - tally.unreached(all.iter().copied()).len();
+    let reached = all.len() - tally.unreached_marks(all.iter().copied()).len();
     let seconds = took.as_secs_f64();
     // Shards that did not finish have not recorded their time.
     let speed = if took.is_zero() {
@@ -271,7 +273,7 @@ fn line(tally: &Tally, all: &[&str], took: Duration) -> String {
     )
 }
 
-fn tell(out: &mut impl Write, found: &Found) -> std::io::Result<()> {
+fn tell(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()> {
     writeln!(
         out,
         "seed {}: after {:.1} s of virtual time",
@@ -285,7 +287,7 @@ fn tell(out: &mut impl Write, found: &Found) -> std::io::Result<()> {
 }
 
 /// A failure, and the run of it in the store, by its id and where it is; none if it could not be kept.
-struct Kept {
+struct StoredFailure {
     run: Option<(String, PathBuf)>,
     again: String,
 }
@@ -294,14 +296,14 @@ struct Kept {
 const CHECK_LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs a failure once more, to leave behind what every run leaves behind.
-fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
-    let again = again(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
+fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> StoredFailure {
+    let again = rerun_command(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
     let case = run_file::new(found.setup.clone(), !drawn.black_box);
     let record = test_record::from_setup(&case.setup, "hunt", "sim", again.clone());
     let ready = PreparedTest::Simulation(Box::new(case));
     let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
         Ok(run) => {
-            ci::tell(&run.evidence);
+            ci::publish_run(&run.evidence);
             Some((record.id, run.folder.path().to_owned()))
         }
         // What was found is told all the same.
@@ -311,11 +313,11 @@ fn keep(drawn: &DrawArgs, store: &StoreArg, found: &Found) -> Kept {
         }
         Err(Trouble::Gone) => None,
     };
-    Kept { run, again }
+    StoredFailure { run, again }
 }
 
 /// The command that runs one seed of the campaign again.
-pub fn again(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
+pub fn rerun_command(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     let mut words = vec![
         format!("{} {seed}", repeat::program("replay")),
         format!("--system {}", args.system),
@@ -343,7 +345,7 @@ pub fn again(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     words.join(" ")
 }
 
-fn json(tally: &Tally, kinds: &[Distinct], kept: &[Kept]) -> serde_json::Value {
+fn json(tally: &Tally, kinds: &[Distinct], kept: &[StoredFailure]) -> serde_json::Value {
     let found: Vec<_> = kinds
         .iter()
         .zip(kept)

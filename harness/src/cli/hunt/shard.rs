@@ -7,8 +7,8 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use perjury_simulator::{RunSummary, Shard, Tally};
 use serde::{Deserialize, Serialize};
 
-use super::{HuntOptions, report};
-use crate::cli::interrupt::{Armed, interrupted};
+use super::{HuntOptions, report_campaign};
+use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{MergeArgs, ShardSet};
 use crate::cli::{Outcome, Trouble};
 
@@ -69,7 +69,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let options: HuntOptions = shards.options()?;
     let campaign = options.campaign(1)?;
     let elapsed = shards.elapsed();
-    let _armed = Armed::new(|| say!("interrupted: reporting what was merged"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: reporting what was merged"))?;
     let mut tally = Tally::new(&campaign.swarm);
     let mut files: BTreeMap<u32, (u64, MarkNames)> = BTreeMap::new();
     for record in shards.into_records() {
@@ -87,15 +87,15 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
             )));
         }
         // A shard's first run is repeated too: that shows whether it was made by the same program.
-        let keep = tally.count(&run);
+        let keep = tally.count_run(&run);
         if keep || *index == 0 {
-            let found = campaign.repeat(&run).map_err(|error| refuse(error.0))?;
+            let found = campaign.repeat_run(&run).map_err(|error| refuse(error.0))?;
             tally.found.extend(found.filter(|_| keep));
         }
         *index += 1;
-        if interrupted() || !(campaign.keep_going || tally.is_clean()) {
+        if is_interrupted() || !(campaign.keep_going || tally.is_clean()) {
             break;
         }
     }
-    report(&options, Shard::WHOLE, &tally, elapsed, &args.store, args.json)
+    report_campaign(&options, Shard::WHOLE, &tally, elapsed, &args.store, args.json)
 }

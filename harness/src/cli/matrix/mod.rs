@@ -10,12 +10,12 @@ use super::shards::{Kind, ShardWriter};
 use super::{Outcome, Trouble, generals, spec};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
-pub fn matrix(args: &MatrixArgs) -> Outcome {
-    if let Some(protocol) = generals::protocol(&args.system) {
-        args.part.refuse(&args.system)?;
-        return generals::matrix(args, protocol);
+pub fn matrix_command(args: &MatrixArgs) -> Outcome {
+    if let Some(protocol) = generals::find_protocol(&args.system) {
+        args.part.refuse_option(&args.system)?;
+        return generals::matrix_command(args, protocol);
     }
-    let systems = spec::bundled(&args.system)?;
+    let systems = spec::bundled_systems(&args.system)?;
     let mutants: Vec<&'static MutantInfo> = systems
         .iter()
         .flat_map(|system| system.mutants)

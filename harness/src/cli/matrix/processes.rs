@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use super::create_writer;
 use crate::cli::args::MatrixArgs;
-use crate::cli::interrupt::{Armed, interrupted};
+use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, Kind, MergeArgs, ShardSet};
-use crate::cli::table::{markdown, markdown_head, write_page};
+use crate::cli::table::{markdown_head, markdown_row, write_page};
 use crate::cli::{Outcome, Trouble, repeat};
 use crate::host::spawn;
 
@@ -38,7 +38,7 @@ struct Cell {
 
 /// What came of one mutant.
 #[derive(Debug, Serialize, Deserialize)]
-struct Row {
+struct MutantRow {
     mutant: String,
     id: String,
     difficulty: String,
@@ -47,7 +47,7 @@ struct Row {
 
 /// What `perjury test --json` prints.
 #[derive(Deserialize)]
-struct Printed {
+struct PrintedRun {
     test: TestRecord,
     verdict: Option<VerdictRecord>,
 }
@@ -64,9 +64,9 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     let rows = Mutex::new(mutants.iter().map(row).collect::<Vec<_>>());
     let trouble = Mutex::new(None);
     let next = AtomicUsize::new(0);
-    let running = Running::default();
+    let running = RunningTests::default();
     let told = running.clone();
-    let armed = Armed::new(move || {
+    let armed = InterruptGuard::new(move || {
         say!("interrupted: the runs heal, stop, and are judged by what there is; once more to end at once");
         told.interrupt();
     })?;
@@ -74,11 +74,11 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
         for _ in 0..args.jobs {
             scope.spawn(|| {
                 while let Some(&(mutant, seed)) = jobs.get(next.fetch_add(1, Ordering::Relaxed))
-                    && !interrupted()
+                    && !is_interrupted()
                 {
                     match run(args, mutants[mutant], seed, &running) {
                         // One that was cut short says nothing of what it did not find.
-                        Ok(cell) if cell.found.is_none() && interrupted() => {}
+                        Ok(cell) if cell.found.is_none() && is_interrupted() => {}
                         Ok(cell) => {
                             say!("{}", line(mutants[mutant], &cell));
                             lock(&rows)[mutant].cells.push(cell);
@@ -94,7 +94,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     });
     drop(armed);
     if let Some(trouble) = lock(&trouble).take()
-        && !interrupted()
+        && !is_interrupted()
     {
         return Err(trouble);
     }
@@ -104,7 +104,9 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     if let Some(writer) = &mut writer {
         rows.iter().for_each(|row| writer.append(row));
     }
-    shards::finish(writer, &|| conclude(&rows, args.json, args.page.as_deref()))
+    shards::finish(writer, &|| {
+        print_conclusion(&rows, args.json, args.page.as_deref())
+    })
 }
 
 /// Prints the rows of all shards as one table.
@@ -112,14 +114,14 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let rows = shards
         .into_records()
         .map(|record| Ok(record?.1))
-        .collect::<Result<Vec<Row>, Trouble>>()?;
-    conclude(&rows, args.json, args.page.as_deref())
+        .collect::<Result<Vec<MutantRow>, Trouble>>()?;
+    print_conclusion(&rows, args.json, args.page.as_deref())
 }
 
 /// Prints the table and chooses the exit code.
-fn conclude(rows: &[Row], json: bool, page: Option<&Path>) -> Outcome {
-    print(rows, json, page)?;
-    if interrupted() {
+fn print_conclusion(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Outcome {
+    print_rows(rows, json, page)?;
+    if is_interrupted() {
         return Ok(exit::INTERRUPTED);
     }
     let all = rows
@@ -130,9 +132,9 @@ fn conclude(rows: &[Row], json: bool, page: Option<&Path>) -> Outcome {
 
 /// The runs that are under way, by their processes.
 #[derive(Clone, Default)]
-struct Running(Arc<Mutex<BTreeSet<u32>>>);
+struct RunningTests(Arc<Mutex<BTreeSet<u32>>>);
 
-impl Running {
+impl RunningTests {
     fn interrupt(&self) {
         for process in &*lock(&self.0) {
             // It is taken off the list before it is reaped, so that its number still means it.
@@ -145,8 +147,8 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn row(mutant: &&'static MutantInfo) -> Row {
-    Row {
+fn row(mutant: &&'static MutantInfo) -> MutantRow {
+    MutantRow {
         mutant: mutant.name.to_owned(),
         id: mutant.id.to_owned(),
         difficulty: format!("{:?}", mutant.difficulty).to_lowercase(),
@@ -154,7 +156,7 @@ fn row(mutant: &&'static MutantInfo) -> Row {
     }
 }
 
-fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &Running) -> Result<Cell, Trouble> {
+fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &RunningTests) -> Result<Cell, Trouble> {
     let mut command = spawn::this_program(None)?;
     command.args([
         "test",
@@ -197,7 +199,7 @@ fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &Running) -> 
         .last()
         .transpose()?
         .ok_or_else(|| failed("the run printed nothing"))?;
-    let printed: Printed = serde_json::from_str(&last).map_err(|error| failed(&error.to_string()))?;
+    let printed: PrintedRun = serde_json::from_str(&last).map_err(|error| failed(&error.to_string()))?;
     let verdict = printed
         .verdict
         .ok_or_else(|| failed("the run came to no verdict"))?;
@@ -270,7 +272,7 @@ const HEADS: [&str; 7] = [
 ];
 
 /// A table in Markdown, or an object a line; and a page, if one is wanted.
-fn print(rows: &[Row], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
+fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
     let mut out = std::io::stdout().lock();
     if json {
         for row in rows {
@@ -280,7 +282,7 @@ fn print(rows: &[Row], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
     } else {
         writeln!(out, "{}", markdown_head(&HEADS))?;
         for row in rows {
-            writeln!(out, "{}", markdown(&cells(row)))?;
+            writeln!(out, "{}", markdown_row(&row_cells(row)))?;
         }
     }
     let found = rows
@@ -289,11 +291,11 @@ fn print(rows: &[Row], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
         .count();
     let summary = format!("{found} of {} planted bugs were found", rows.len());
     say!("{summary}");
-    write_page(page, &HEADS, rows.iter().map(cells).collect(), summary)
+    write_page(page, &HEADS, rows.iter().map(row_cells).collect(), summary)
 }
 
 /// A row of the table.
-fn cells(row: &Row) -> Vec<String> {
+fn row_cells(row: &MutantRow) -> Vec<String> {
     let found: Vec<&Cell> = row.cells.iter().filter(|cell| cell.found.is_some()).collect();
     let mut seconds: Vec<f64> = found.iter().filter_map(|cell| cell.evidence_s).collect();
     seconds.sort_by(f64::total_cmp);

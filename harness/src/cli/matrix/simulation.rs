@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_runner::{Options, exit};
-use perjury_simulator::{Kind, Matrix, Row, Setup, Sighting};
+use perjury_simulator::{Kind, Matrix, MatrixRow, Setup, Sighting};
 use perjury_systems::registry::System;
 use perjury_systems::replica::MutantInfo;
 
 use super::create_writer;
 use crate::cli::args::MatrixArgs;
-use crate::cli::interrupt::{Armed, interrupted};
+use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardSet};
-use crate::cli::table::{markdown, markdown_head, write_page};
+use crate::cli::table::{markdown_head, markdown_row, write_page};
 use crate::cli::{Outcome, Trouble, spec};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
-    let _armed = Armed::new(|| say!("interrupted: waiting for the runs that are under way"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs that are under way"))?;
     let mut writer = create_writer(args, shards::Kind::Matrix, mutants, seed)?;
     // Rows are dealt out across systems.
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
@@ -31,7 +31,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
     for system in systems {
         let mut base = Setup::new(
             system.name,
-            spec::workload(system.name, None, &<_>::default(), None)?,
+            spec::choose_workload(system.name, None, &<_>::default(), None)?,
             Options::default(),
         );
         base.scheduler = args.scheduler;
@@ -50,7 +50,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
             jobs: usize::from(args.jobs),
         };
         let mut printed = Ok(());
-        let hunted = perjury_simulator::matrix(&matrix, &processor_time, &interrupted, &mut |row| {
+        let hunted = perjury_simulator::matrix(&matrix, &processor_time, &is_interrupted, &mut |row| {
             if let Some(writer) = &mut writer {
                 writer.append(row);
             }
@@ -61,7 +61,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         rows.extend(hunted.map_err(|error| Trouble::Usage(error.to_string()))?);
         printed?;
     }
-    shards::finish(writer, &|| conclude(&rows, args.page.as_deref()))
+    shards::finish(writer, &|| print_conclusion(&rows, args.page.as_deref()))
 }
 
 /// Prints the rows of all shards as one table.
@@ -69,7 +69,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let rows = shards
         .into_records()
         .map(|record| Ok(record?.1))
-        .collect::<Result<Vec<Row>, Trouble>>()?;
+        .collect::<Result<Vec<MatrixRow>, Trouble>>()?;
     let mut out = std::io::stdout().lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
@@ -77,24 +77,30 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     for row in &rows {
         print(&mut out, row, args.json)?;
     }
-    conclude(&rows, args.page.as_deref())
+    print_conclusion(&rows, args.page.as_deref())
 }
 
 /// Prints the summary, writes the page, and chooses the exit code.
-fn conclude(rows: &[Row], page: Option<&Path>) -> Outcome {
-    let (correct, planted): (Vec<&Row>, Vec<&Row>) = rows.iter().partition(|row| row.mutant.is_none());
-    let summary = summary(&planted);
+fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
+    let (correct, planted): (Vec<&MatrixRow>, Vec<&MatrixRow>) =
+        rows.iter().partition(|row| row.mutant.is_none());
+    let summary = describe_summary(&planted);
     for line in &summary {
         say!("{line}");
     }
-    let accused = correct.iter().any(|row| row.found() + row.convicted() > 0);
+    let accused = correct.iter().any(|row| row.found() + row.count_convicted() > 0);
     for row in &correct {
-        say!("{}", acquittal(row));
+        say!("{}", describe_acquittal(row));
     }
-    write_page(page, &HEADS, rows.iter().map(cells).collect(), summary.join(". "))?;
+    write_page(
+        page,
+        &HEADS,
+        rows.iter().map(row_cells).collect(),
+        summary.join(". "),
+    )?;
     Ok(if accused {
         exit::VIOLATION
-    } else if interrupted() {
+    } else if is_interrupted() {
         exit::INTERRUPTED
     } else if planted.iter().all(|row| row.found() > 0) {
         exit::VALID
@@ -125,18 +131,18 @@ const HEADS: [&str; 14] = [
     "by a schedule",
 ];
 
-fn print(out: &mut impl Write, row: &Row, json: bool) -> std::io::Result<()> {
+fn print(out: &mut impl Write, row: &MatrixRow, json: bool) -> std::io::Result<()> {
     if json {
         serde_json::to_writer(&mut *out, row)?;
         writeln!(out)?;
     } else {
-        writeln!(out, "{}", markdown(&cells(row)))?;
+        writeln!(out, "{}", markdown_row(&row_cells(row)))?;
     }
     out.flush()
 }
 
 /// A row of the table. Where there are two numbers, they are the median and the worst of the campaigns.
-fn cells(row: &Row) -> Vec<String> {
+fn row_cells(row: &MatrixRow) -> Vec<String> {
     let name = row
         .mutant
         .clone()
@@ -158,7 +164,7 @@ fn cells(row: &Row) -> Vec<String> {
         .into_iter()
         .map(|(property, times)| format!("{property} {times}"))
         .collect();
-    let sum = |count: fn(&perjury_simulator::Hunted) -> u64| -> u64 {
+    let sum = |count: fn(&perjury_simulator::HuntResult) -> u64| -> u64 {
         let hunts = row.attempts.iter();
         hunts.map(|attempt| count(&attempt.unwatched)).sum()
     };
@@ -169,9 +175,9 @@ fn cells(row: &Row) -> Vec<String> {
         format!("{} of {campaigns}", first.len()),
         by.join(", "),
     ];
-    cells.extend(spent(&first));
+    cells.extend(cost_cells(&first));
     cells.push(format!("{} of {campaigns}", history.len()));
-    cells.extend(spent(&history));
+    cells.extend(cost_cells(&history));
     cells.push(format!("{} of {runs}", sum(|hunted| hunted.reached)));
     cells.push(format!("{} of {runs}", sum(|hunted| hunted.differed)));
     let schedules = row.directed.iter().map(|played| {
@@ -192,7 +198,7 @@ fn cells(row: &Row) -> Vec<String> {
 }
 
 /// Runs, simulated seconds and CPU seconds, as three cells.
-fn spent(sightings: &[&Sighting]) -> [String; 3] {
+fn cost_cells(sightings: &[&Sighting]) -> [String; 3] {
     let cell = |digits: usize, number: fn(&Sighting) -> f64| {
         let mut numbers: Vec<f64> = sightings.iter().map(|one| number(one)).collect();
         numbers.sort_by(f64::total_cmp);
@@ -209,20 +215,20 @@ fn spent(sightings: &[&Sighting]) -> [String; 3] {
 }
 
 /// What the rows come to, the core set first.
-fn summary(rows: &[&Row]) -> Vec<String> {
-    let core: Vec<&Row> = rows.iter().copied().filter(|row| row.core).collect();
+fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
+    let core: Vec<&MatrixRow> = rows.iter().copied().filter(|row| row.core).collect();
     [("of the core set", core), ("in all", rows.to_vec())]
         .into_iter()
         .filter(|(_, rows)| !rows.is_empty())
         .map(|(which, rows)| {
             // By chance in nine of ten campaigns at least, and with what schedules show besides.
             let mostly = |holds: &dyn Fn(&perjury_simulator::Attempt) -> bool, kind: Option<Kind>| {
-                let by_chance = |row: &Row| {
+                let by_chance = |row: &MatrixRow| {
                     let times = row.attempts.iter().filter(|attempt| holds(attempt)).count();
                     10 * times >= 9 * row.attempts.len()
                 };
                 let chance = rows.iter().filter(|row| by_chance(row)).count();
-                let either = rows.iter().filter(|row| by_chance(row) || row.directed(kind));
+                let either = rows.iter().filter(|row| by_chance(row) || row.is_shown_by_schedule(kind));
                 (chance, either.count())
             };
             let campaigns = rows.iter().map(|row| row.attempts.len()).max().unwrap_or(0);
@@ -255,7 +261,7 @@ fn summary(rows: &[&Row]) -> Vec<String> {
 }
 
 /// What became of the correct system.
-fn acquittal(row: &Row) -> String {
+fn describe_acquittal(row: &MatrixRow) -> String {
     let hunts = || {
         row.attempts
             .iter()

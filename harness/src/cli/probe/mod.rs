@@ -1,6 +1,6 @@
 //! `perjury probe`: cuts a cluster in two while clients ask every node, and says whether it stayed consistent or available.
 
-mod told;
+mod output;
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use perjury_checker::Options as CheckOptions;
 use perjury_checker::cap::{self, Kind, Partition, Probed};
-use perjury_nemesis::{Fault, Link, Node, Plan, Resolved, Shape, Step, StepKind, Target};
+use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Shape, StepKind, Target};
 use perjury_results::{Evidence, TestRecord};
 use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
@@ -18,7 +18,7 @@ use super::args::{ALL_SYSTEMS, Environment, TestArgs};
 use super::execute::{PreparedTest, promise_of};
 use super::expect::ExpectArg;
 use super::feasible::NetworkArg;
-use super::interrupt::interrupted;
+use super::interrupt::is_interrupted;
 use super::parse::{duration, setting};
 use super::store::StoreArg;
 use super::test::{StoredRun, record_run};
@@ -98,7 +98,7 @@ const SHORTEST_PHASE: Duration = Duration::from_secs(2);
 const LONGEST_PHASE: Duration = Duration::from_secs(3600);
 
 /// One row of the table.
-pub(super) struct Row {
+pub(super) struct ProbeRow {
     pub(super) system: String,
     pub(super) settings: BTreeMap<String, String>,
     pub(super) mutant: Option<String>,
@@ -110,7 +110,7 @@ pub(super) struct Row {
 }
 
 /// Probes one system, or all.
-pub fn probe(args: &ProbeArgs) -> Outcome {
+pub fn probe_command(args: &ProbeArgs) -> Outcome {
     if !(SHORTEST_PHASE..=LONGEST_PHASE).contains(&args.phase) {
         let why = "--phase is between 2s and 1h: in less time even a correct system may not recover";
         return Err(Trouble::Usage(why.to_owned()));
@@ -125,13 +125,13 @@ pub fn probe(args: &ProbeArgs) -> Outcome {
     for candidate in candidates(args)? {
         let row = probe_one(&candidate, seed);
         // A run that was cut short shows nothing.
-        if interrupted() {
+        if is_interrupted() {
             break;
         }
         let row = row?;
         if args.json {
             let mut out = std::io::stdout().lock();
-            writeln!(out, "{}", told::json(&row, seed))?;
+            writeln!(out, "{}", output::render_json(&row, seed))?;
         }
         rows.push(row);
     }
@@ -139,18 +139,18 @@ pub fn probe(args: &ProbeArgs) -> Outcome {
         let mut out = std::io::stdout().lock();
         match rows.as_slice() {
             [] => {}
-            [one] if !all => told::one(&mut out, one)?,
-            rows => told::table(&mut out, rows)?,
+            [one] if !all => output::render_details(&mut out, one)?,
+            rows => output::render_table(&mut out, rows)?,
         }
     }
-    if interrupted() {
+    if is_interrupted() {
         return Ok(exit::INTERRUPTED);
     }
-    Ok(exit::worst(rows.iter().map(|row| code(row, all))))
+    Ok(exit::worst(rows.iter().map(|row| exit_code(row, all))))
 }
 
 /// A planted bug among all systems is a control: what it breaks is no news, and that it breaks nothing is.
-fn code(row: &Row, all: bool) -> u8 {
+fn exit_code(row: &ProbeRow, all: bool) -> u8 {
     let control = all && row.mutant.is_some();
     match row.probed.kind {
         Kind::Broken if control => exit::VALID,
@@ -162,7 +162,7 @@ fn code(row: &Row, all: bool) -> u8 {
 }
 
 /// What clients of a system do that is probed.
-fn workload(system: &System) -> Option<&'static str> {
+fn choose_workload(system: &System) -> Option<&'static str> {
     system
         .workloads
         .iter()
@@ -177,7 +177,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
     }
     let mut candidates = Vec::new();
     for system in registry::SYSTEMS {
-        if workload(system).is_none() {
+        if choose_workload(system).is_none() {
             say!("skipping {}, which keeps no registers", system.name);
             continue;
         }
@@ -190,7 +190,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
             .iter()
             .filter(|line| line.split(' ').nth(1) == Some(system.name))
         {
-            let own: ProbeArgs = super::parse::options(variant)?;
+            let own: ProbeArgs = super::parse::parse_options(variant)?;
             candidates.push(ProbeArgs {
                 nodes: own.nodes.or(args.nodes),
                 isolate: own.isolate || args.isolate,
@@ -203,7 +203,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
     Ok(candidates)
 }
 
-fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
+fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, Trouble> {
     let record = record(args, seed)?;
     let ready = PreparedTest::new(&record)?;
     let promise = promise_of(&record);
@@ -219,10 +219,10 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
     if record.workload == "probe-add" {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
     }
-    let partition = partition(&evidence)
+    let partition = find_partition(&evidence)
         .ok_or_else(|| Trouble::Harness("the partition did not take hold, or was not mended".to_owned()))?;
     let options = CheckOptions {
-        budget: check::budget(args.check_limit),
+        budget: check::budget_within(args.check_limit),
         ..CheckOptions::default()
     };
     let mut probed = cap::probe(&evidence.history, &partition, promise, &options);
@@ -240,7 +240,7 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
     if let Some(sentence) = proof.filter(|_| probed.kind != Kind::Broken) {
         (probed.kind, probed.sentence, probed.operations) = (Kind::Broken, sentence, Vec::new());
     }
-    Ok(Row {
+    Ok(ProbeRow {
         probed,
         nodes: record.nodes,
         isolate: args.isolate,
@@ -254,8 +254,8 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<Row, Trouble> {
 
 /// The test that a probe is.
 fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
-    let workload = registry::system(&args.system)
-        .and_then(workload)
+    let workload = registry::find_system(&args.system)
+        .and_then(choose_workload)
         .unwrap_or("probe");
     let (env, nodes) = match foreign::find(&args.system, &args.settings)? {
         Some(description) => (Environment::Process, description.nodes()),
@@ -268,7 +268,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
             args.system
         )));
     }
-    let usual: TestArgs = super::parse::options("")?;
+    let usual: TestArgs = super::parse::parse_options("")?;
     let test = TestArgs {
         system: args.system.clone(),
         workload: Some(workload.to_owned()),
@@ -290,7 +290,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
     };
     let mut record = spec::record(&test, seed)?;
     record.plan = plan(args, nodes);
-    record.command = command(args, nodes, seed);
+    record.command = rerun_command(args, nodes, seed);
     Ok(record)
 }
 
@@ -306,7 +306,7 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
     } else {
         Shape::Minority(minority)
     };
-    let step = |at_ms, what| Step { at_ms, id: 1, what };
+    let step = |at_ms, what| PlanStep { at_ms, id: 1, what };
     Plan {
         steps: vec![
             step(phase_ms, StepKind::Inject(Fault::Partition { shape })),
@@ -316,11 +316,11 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
 }
 
 /// The command that probes the same again.
-fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
+fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     let mut words = vec![format!(
         "{} --system {}",
         repeat::program("probe"),
-        repeat::quoted(&args.system)
+        repeat::shell_quote(&args.system)
     )];
     if let Some(env) = args.env {
         words.push(format!("--env {}", spec::environment_name(env)));
@@ -341,16 +341,16 @@ fn command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     words.extend(args.mutant.iter().map(|mutant| format!("--mutant {mutant}")));
     let settings = args.settings.iter();
     words.extend(
-        settings.map(|(name, value)| format!("--set {}", repeat::quoted(&format!("{name}={value}")))),
+        settings.map(|(name, value)| format!("--set {}", repeat::shell_quote(&format!("{name}={value}")))),
     );
     words.push(format!("--seed {seed}"));
     words.join(" ")
 }
 
 /// The partition of a run: its sides, the larger one first, and its times.
-fn partition(evidence: &Evidence) -> Option<Partition> {
+fn find_partition(evidence: &Evidence) -> Option<Partition> {
     // It need not have dropped a packet: it also keeps clients from the other side.
-    let cut = |fault: &&FaultRecord| matches!(fault.fault, Resolved::Cut { .. });
+    let cut = |fault: &&FaultRecord| matches!(fault.fault, ResolvedFault::Cut { .. });
     let fault = evidence.faults.iter().find(cut)?;
     let links = fault.fault.links()?;
     let mut sides: Vec<Vec<Node>> = Vec::new();

@@ -61,7 +61,7 @@ fn intervals(text: &str) -> Result<f64, String> {
 type Chances = [f64; CONFIRMATIONS];
 
 /// What was measured for one share of the power.
-struct Measured {
+struct Measurement {
     percent: u8,
     undisturbed: Chances,
     /// With honest blocks at fixed intervals, as Nakamoto's formula assumes.
@@ -70,8 +70,8 @@ struct Measured {
     disturbed: Option<Chances>,
 }
 
-impl Measured {
-    fn expected(&self, formula: fn(f64, u32) -> f64) -> Chances {
+impl Measurement {
+    fn predict_by(&self, formula: fn(f64, u32) -> f64) -> Chances {
         let mut confirmations = 0;
         [(); CONFIRMATIONS].map(|()| {
             confirmations += 1;
@@ -81,7 +81,7 @@ impl Measured {
 
     /// By how many standard deviations the measurement is away from a formula, at most.
     fn off(&self, measured: Chances, formula: fn(f64, u32) -> f64, runs: u32) -> f64 {
-        let pairs = measured.into_iter().zip(self.expected(formula));
+        let pairs = measured.into_iter().zip(self.predict_by(formula));
         let off = pairs.map(|(measured, expected)| {
             let deviation = (expected * (1.0 - expected) / f64::from(runs)).sqrt();
             (measured - expected).abs() / deviation
@@ -101,7 +101,7 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
     let mut shares = args.shares.clone();
     shares.sort_unstable();
     shares.dedup();
-    let all: Vec<Measured> = thread::scope(|scope| {
+    let all: Vec<Measurement> = thread::scope(|scope| {
         let measure = |percent: u8| {
             scope.spawn(move || {
                 let share = f64::from(percent) / 100.0;
@@ -110,7 +110,7 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
                     chances(args.runs, || race(network, share, &mut rng))
                 };
                 let mut rng = stream(seed, &format!("punctual/{percent}"));
-                Measured {
+                Measurement {
                     percent,
                     undisturbed: measure_in(&Network::PERFECT),
                     punctual: chances(args.runs, || punctual_race(share, &mut rng)),
@@ -127,7 +127,7 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         std::fs::write(path, picture::draw(&all))
             .map_err(|error| Trouble::Harness(format!("cannot write {}: {error}", path.display())))?;
     }
-    let furthest = |row: fn(&Measured) -> Chances, formula: fn(f64, u32) -> f64| {
+    let furthest = |row: fn(&Measurement) -> Chances, formula: fn(f64, u32) -> f64| {
         let off = all
             .iter()
             .map(|measured| measured.off(row(measured), formula, args.runs));
@@ -141,7 +141,7 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         let json = json(args, seed, &all, (exact, nakamoto, punctual));
         writeln!(out, "{json}")?;
     } else {
-        table(&mut out, &all, &disturbance(&network))?;
+        table(&mut out, &all, &describe_disturbance(&network))?;
         writeln!(
             out,
             "\nWithout disturbance, what was measured is at most {exact:.1} standard deviations away from the exact formula, \
@@ -167,7 +167,7 @@ fn chances(runs: u32, mut race: impl FnMut() -> [bool; CONFIRMATIONS]) -> Chance
 }
 
 /// What was done to the network, in a few words.
-fn disturbance(network: &Network) -> String {
+fn describe_disturbance(network: &Network) -> String {
     let mut words = Vec::new();
     if network.delay > 0.0 {
         words.push(format!("delay {}", network.delay));
@@ -178,7 +178,7 @@ fn disturbance(network: &Network) -> String {
     words.join(", ")
 }
 
-fn table(out: &mut impl Write, all: &[Measured], disturbance: &str) -> std::io::Result<()> {
+fn table(out: &mut impl Write, all: &[Measurement], disturbance: &str) -> std::io::Result<()> {
     let width = disturbance.len().max("Nakamoto".len());
     write!(out, "{:5}  {:width$}", "share", "")?;
     for confirmations in 1..=CONFIRMATIONS {
@@ -188,9 +188,9 @@ fn table(out: &mut impl Write, all: &[Measured], disturbance: &str) -> std::io::
     for measured in all {
         let rows = [
             ("measured", Some(measured.undisturbed)),
-            ("exact", Some(measured.expected(formula::exact))),
+            ("exact", Some(measured.predict_by(formula::exact))),
             ("punctual", Some(measured.punctual)),
-            ("Nakamoto", Some(measured.expected(formula::nakamoto))),
+            ("Nakamoto", Some(measured.predict_by(formula::nakamoto))),
             (disturbance, measured.disturbed),
         ];
         let mut share = format!("{} %", measured.percent);
@@ -210,16 +210,16 @@ fn table(out: &mut impl Write, all: &[Measured], disturbance: &str) -> std::io::
 fn json(
     args: &ProofOfWorkArgs,
     seed: u64,
-    all: &[Measured],
+    all: &[Measurement],
     (exact, nakamoto, punctual): (f64, f64, f64),
 ) -> serde_json::Value {
-    let share = |measured: &Measured| {
+    let share = |measured: &Measurement| {
         serde_json::json!({
             "share_percent": measured.percent,
             "measured": measured.undisturbed,
-            "exact": measured.expected(formula::exact),
+            "exact": measured.predict_by(formula::exact),
             "punctual": measured.punctual,
-            "nakamoto": measured.expected(formula::nakamoto),
+            "nakamoto": measured.predict_by(formula::nakamoto),
             "disturbed": measured.disturbed,
         })
     };
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_table_has_a_line_for_each_way_to_know_the_chance() {
-        let measured = Measured {
+        let measured = Measurement {
             percent: 10,
             undisturbed: [0.2; CONFIRMATIONS],
             punctual: [0.2; CONFIRMATIONS],

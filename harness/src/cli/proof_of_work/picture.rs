@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use perjury_mining::{CONFIRMATIONS, formula};
 
-use super::{Chances, Measured};
+use super::{Chances, Measurement};
 
 const WIDTH: f64 = 640.0;
 const HEIGHT: f64 = 430.0;
@@ -33,13 +33,13 @@ fn y(chance: f64) -> f64 {
 }
 
 /// The points of a line that are not below the picture.
-fn points(chances: Chances) -> impl Iterator<Item = (f64, f64)> {
+fn visible_points(chances: Chances) -> impl Iterator<Item = (f64, f64)> {
     let seen = (1..).zip(chances).filter(|(_, chance)| chance.log10() >= LOWEST);
     seen.map(|(confirmations, chance)| (x(confirmations), y(chance)))
 }
 
 /// The picture, as SVG.
-pub(super) fn draw(all: &[Measured]) -> String {
+pub(super) fn draw(all: &[Measurement]) -> String {
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" \
          aria-label=\"The chance that a payment is undone, by its confirmations and the attacker's share\">\n\
@@ -130,31 +130,31 @@ fn frame(svg: &mut String, disturbed: bool) -> std::fmt::Result {
     Ok(())
 }
 
-fn lines(svg: &mut String, measured: &Measured) -> std::fmt::Result {
+fn lines(svg: &mut String, measured: &Measurement) -> std::fmt::Result {
     for (class, formula) in [
         ("nakamoto", formula::nakamoto as fn(f64, u32) -> f64),
         ("exact", formula::exact),
     ] {
         let mut path = String::new();
-        for (x, y) in points(measured.expected(formula)) {
+        for (x, y) in visible_points(measured.predict_by(formula)) {
             let letter = if path.is_empty() { 'M' } else { 'L' };
             write!(path, "{letter}{x:.1} {y:.1}")?;
         }
         writeln!(svg, "<path class=\"{class}\" d=\"{path}\"/>")?;
     }
-    for (x, y) in points(measured.undisturbed) {
+    for (x, y) in visible_points(measured.undisturbed) {
         writeln!(
             svg,
             "<circle class=\"measured\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3.5\"/>"
         )?;
     }
-    for (x, y) in measured.disturbed.into_iter().flat_map(points) {
+    for (x, y) in measured.disturbed.into_iter().flat_map(visible_points) {
         writeln!(
             svg,
             "<circle class=\"disturbed\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"4\"/>"
         )?;
     }
-    if let Some((x, y)) = points(measured.expected(formula::exact)).last() {
+    if let Some((x, y)) = visible_points(measured.predict_by(formula::exact)).last() {
         writeln!(
             svg,
             "<text x=\"{:.1}\" y=\"{:.1}\">{} %</text>",

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::cli::interrupt::interrupted;
+use crate::cli::interrupt::is_interrupted;
 use crate::cli::store::StoreArg;
 use crate::cli::{Trouble, repeat};
 
@@ -109,7 +109,7 @@ impl ShardWriter {
 
     /// Marks the shard as complete, unless it was interrupted. Returns whether everything was written.
     pub fn finish(mut self) -> bool {
-        if !interrupted() {
+        if !is_interrupted() {
             let elapsed_ms = self.began.elapsed().as_millis() as u64;
             self.append(&Footer {
                 records: self.records,
@@ -125,7 +125,7 @@ impl ShardWriter {
         say!(
             "once all are there: {} {}",
             repeat::program("merge"),
-            repeat::quoted(&folder)
+            repeat::shell_quote(&folder)
         );
         true
     }
@@ -151,7 +151,7 @@ pub struct ShardReader {
 }
 
 /// An error in a shard's file.
-pub fn invalid(path: &Path, problem: impl Display) -> Trouble {
+pub fn invalid_file(path: &Path, problem: impl Display) -> Trouble {
     Trouble::Usage(format!("{}: {problem}", path.display()))
 }
 
@@ -164,9 +164,9 @@ struct Lines<'a> {
 
 impl<'a> Lines<'a> {
     fn open(path: &'a Path, position: (u64, u64)) -> Result<Self, Trouble> {
-        let mut file = File::open(path).map_err(|error| invalid(path, error))?;
+        let mut file = File::open(path).map_err(|error| invalid_file(path, error))?;
         file.seek(SeekFrom::Start(position.0))
-            .map_err(|error| invalid(path, error))?;
+            .map_err(|error| invalid_file(path, error))?;
         Ok(Lines {
             path,
             reader: BufReader::new(file),
@@ -180,7 +180,7 @@ impl<'a> Lines<'a> {
             let bytes = self
                 .reader
                 .read_until(b'\n', &mut line)
-                .map_err(|error| invalid(self.path, error))?;
+                .map_err(|error| invalid_file(self.path, error))?;
             if bytes == 0 {
                 return Ok(None);
             }
@@ -200,19 +200,19 @@ impl ShardReader {
             return Ok(None);
         };
         if first.contains('\0') {
-            return Err(invalid(
+            return Err(invalid_file(
                 path,
                 "not UTF-8 text; unpack it, or copy it again as the shard wrote it",
             ));
         }
         let header: Header = serde_json::from_str(first.trim_start_matches('\u{feff}')).map_err(|error| {
-            invalid(
+            invalid_file(
                 path,
                 format!("not the result of a shard, which is a file named *{SUFFIX} in its store ({error})"),
             )
         })?;
         if header.perjury != VERSION {
-            return Err(invalid(
+            return Err(invalid_file(
                 path,
                 format!("written by version {}, and this is {VERSION}", header.perjury),
             ));
@@ -226,7 +226,7 @@ impl ShardReader {
         let torn = remaining > 0 && serde_json::from_str::<Json>(&last).is_err();
         remaining -= u64::from(footer.is_some() || torn);
         if let Some(footer) = footer.as_ref().filter(|footer| footer.records != remaining) {
-            return Err(invalid(
+            return Err(invalid_file(
                 path,
                 format!(
                     "it has {remaining} records, but the shard wrote {}",
@@ -248,7 +248,7 @@ impl ShardReader {
     pub fn read<T: DeserializeOwned>(&mut self) -> Result<T, Trouble> {
         let (number, line) = self.read_line()?;
         serde_json::from_str(&line)
-            .map_err(|error| invalid(&self.path, format!("line {number} is damaged: {error}")))
+            .map_err(|error| invalid_file(&self.path, format!("line {number} is damaged: {error}")))
     }
 
     fn read_line(&mut self) -> Result<(u64, String), Trouble> {
@@ -264,6 +264,6 @@ impl ShardReader {
         self.remaining -= 1;
         self.batch
             .pop_front()
-            .ok_or_else(|| invalid(&self.path, "it changed while it was read"))
+            .ok_or_else(|| invalid_file(&self.path, "it changed while it was read"))
     }
 }

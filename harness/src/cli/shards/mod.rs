@@ -41,7 +41,7 @@ impl ShardArg {
     }
 
     /// Refuses the option for a system that the simulator does not run.
-    pub fn refuse(self, system: &str) -> Result<(), Trouble> {
+    pub fn refuse_option(self, system: &str) -> Result<(), Trouble> {
         match self.shard {
             Some(_) => Err(Trouble::Usage(format!(
                 "a campaign of {system} is a single run, which --shard cannot divide"

@@ -7,7 +7,7 @@ use std::time::Duration;
 use perjury_simulator::Shard;
 use serde::de::DeserializeOwned;
 
-use super::file::{Header, Kind, SUFFIX, ShardReader, invalid};
+use super::file::{Header, Kind, SUFFIX, ShardReader, invalid_file};
 use crate::cli::Trouble;
 
 /// The files of a campaign, one for each shard that left any.
@@ -23,7 +23,7 @@ impl ShardSet {
         let mut files = BTreeSet::new();
         for path in paths {
             if path.is_dir() {
-                find_files(path, &mut files).map_err(|error| invalid(path, error))?;
+                find_files(path, &mut files).map_err(|error| invalid_file(path, error))?;
             } else {
                 files.insert(path.clone());
             }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::operations::OPERATIONS;
-use super::read::nearest;
+use super::read::find_nearest;
 use super::{Action, Description, Expression, Group, Problem, Problems, Text};
 
 /// What a node's templates can use besides ports, groups and settings.
@@ -42,19 +42,19 @@ fn find_ports(description: &mut Description) -> Vec<Problem> {
     let mut owners = BTreeMap::new();
     for part in ["listen", "port"] {
         for (place, group) in description.groups.iter().enumerate() {
-            for (port, line) in ports(group, part) {
+            for (port, line) in check_ports(group, part) {
                 let owner = *owners.entry(port.clone()).or_insert(place);
                 if description.is_kind(&port) && part == "listen" {
                     let what = format!(
                         "{{{{ {port}.listen }}}}: {port} is a kind of process here, so call its port otherwise, such as tcp"
                     );
-                    problems.push(description.problem(Some(line), what));
+                    problems.push(description.problem_at(Some(line), what));
                 } else if owner != place && part == "listen" {
                     let what = format!(
                         "{{{{ {port}.listen }}}}: {} listens there already; give each port a name of its own",
                         description.groups[owner].name
                     );
-                    problems.push(description.problem(Some(line), what));
+                    problems.push(description.problem_at(Some(line), what));
                 }
             }
         }
@@ -68,7 +68,7 @@ fn find_ports(description: &mut Description) -> Vec<Problem> {
 }
 
 /// The templates of a kind of process.
-fn templates(group: &Group) -> impl Iterator<Item = &Text> {
+fn check_templates(group: &Group) -> impl Iterator<Item = &Text> {
     let actions = [&group.ready, &group.leader].into_iter().flatten();
     std::iter::once(&group.start)
         .chain(group.files.iter().flat_map(|(path, text)| [path, text]))
@@ -78,9 +78,9 @@ fn templates(group: &Group) -> impl Iterator<Item = &Text> {
 }
 
 /// What a kind of process calls `{{ NAME.listen }}`, or `{{ NAME.port }}`, and on which line.
-fn ports(group: &Group, part: &str) -> BTreeMap<String, usize> {
+fn check_ports(group: &Group, part: &str) -> BTreeMap<String, usize> {
     let mut ports = BTreeMap::new();
-    for text in templates(group) {
+    for text in check_templates(group) {
         for name in text.template.names() {
             let mut parts = name.split('.');
             if let (Some(port), Some(said)) = (parts.next(), parts.next())
@@ -112,22 +112,22 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     fn wrong(&mut self, line: Option<usize>, what: String) {
-        self.problems.push(self.description.problem(line, what));
+        self.problems.push(self.description.problem_at(line, what));
     }
 
     fn check(mut self) -> Vec<Problem> {
         let description = self.description;
         let mut used = BTreeSet::new();
         for group in &description.groups {
-            for text in templates(group) {
-                self.names(text, Some(group), &[], &mut used);
+            for text in check_templates(group) {
+                self.check_names(text, Some(group), &[], &mut used);
                 if description.is_remote() && text.template.names().contains("shared") {
                     let what = "{{ shared }} is a directory for all nodes, and hosts have none in common; use `file` or `copy`";
                     self.wrong(Some(text.line), what.to_owned());
                 }
             }
             for action in [&group.ready, &group.leader].into_iter().flatten() {
-                self.meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
+                self.check_meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
             }
             if group.start.template.source().trim().is_empty() {
                 self.wrong(Some(group.start.line), "`start` names no program".to_owned());
@@ -136,7 +136,7 @@ impl Checker<'_> {
         let clients = &description.clients;
         let texts = clients.url.iter().chain(&clients.driver).chain(&clients.setup);
         for text in texts.chain(clients.headers.iter().map(|(_, text)| text)) {
-            self.names(text, None, &[], &mut used);
+            self.check_names(text, None, &[], &mut used);
         }
         for (key, action) in &clients.operations {
             self.operation(key, action, &mut used);
@@ -146,7 +146,7 @@ impl Checker<'_> {
             ("fail", &clients.fail),
             ("version", &clients.version),
         ] {
-            self.meaning(key, expression.as_ref(), 0);
+            self.check_meaning(key, expression.as_ref(), 0);
         }
         if clients.driver.is_none() && clients.operations.is_empty() {
             let what = "[client] gives no operation; add:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
@@ -174,8 +174,8 @@ impl Checker<'_> {
         let Some(asked) = OPERATIONS.iter().find(|asked| asked.key == key) else {
             return;
         };
-        self.names(&action.text, None, asked.names, used);
-        self.meaning(key, action.meaning.as_ref(), action.text.line);
+        self.check_names(&action.text, None, asked.names, used);
+        self.check_meaning(key, action.meaning.as_ref(), action.text.line);
         let names = action.text.template.names();
         let says = |name: &str| names.iter().any(|one| one.split('.').next() == Some(name));
         for name in std::iter::once("key").chain(asked.names.iter().copied()) {
@@ -197,11 +197,11 @@ impl Checker<'_> {
         }
     }
 
-    fn meaning(&mut self, key: &str, expression: Option<&Expression>, line: usize) {
+    fn check_meaning(&mut self, key: &str, expression: Option<&Expression>, line: usize) {
         let Some(expression) = expression else { return };
         for name in expression.names() {
             if !ANSWER_NAMES.contains(&name.as_str()) && !FUNCTIONS.contains(&name.as_str()) {
-                let meant = nearest(&name, ANSWER_NAMES.iter().copied());
+                let meant = find_nearest(&name, ANSWER_NAMES.iter().copied());
                 let what = format!(
                     "`{key}` asks for {name}, which no answer has{}; an answer has {}",
                     meant.map_or(String::new(), |meant| format!(" (did you mean {meant}?)")),
@@ -213,7 +213,13 @@ impl Checker<'_> {
     }
 
     /// Every name that a text uses has to mean something.
-    fn names(&mut self, text: &Text, group: Option<&Group>, more: &[&str], used: &mut BTreeSet<String>) {
+    fn check_names(
+        &mut self,
+        text: &Text,
+        group: Option<&Group>,
+        more: &[&str],
+        used: &mut BTreeSet<String>,
+    ) {
         let description = self.description;
         let known = if group.is_some() { NODE_NAMES } else { CLIENT_NAMES };
         let all_ports = || {
@@ -257,7 +263,7 @@ impl Checker<'_> {
         let description = self.description;
         let ports = description.groups.iter().flat_map(|group| &group.ports);
         let known = ports.map(String::as_str).chain(NODE_NAMES.iter().copied());
-        let meant = nearest(name, known).filter(|meant| *meant != name);
+        let meant = find_nearest(name, known).filter(|meant| *meant != name);
         let what = match meant {
             Some(meant) => format!(
                 "`{}` says {{{{ {name} }}}}, which there is not; did you mean {{{{ {meant} }}}}?",
@@ -305,7 +311,7 @@ impl Description {
     /// Where nodes are told to call each other where these listen: a partition would cut nothing.
     pub fn direct_calls(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        for text in self.groups.iter().flat_map(templates) {
+        for text in self.groups.iter().flat_map(check_templates) {
             let of_all = |name: &str| {
                 let rest = name
                     .strip_prefix("all.")
@@ -321,7 +327,7 @@ impl Description {
                          others {port}, without .listen",
                         text.key
                     );
-                    problems.push(self.problem(Some(text.line), what));
+                    problems.push(self.problem_at(Some(text.line), what));
                 }
             }
         }

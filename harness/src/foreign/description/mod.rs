@@ -25,7 +25,7 @@ use std::time::Duration;
 use perjury_checker::quorum::Promise;
 
 pub(crate) use operations::key_of;
-pub use operations::{Asked, OPERATIONS, needed};
+pub use operations::{DescribedOperation, OPERATIONS, required_keys};
 pub use placement::Placement;
 pub(crate) use read::PROMISES;
 pub use template::{Expression, Template, is_true, text_of};
@@ -221,7 +221,7 @@ impl Description {
     }
 
     /// A problem at a place in it.
-    pub(crate) fn problem(&self, line: Option<usize>, what: String) -> Problem {
+    pub(crate) fn problem_at(&self, line: Option<usize>, what: String) -> Problem {
         Problem {
             file: self.file.clone(),
             line,
@@ -238,7 +238,7 @@ impl Description {
                 .iter()
                 .filter(|path| !self.folder.join(path).exists());
             return missing
-                .map(|path| self.problem(None, format!("`copy` names {path}, and there is no such file")))
+                .map(|path| self.problem_at(None, format!("`copy` names {path}, and there is no such file")))
                 .collect();
         }
         let missing = self.groups.iter().filter_map(|group| {
@@ -262,7 +262,7 @@ impl Description {
             let install = self.install.as_ref();
             let how = install.map_or(String::new(), |how| format!("; install it: {how}"));
             let what = format!("`start` runs {program}, and there is no such program here{how}");
-            Some(self.problem(Some(group.start.line), what))
+            Some(self.problem_at(Some(group.start.line), what))
         });
         missing.collect()
     }

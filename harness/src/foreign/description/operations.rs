@@ -4,7 +4,7 @@ use perjury_checker::Function;
 
 /// An operation of a description.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct DescribedOperation {
     /// The key under `[client]`.
     pub key: &'static str,
     /// What stands in its template besides `key`.
@@ -14,48 +14,48 @@ pub struct Asked {
 }
 
 /// The operations that a description can give.
-pub const OPERATIONS: &[Asked] = &[
-    Asked {
+pub const OPERATIONS: &[DescribedOperation] = &[
+    DescribedOperation {
         key: "read",
         names: &[],
         example: r#""GET /kv/{{ key }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "write",
         names: &["value"],
         example: r#""PUT /kv/{{ key }} {{ value }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "cas",
         names: &["old", "new"],
         example: r#"["POST /kv/{{ key }}/cas {{ old }} {{ new }}", "json.swapped"]"#,
     },
-    Asked {
+    DescribedOperation {
         key: "delete",
         names: &[],
         example: r#""DELETE /kv/{{ key }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "append",
         names: &["value"],
         example: r#""POST /list/{{ key }} {{ value }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "add",
         names: &["value"],
         example: r#""POST /set/{{ key }} {{ value }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "members",
         names: &[],
         example: r#"["GET /set/{{ key }}", "json"]"#,
     },
-    Asked {
+    DescribedOperation {
         key: "increment",
         names: &["value"],
         example: r#""POST /counter/{{ key }} {{ value }}""#,
     },
-    Asked {
+    DescribedOperation {
         key: "txn",
         names: &["steps"],
         example: r#""BEGIN; {% for f, key, value in steps %} … {% endfor %} COMMIT""#,
@@ -63,7 +63,7 @@ pub const OPERATIONS: &[Asked] = &[
 ];
 
 /// The keys under `[client]` that clients of a workload need.
-pub fn needed(workload: &str) -> &'static [&'static str] {
+pub fn required_keys(workload: &str) -> &'static [&'static str] {
     match workload {
         "register" | "probe" => &["read", "write"],
         "cas" => &["read", "write", "cas"],
@@ -79,7 +79,7 @@ pub fn needed(workload: &str) -> &'static [&'static str] {
 /// The key under `[client]` for what a workload's client does.
 pub(crate) fn key_of(workload: &str, f: &Function) -> Option<&'static str> {
     match f {
-        Function::Read if needed(workload).contains(&"members") => Some("members"),
+        Function::Read if required_keys(workload).contains(&"members") => Some("members"),
         Function::Read => Some("read"),
         other => OPERATIONS
             .iter()

@@ -44,7 +44,7 @@ impl Description {
             addresses,
             copy,
         } = &self.placement;
-        let refuse = |what: &str| Err(self.problem(None, what.to_owned()));
+        let refuse = |what: &str| Err(self.problem_at(None, what.to_owned()));
         if !self.is_remote() {
             if ssh.is_some() || !addresses.is_empty() || !copy.is_empty() {
                 return refuse(
@@ -80,7 +80,7 @@ impl Description {
         context.insert("index".into(), index.into());
         let context = Value::from_pairs(context);
         let words = |text: &Text| {
-            let problem = |why: &str| self.problem(Some(text.line), format!("`{}`: {why}", text.key));
+            let problem = |why: &str| self.problem_at(Some(text.line), format!("`{}`: {why}", text.key));
             let line = text.template.fill(&context).map_err(|why| problem(&why))?;
             shlex::split(&line)
                 .filter(|words| !words.is_empty())

@@ -85,9 +85,9 @@ impl Reader<'_> {
         });
     }
 
-    fn unknown(&mut self, key: Key<'_, '_>, of: &str, known: &[&str]) {
+    fn report_unknown_key(&mut self, key: Key<'_, '_>, of: &str, known: &[&str]) {
         let name = &**key.get_ref();
-        let what = match nearest(name, known.iter().copied()) {
+        let what = match find_nearest(name, known.iter().copied()) {
             _ if placement::KEYS.contains(&name) => {
                 format!("`{name}` belongs at the top of the file, before [node]")
             }
@@ -110,12 +110,12 @@ impl Reader<'_> {
                 "exec" => placement.exec = self.template(key, item),
                 "addresses" => {
                     placement.addresses =
-                        self.list(key, item, r#"IPv4 addresses: ["10.0.0.1", "10.0.0.2"]"#)?
+                        self.read_list(key, item, r#"IPv4 addresses: ["10.0.0.1", "10.0.0.2"]"#)?
                 }
-                "copy" => placement.copy = self.list(key, item, r#"files or folders: ["mykv"]"#)?,
+                "copy" => placement.copy = self.read_list(key, item, r#"files or folders: ["mykv"]"#)?,
                 "node" => groups = Some(self.nodes(key, item)),
                 "client" => clients = Some(self.clients(key, item)),
-                _ => self.unknown(key, "a description", &[TOP, placement::KEYS].concat()),
+                _ => self.report_unknown_key(key, "a description", &[TOP, placement::KEYS].concat()),
             }
         }
         if groups.is_none() {
@@ -166,7 +166,7 @@ impl Reader<'_> {
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
-                    self.unknown(key, "a node", NODE);
+                    self.report_unknown_key(key, "a node", NODE);
                 } else {
                     let name = &**key.get_ref();
                     let what =
@@ -203,8 +203,8 @@ impl Reader<'_> {
                 "start" => start = self.template(key, item),
                 "init" => init = self.template(key, item),
                 "setup" => setup = self.template(key, item),
-                "ready" => ready = self.action(key, item),
-                "leader" => leader = self.action(key, item),
+                "ready" => ready = self.read_action(key, item),
+                "leader" => leader = self.read_action(key, item),
                 "patience" => {
                     let long = self.duration(key, item);
                     *patience = (*patience).max(long);
@@ -216,7 +216,7 @@ impl Reader<'_> {
                         files.extend(path.zip(self.template(key, content)));
                     }
                 }
-                _ => self.unknown(key, "a node", NODE),
+                _ => self.report_unknown_key(key, "a node", NODE),
             }
         }
         if start.is_none() && !table.contains_key("start") {
@@ -260,7 +260,7 @@ impl Reader<'_> {
                     }
                 }
                 _ if OPERATIONS.iter().any(|asked| asked.key == name) => {
-                    let action = self.action(key, item);
+                    let action = self.read_action(key, item);
                     clients
                         .operations
                         .extend(action.map(|action| (name.to_owned(), action)));
@@ -268,7 +268,7 @@ impl Reader<'_> {
                 _ => {
                     let operations = OPERATIONS.iter().map(|asked| asked.key);
                     let known: Vec<&str> = CLIENT.iter().copied().chain(operations).collect();
-                    self.unknown(key, "[client]", &known);
+                    self.report_unknown_key(key, "[client]", &known);
                 }
             }
         }
@@ -297,7 +297,7 @@ impl Reader<'_> {
     }
 
     /// A list of texts that is not empty; `expected` says of what.
-    fn list<T: std::str::FromStr>(
+    fn read_list<T: std::str::FromStr>(
         &mut self,
         key: Key<'_, '_>,
         item: Item<'_, '_>,
@@ -321,7 +321,7 @@ impl Reader<'_> {
     }
 
     fn hosts(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Vec<String>> {
-        let hosts = self.list(key, item, r#"names: ["a", "user@b"]"#)?;
+        let hosts = self.read_list(key, item, r#"names: ["a", "user@b"]"#)?;
         if hosts.len() > 15 {
             self.wrong(
                 Some(self.line(item.span().start)),
@@ -400,7 +400,7 @@ impl Reader<'_> {
     }
 
     /// An action, or one with what its answer means.
-    fn action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Action> {
+    fn read_action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Action> {
         let Some(pair) = item.get_ref().as_array() else {
             return Some(Action {
                 text: self.template(key, item)?,
@@ -424,7 +424,7 @@ impl Reader<'_> {
 }
 
 /// The known word that is most like this one, if any is.
-pub(crate) fn nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn find_nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     known
         .map(|one| (strsim::damerau_levenshtein(word, one), one))
         .filter(|(distance, one)| *distance <= 1.max(one.len() / 3))

@@ -19,7 +19,7 @@ static ANSWERS: LazyLock<Environment<'static>> = LazyLock::new(|| environment(Un
 fn environment(undefined: UndefinedBehavior) -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(undefined);
-    environment.add_filter("each", each);
+    environment.add_filter("each", expand_for_each);
     environment.add_filter("b64", |value: &Value| BASE64.encode(text_of(value)));
     environment.add_filter("unb64", unb64);
     environment
@@ -61,7 +61,8 @@ impl Template {
     /// What is missing.
     pub fn fill(&self, context: &Value) -> Result<String, String> {
         self.template.render(context).map_err(|error| {
-            let missing = (error.kind() == ErrorKind::UndefinedError).then(|| self.missing(context));
+            let missing =
+                (error.kind() == ErrorKind::UndefinedError).then(|| self.first_missing_name(context));
             match missing.flatten() {
                 Some(name) => format!("there is no {{{{ {name} }}}} here"),
                 None => explain(&error),
@@ -70,7 +71,7 @@ impl Template {
     }
 
     /// The first name that it uses and that is not there.
-    fn missing(&self, context: &Value) -> Option<String> {
+    fn first_missing_name(&self, context: &Value) -> Option<String> {
         let mut names: Vec<String> = self.names().into_iter().collect();
         names.sort_unstable();
         names.into_iter().find(|name| {
@@ -91,7 +92,7 @@ impl Template {
         if !self.source.contains("each") {
             return BTreeSet::new();
         }
-        braces(self.source).map(|(_, name, _)| name).collect()
+        find_placeholders(self.source).map(|(_, name, _)| name).collect()
     }
 }
 
@@ -178,7 +179,7 @@ fn unb64(value: &Value) -> Result<Value, Error> {
 }
 
 /// A text for each node, in which `{name}` or `{peer.port}` is the node's own; braces around anything else stay.
-fn each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Error> {
+fn expand_for_each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Error> {
     if nodes.kind() != ValueKind::Seq && nodes.kind() != ValueKind::Iterable {
         let problem = "`each` is for lists of nodes, such as `all`";
         return Err(Error::new(ErrorKind::InvalidOperation, problem));
@@ -188,7 +189,7 @@ fn each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Er
         .map(|node| {
             let mut filled = String::new();
             let mut rest = 0;
-            for (from, name, to) in braces(text) {
+            for (from, name, to) in find_placeholders(text) {
                 let mut value = node.clone();
                 for part in name.split('.') {
                     value = value.get_attr(part).unwrap_or(Value::UNDEFINED);
@@ -207,7 +208,7 @@ fn each(nodes: &Value, text: &str, separator: Option<&str>) -> Result<String, Er
 }
 
 /// The names in single braces, with where these begin and end.
-fn braces(text: &str) -> impl Iterator<Item = (usize, &str, usize)> {
+fn find_placeholders(text: &str) -> impl Iterator<Item = (usize, &str, usize)> {
     text.match_indices('{').filter_map(move |(from, _)| {
         let inner = &text[from + 1..];
         let length = inner.find('}')?;

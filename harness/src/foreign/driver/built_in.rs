@@ -10,7 +10,7 @@ use std::time::Duration;
 use minijinja::Value;
 use perjury_nemesis::Node;
 
-use super::meaning::{Asker, Outcome, understood};
+use super::meaning::{Asker, Outcome, interpret_answer};
 use super::message::{ACCEPTS, ASK, Hello, Raw, Request, Response, SETUP, Welcome};
 use crate::foreign::description::Description;
 use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
@@ -54,7 +54,7 @@ fn run() -> Result<(), String> {
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
             let shared = Arc::clone(&shared);
-            std::thread::spawn(move || work(&shared, &inbox));
+            std::thread::spawn(move || serve_client(&shared, &inbox));
             orders
         });
         // Its thread ends only with this one.
@@ -110,7 +110,7 @@ fn prepare(hello: Hello) -> Result<Shared, String> {
         nodes.insert(node.clone(), (Destination { node, url }, context));
     }
     Ok(Shared {
-        protocol: protocol::named(&scheme)?,
+        protocol: protocol::find_by_name(&scheme)?,
         description,
         nodes,
         settings,
@@ -131,13 +131,13 @@ impl Shared {
 }
 
 /// One client: one operation after the other.
-fn work(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
+fn serve_client(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
     for request in inbox {
         let mut response = match &*request.f {
-            ACCEPTS => accepts(&request),
-            ASK => with(&mut http, protocol::http::open, &shared.settings, |http| {
+            ACCEPTS => is_listening(&request),
+            ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
                 let to = Destination {
                     node: request.node.clone(),
                     url: request.node.clone(),
@@ -152,7 +152,7 @@ fn work(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
                     ..Response::default()
                 }
             }),
-            _ => with(&mut connection, shared.protocol, &shared.settings, |connection| {
+            _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
                 let Some((to, context)) = shared.nodes.get(&request.node) else {
                     return not(format!("there is no node {}", request.node));
                 };
@@ -181,7 +181,7 @@ fn not(why: String) -> Response {
 }
 
 /// Uses a connection, which is opened before.
-fn with(
+fn with_connection(
     connection: &mut Option<Box<dyn Connection>>,
     open: protocol::Open,
     settings: &Settings,
@@ -208,7 +208,7 @@ fn set_up(
 ) -> Response {
     let limit = Duration::from_millis(request.timeout_ms);
     let outcome = match connection.exchange(to, &request.key, limit) {
-        Exchange::Answered(reply) => understood(description, SETUP, None, &reply),
+        Exchange::Answered(reply) => interpret_answer(description, SETUP, None, &reply),
         Exchange::NotDone(why) => Outcome::Not(why),
         Exchange::Unknown(why) => Outcome::Unknown(why),
     };
@@ -222,7 +222,7 @@ fn set_up(
 }
 
 /// Whether somebody listens at an address.
-fn accepts(request: &Request) -> Response {
+fn is_listening(request: &Request) -> Response {
     let limit = Duration::from_millis(request.timeout_ms.max(1));
     let connected = request
         .key

@@ -44,7 +44,7 @@ impl Asker<'_> {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let outcome = match self.description.clients.operations.get(&request.f) {
             Some(action) if needs_version(action) => {
-                self.versioned(request, action, connection, deadline, &mut raws)
+                self.run_versioned(request, action, connection, deadline, &mut raws)
             }
             Some(action) => {
                 let (outcome, _) = self.once(request, action, &Json::Null, connection, deadline, &mut raws);
@@ -67,7 +67,7 @@ impl Asker<'_> {
 
     /// Reads the version first. Both are one operation: a race that is lost in between is run again, and is not called a
     /// compare-and-set that differed.
-    fn versioned(
+    fn run_versioned(
         &self,
         request: &Request,
         action: &Action,
@@ -97,7 +97,7 @@ impl Asker<'_> {
             if request.f == "cas" && value != request.old {
                 return Outcome::Not(PRECONDITION.to_owned());
             }
-            let version = reply.map(|reply| version.evaluate(&answer(&reply)));
+            let version = reply.map(|reply| version.evaluate(&answer_context(&reply)));
             let version = match version {
                 Some(Ok(version)) => serde_json::to_value(&version).unwrap_or_default(),
                 Some(Err(why)) => return Outcome::Not(format!("the version cannot be read: {why}")),
@@ -147,7 +147,7 @@ impl Asker<'_> {
         }
         match exchange {
             Exchange::Answered(reply) => {
-                let outcome = understood(self.description, &request.f, action.meaning.as_ref(), &reply);
+                let outcome = interpret_answer(self.description, &request.f, action.meaning.as_ref(), &reply);
                 let outcome = match outcome {
                     Outcome::Done(read) if request.f == "txn" => with_reads(&request.value, read),
                     other => other,
@@ -191,7 +191,7 @@ fn needs_version(action: &Action) -> bool {
 }
 
 /// An answer as expressions see it.
-pub fn answer(reply: &Reply) -> Value {
+pub fn answer_context(reply: &Reply) -> Value {
     context! {
         status => reply.status,
         text => reply.text.as_str(),
@@ -203,20 +203,20 @@ pub fn answer(reply: &Reply) -> Value {
 }
 
 /// What an answer to an operation means.
-pub fn understood(
+pub fn interpret_answer(
     description: &Description,
     f: &str,
     meaning: Option<&Expression>,
     reply: &Reply,
 ) -> Outcome {
-    let context = answer(reply);
+    let context = answer_context(reply);
     let says = |expression: &Expression| expression.evaluate(&context);
     let reads = matches!(f, "read" | "members" | "txn");
     let clients = &description.clients;
     if let Some(fail) = &clients.fail {
         match says(fail) {
             Ok(value) if is_true(&value) => {
-                return Outcome::Not(format!("{CLAIMED}{}", reply.line(LONGEST)));
+                return Outcome::Not(format!("{CLAIMED}{}", reply.summary_line(LONGEST)));
             }
             Ok(_) => {}
             Err(why) => return Outcome::Unknown(format!("`fail`: {why}")),
@@ -225,21 +225,21 @@ pub fn understood(
     match &clients.ok {
         Some(ok) => match says(ok) {
             Ok(value) if is_true(&value) => {}
-            Ok(_) => return Outcome::Unknown(reply.line(LONGEST)),
+            Ok(_) => return Outcome::Unknown(reply.summary_line(LONGEST)),
             Err(why) => return Outcome::Unknown(format!("`ok`: {why}")),
         },
         // By the definition of HTTP: there is nothing, and the condition did not hold.
         None if reply.status == 404 && reads => return Outcome::Done(Json::Null),
         None if reply.status == 412 && f == "cas" => return Outcome::Not(PRECONDITION.to_owned()),
         None if reply.error.is_some() || tells_error(&reply.json) => {
-            return Outcome::Unknown(reply.line(LONGEST));
+            return Outcome::Unknown(reply.summary_line(LONGEST));
         }
         None => {}
     }
     let asks_json = meaning.is_some_and(|meaning| meaning.names().contains("json"));
     if asks_json && reply.status > 0 && reply.json.is_null() && reply.text.trim() != "null" {
         // Nothing stands in it, so it does not say that there is nothing.
-        return Outcome::Unknown(format!("no JSON: {}", reply.line(LONGEST)));
+        return Outcome::Unknown(format!("no JSON: {}", reply.summary_line(LONGEST)));
     }
     let value = match meaning.map(says) {
         Some(Ok(value)) => value,
@@ -249,7 +249,7 @@ pub fn understood(
         None => Value::from(Serde(&reply.json)),
     };
     if reads {
-        return match plain(serde_json::to_value(&value).unwrap_or_default()) {
+        return match to_history_value(serde_json::to_value(&value).unwrap_or_default()) {
             Some(Json::Array(elements)) if f == "members" => Outcome::Done(Json::Array(elements)),
             Some(Json::Null) => Outcome::Done(Json::Null),
             Some(value) if f != "members" => Outcome::Done(value),
@@ -263,7 +263,7 @@ pub fn understood(
     match (is_true(&value), f) {
         (true, _) => Outcome::Done(Json::Null),
         (false, "cas") => Outcome::Not(PRECONDITION.to_owned()),
-        (false, _) => Outcome::Unknown(reply.line(LONGEST)),
+        (false, _) => Outcome::Unknown(reply.summary_line(LONGEST)),
     }
 }
 
@@ -277,7 +277,7 @@ fn tells_error(json: &Json) -> bool {
 pub const CLAIMED: &str = "said: ";
 
 /// A value as histories have it: numbers are numbers, however they are written.
-fn plain(value: Json) -> Option<Json> {
+fn to_history_value(value: Json) -> Option<Json> {
     match value {
         Json::String(text) => Some(match text.trim() {
             "" => Json::Null,
@@ -289,7 +289,7 @@ fn plain(value: Json) -> Option<Json> {
         }
         Json::Array(values) => values
             .into_iter()
-            .map(plain)
+            .map(to_history_value)
             .collect::<Option<_>>()
             .map(Json::Array),
         Json::Object(_) => None,
@@ -317,7 +317,7 @@ mod tests {
             ..Reply::default()
         };
         let action = &description.clients.operations[f];
-        understood(&description, f, action.meaning.as_ref(), &reply)
+        interpret_answer(&description, f, action.meaning.as_ref(), &reply)
     }
 
     #[test]

@@ -31,12 +31,12 @@ pub struct Hello {
     pub workload: String,
     /// What the built-in driver goes by.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub description: Option<Box<Told>>,
+    pub description: Option<Box<DriverConfig>>,
 }
 
 /// What the built-in driver goes by.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Told {
+pub struct DriverConfig {
     /// The description's file, as it was named.
     pub file: String,
     /// Where relative paths begin.

@@ -32,7 +32,7 @@ pub struct Driver {
 
 /// What a driver says.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Said {
+pub enum DriverOutput {
     /// What came of an operation.
     Answer(Response),
     /// It says no more, or what nobody understands.
@@ -48,7 +48,7 @@ impl Driver {
         net: &mut dyn Net,
         mut command: Command,
         hello: &Hello,
-        hear: impl Fn(Said) + Send + 'static,
+        hear: impl Fn(DriverOutput) + Send + 'static,
     ) -> Result<Self, String> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let program = command.get_program().to_string_lossy().into_owned();
@@ -67,11 +67,11 @@ impl Driver {
             for line in lines {
                 let Ok(line) = line else { break };
                 match serde_json::from_str(&line) {
-                    Ok(response) => hear(Said::Answer(response)),
-                    Err(error) => return hear(Said::Silent(format!("it said {line:?}: {error}"))),
+                    Ok(response) => hear(DriverOutput::Answer(response)),
+                    Err(error) => return hear(DriverOutput::Silent(format!("it said {line:?}: {error}"))),
                 }
             }
-            hear(Said::Silent("it ended".to_owned()));
+            hear(DriverOutput::Silent("it ended".to_owned()));
         };
         std::thread::spawn(listen);
         let mut driver = Driver {

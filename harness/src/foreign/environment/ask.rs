@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ForeignCluster, Happened, words};
+use super::{ForeignCluster, LoopEvent, split_command};
 use crate::bundled::environment::StartError;
 use crate::foreign::description::{Action, is_true};
-use crate::foreign::driver::meaning::answer;
+use crate::foreign::driver::meaning::answer_context;
 use crate::foreign::driver::message::{ACCEPTS, ASK, Raw, Request, Response};
 use crate::foreign::protocol::{Exchange, Reply, http};
 use crate::host::command::{self, Output};
@@ -33,7 +33,7 @@ pub(super) enum Purpose {
 
 impl ForeignCluster {
     /// Asks; the answer comes as [`Happened::Answered`] under this number.
-    pub(super) fn question(&mut self, place: usize, purpose: Purpose, request: Request) -> u64 {
+    pub(super) fn ask_question(&mut self, place: usize, purpose: Purpose, request: Request) -> u64 {
         let id = self.number(purpose);
         let request = Request {
             id,
@@ -57,7 +57,7 @@ impl ForeignCluster {
         // This end is listened to as long as the cluster lives.
         let _ = self
             .happened
-            .send(Happened::Answered(told(id, String::new(), got)));
+            .send(LoopEvent::Answered(to_response(id, String::new(), got)));
     }
 
     /// Whether anybody listens at one of a program's ports, the one that clients ask first.
@@ -69,7 +69,7 @@ impl ForeignCluster {
             timeout_ms: 1_000,
             ..Request::default()
         };
-        self.question(place, purpose, request)
+        self.ask_question(place, purpose, request)
     }
 
     /// Carries out a line of a program's description: a request by HTTP, or another program.
@@ -91,7 +91,7 @@ impl ForeignCluster {
                 timeout_ms: limit.as_millis() as u64,
                 ..Request::default()
             };
-            return Ok(self.question(place, purpose, request));
+            return Ok(self.ask_question(place, purpose, request));
         }
         self.ask_program(place, line, limit.max(PROGRAM_LIMIT), purpose)
     }
@@ -104,7 +104,7 @@ impl ForeignCluster {
         limit: Duration,
         purpose: Purpose,
     ) -> Result<u64, String> {
-        let words = words(line).map_err(|error| error.0)?;
+        let words = split_command(line).map_err(|error| error.0)?;
         let id = self.number(purpose);
         let (happened, line) = (self.happened.clone(), line.to_owned());
         let on_exit = Box::new(
@@ -124,7 +124,7 @@ impl ForeignCluster {
                     None => Exchange::Unknown(format!("no end within {} s", limit.as_secs())),
                 };
                 // This end is listened to as long as the cluster lives.
-                let _ = happened.send(Happened::Answered(told(id, line, got)));
+                let _ = happened.send(LoopEvent::Answered(to_response(id, line, got)));
             },
         );
         let node = self.programs.get(place).process.node;
@@ -160,27 +160,27 @@ impl ForeignCluster {
     pub(super) fn wait_for(&mut self, id: u64) -> Result<Response, StartError> {
         loop {
             match self.events.recv() {
-                Ok(Happened::Answered(response)) if response.id == id => {
+                Ok(LoopEvent::Answered(response)) if response.id == id => {
                     self.asked.remove(&id);
                     return Ok(response);
                 }
-                Ok(Happened::Answered(_)) => {}
-                Ok(Happened::Reported { place, start, report }) => {
+                Ok(LoopEvent::Answered(_)) => {}
+                Ok(LoopEvent::Reported { place, start, report }) => {
                     if self.programs.is_current(place, start) {
                         let name = &self.programs.get(place).process.name;
-                        let how = self.programs.obituary(place, &report);
+                        let how = self.programs.describe_exit(place, &report);
                         return Err(StartError(format!("{name} did not stay: {how}")));
                     }
                 }
-                Ok(Happened::Silent { what, why }) => return Err(StartError(format!("{what}: {why}"))),
-                Ok(Happened::Interrupted) => return Err(StartError("interrupted".to_owned())),
+                Ok(LoopEvent::Silent { what, why }) => return Err(StartError(format!("{what}: {why}"))),
+                Ok(LoopEvent::Interrupted) => return Err(StartError("interrupted".to_owned())),
                 Err(_) => return Err(StartError("nobody answers any more".to_owned())),
             }
         }
     }
 }
 
-fn told(id: u64, sent: String, got: Exchange) -> Response {
+fn to_response(id: u64, sent: String, got: Exchange) -> Response {
     Response {
         id,
         ok: true,
@@ -191,9 +191,9 @@ fn told(id: u64, sent: String, got: Exchange) -> Response {
 
 /// What a node's answer to one of its actions comes to, and why it says no.
 pub(super) fn says_yes(action: Option<&Action>, response: &Response) -> Result<(), String> {
-    match exchange(response) {
+    match run_exchange(response) {
         Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
-            Some(meaning) => match meaning.evaluate(&answer(reply)) {
+            Some(meaning) => match meaning.evaluate(&answer_context(reply)) {
                 Ok(value) if is_true(&value) => Ok(()),
                 Ok(value) => Err(format!("{} is {value}", meaning.source())),
                 Err(why) => Err(why),
@@ -209,7 +209,7 @@ pub(super) fn says_yes(action: Option<&Action>, response: &Response) -> Result<(
 }
 
 /// What came of a question by HTTP or to a program.
-pub(super) fn exchange(response: &Response) -> &Exchange {
+pub(super) fn run_exchange(response: &Response) -> &Exchange {
     static NOTHING: Exchange = Exchange::Unknown(String::new());
     response.raw.last().map_or(&NOTHING, |raw| &raw.got)
 }

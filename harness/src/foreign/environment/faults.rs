@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Resolved};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ForeignCluster;
@@ -18,15 +18,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    active: BTreeMap<u32, Active>,
+    active: BTreeMap<u32, ActiveFault>,
     /// The orders that are not reported on yet, as program and fault, oldest first: a keeper reports in this order.
     orders: Vec<(usize, u32)>,
     done: Vec<Input>,
 }
 
 #[derive(Debug)]
-struct Active {
-    fault: Resolved,
+struct ActiveFault {
+    fault: ResolvedFault,
     since: Instant,
     /// The keepers' reports on their last order.
     reports: Vec<Report>,
@@ -44,7 +44,7 @@ struct Active {
 
 impl Faults {
     /// What came to its end since the last call.
-    pub fn done(&mut self) -> std::vec::Drain<'_, Input> {
+    pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
     }
 
@@ -54,7 +54,7 @@ impl Faults {
 
     /// When [`ForeignCluster::look_at_restarted`] has something to do.
     pub fn next(&self) -> Option<Instant> {
-        let waits = |active: &&Active| !active.waiting.is_empty();
+        let waits = |active: &&ActiveFault| !active.waiting.is_empty();
         self.active.values().filter(waits).map(|active| active.look).min()
     }
 }
@@ -72,14 +72,14 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
 }
 
 /// What a keeper is told to do for a fault; none if it is not up to keepers.
-fn order(fault: &Resolved) -> Option<Order> {
+fn keeper_order(fault: &ResolvedFault) -> Option<Order> {
     match fault {
-        Resolved::Kill { crash, .. } => match crash {
+        ResolvedFault::Kill { crash, .. } => match crash {
             Crash::Kill => None,
             Crash::LoseUnsynced => Some(Order::Crash(Tail::Lost)),
             Crash::TornWrite => Some(Order::Crash(Tail::Torn)),
         },
-        Resolved::Clock { bend, .. } => match *bend {
+        ResolvedFault::Clock { bend, .. } => match *bend {
             ClockFault::Jump { offset_ms } => Some(Order::Clock {
                 offset_ms,
                 flips_every_ms: None,
@@ -90,7 +90,7 @@ fn order(fault: &Resolved) -> Option<Order> {
             }),
             ClockFault::Drift { .. } => None,
         },
-        Resolved::Disk {
+        ResolvedFault::Disk {
             defect: DiskFault::Slow { fsync_ms },
             ..
         } => Some(Order::SlowDisk { fsync_ms: *fsync_ms }),
@@ -98,9 +98,9 @@ fn order(fault: &Resolved) -> Option<Order> {
     }
 }
 
-impl Active {
+impl ActiveFault {
     /// What came of what the keepers were told.
-    fn reported(&self) -> Result<FaultEffect, String> {
+    fn combine_reports(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list).unwrap_or_default();
         let (mut bent, mut slowed, mut lost) = (0, 0, Lost::default());
         for report in &self.reports {
@@ -117,18 +117,18 @@ impl Active {
         }
         let lasted = self.since.elapsed().as_secs_f64();
         Ok(match &self.fault {
-            Resolved::Clock { .. } if self.healing => bite(
+            ResolvedFault::Clock { .. } if self.healing => bite(
                 self.bite.bit,
                 format!("{}, for {lasted:.1} s", self.bite.evidence),
             ),
-            Resolved::Clock {
+            ResolvedFault::Clock {
                 bend: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
                 ..
             } => bite(
                 bent > 0,
                 format!("the wall clock of {nodes} was off by {offset_ms} ms in {bent} processes"),
             ),
-            Resolved::Disk { .. } => bite(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}")),
+            ResolvedFault::Disk { .. } => bite(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}")),
             _ => bite(
                 lost.bytes > 0,
                 format!(
@@ -142,9 +142,9 @@ impl Active {
 
 impl ForeignCluster {
     /// Carries a fault out; that it is done, or why not, is among [`Faults::done`] then or later.
-    pub(super) fn inject(&mut self, id: u32, fault: Resolved) {
+    pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         let now = Instant::now();
-        let active = Active {
+        let active = ActiveFault {
             fault: fault.clone(),
             since: now,
             reports: Vec::new(),
@@ -157,25 +157,25 @@ impl ForeignCluster {
         };
         self.faults.active.insert(id, active);
         let result = match &fault {
-            Resolved::Kill {
+            ResolvedFault::Kill {
                 nodes,
                 crash: Crash::Kill,
             } => {
                 let mut killed = 0;
-                for place in self.places(nodes) {
+                for place in self.programs_of(nodes) {
                     killed += usize::from(self.kill_program(place));
                 }
                 Ok(bite(killed > 0, format!("killed {}", list(nodes))))
             }
-            Resolved::Pause { nodes } => self.freeze_all(nodes),
-            Resolved::Cut { links } => self
+            ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
+            ResolvedFault::Cut { links } => self
                 .mistreat(id, links, LinkFault::Cut)
                 .map(|()| bite(false, format!("cut {} links", links.len()))),
-            Resolved::Packets { links, packets } => self
+            ResolvedFault::Packets { links, packets } => self
                 .mistreat(id, links, LinkFault::Packets(*packets))
                 .map(|()| bite(false, format!("mistreated {} links", links.len()))),
-            other => match order(other) {
-                Some(order) => return self.order(id, order),
+            other => match keeper_order(other) {
+                Some(order) => return self.send_orders(id, order),
                 None => Err(format!(
                     "this fault of the kind {} needs a system that comes with the program",
                     other.kind()
@@ -186,7 +186,7 @@ impl ForeignCluster {
     }
 
     /// Has the keepers of the nodes that a fault hits do something, and goes on when all have reported.
-    fn order(&mut self, id: u32, order: Order) {
+    fn send_orders(&mut self, id: u32, order: Order) {
         let Some(nodes) = self
             .faults
             .active
@@ -195,8 +195,8 @@ impl ForeignCluster {
         else {
             return;
         };
-        let mut asked = self.places(&nodes);
-        asked.retain(|place| self.programs.tell(*place, order));
+        let mut asked = self.programs_of(&nodes);
+        asked.retain(|place| self.programs.order_keeper(*place, order));
         self.faults
             .orders
             .extend(asked.into_iter().map(|place| (place, id)));
@@ -207,7 +207,7 @@ impl ForeignCluster {
     }
 
     /// A keeper has carried out its oldest order.
-    pub(super) fn reported(&mut self, place: usize, report: Report) {
+    pub(super) fn on_reported(&mut self, place: usize, report: Report) {
         let Some(oldest) = self.faults.orders.iter().position(|(asked, _)| *asked == place) else {
             return;
         };
@@ -243,10 +243,12 @@ impl ForeignCluster {
         let Some(active) = self.faults.active.get_mut(&id) else {
             return;
         };
-        let result = active.reported();
+        let result = active.combine_reports();
         match (&result, active.fault.clone()) {
             // It is healed, but for nodes that have to be started again.
-            (_, Resolved::Clock { .. } | Resolved::Disk { .. }) if active.healing => self.healed(id, result),
+            (_, ResolvedFault::Clock { .. } | ResolvedFault::Disk { .. }) if active.healing => {
+                self.report_healed(id, result)
+            }
             _ => {
                 active.bite = result.clone().unwrap_or_default();
                 let heal = std::mem::take(&mut active.heal_next);
@@ -259,7 +261,7 @@ impl ForeignCluster {
     }
 
     /// The programs of these nodes.
-    fn places(&self, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
+    fn programs_of(&self, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
         nodes
             .iter()
             .flat_map(|node| self.programs.of_node(*node))
@@ -268,8 +270,11 @@ impl ForeignCluster {
 
     fn freeze_all(&mut self, nodes: &BTreeSet<Node>) -> Result<FaultEffect, String> {
         let mut frozen = 0;
-        for place in self.places(nodes) {
-            frozen += self.programs.freeze(place).map_err(|error| error.to_string())?;
+        for place in self.programs_of(nodes) {
+            frozen += self
+                .programs
+                .freeze_program(place)
+                .map_err(|error| error.to_string())?;
         }
         Ok(bite(
             frozen > 0,
@@ -299,22 +304,22 @@ impl ForeignCluster {
         }
         let lasted = active.since.elapsed().as_secs_f64();
         let result = match active.fault.clone() {
-            Resolved::Kill { nodes, .. } => return self.start_again(id, &nodes),
-            Resolved::Clock { .. } => {
+            ResolvedFault::Kill { nodes, .. } => return self.start_again(id, &nodes),
+            ResolvedFault::Clock { .. } => {
                 active.healing = true;
                 let right = Order::Clock {
                     offset_ms: 0,
                     flips_every_ms: None,
                 };
-                return self.order(id, right);
+                return self.send_orders(id, right);
             }
-            Resolved::Disk { .. } => {
+            ResolvedFault::Disk { .. } => {
                 active.healing = true;
-                return self.order(id, Order::SlowDisk { fsync_ms: 0 });
+                return self.send_orders(id, Order::SlowDisk { fsync_ms: 0 });
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 let thawed: Result<usize, _> = self
-                    .places(&nodes)
+                    .programs_of(&nodes)
                     .into_iter()
                     .map(|place| self.programs.thaw(place))
                     .sum();
@@ -327,10 +332,10 @@ impl ForeignCluster {
                     })
                     .map_err(|error| error.to_string())
             }
-            Resolved::Cut { links } | Resolved::Packets { links, .. } => Ok(self.mend(id, &links)),
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => Ok(self.mend(id, &links)),
             _ => Ok(FaultEffect::default()),
         };
-        self.healed(id, result);
+        self.report_healed(id, result);
     }
 
     fn mend(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
@@ -354,19 +359,19 @@ impl ForeignCluster {
         }
     }
 
-    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
+    fn report_healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.faults.active.remove(&id);
         self.faults.done.push(Input::Healed { id, result });
     }
 
     fn start_again(&mut self, id: u32, nodes: &BTreeSet<Node>) {
-        let places = self.places(nodes);
+        let places = self.programs_of(nodes);
         for place in &places {
             // Healing may be asked for twice.
             if !self.programs.is_well(*place)
                 && let Err(why) = self.programs.start(*place, &mut *self.net, &self.happened)
             {
-                return self.healed(id, Err(why));
+                return self.report_healed(id, Err(why));
             }
         }
         let patience = self.description.patience.unwrap_or(PATIENCE);
@@ -399,7 +404,7 @@ impl ForeignCluster {
                 Some(port) => {
                     self.ask_if_it_listens(place, &port, purpose);
                 }
-                None => self.listens(place),
+                None => self.on_listens(place),
             }
         }
         let late: Vec<u32> = self
@@ -411,12 +416,12 @@ impl ForeignCluster {
             .collect();
         for id in late {
             // That it does not serve is found out when the cluster has to recover.
-            self.restarted(id);
+            self.on_restarted(id);
         }
     }
 
     /// A program listens again, or is known to have ended.
-    pub(super) fn listens(&mut self, place: usize) {
+    pub(super) fn on_listens(&mut self, place: usize) {
         let mut done = Vec::new();
         for (id, active) in &mut self.faults.active {
             if active.waiting.remove(&place) && active.waiting.is_empty() {
@@ -424,21 +429,21 @@ impl ForeignCluster {
             }
         }
         for id in done {
-            self.restarted(id);
+            self.on_restarted(id);
         }
     }
 
-    fn restarted(&mut self, id: u32) {
+    fn on_restarted(&mut self, id: u32) {
         if let Some(active) = self.faults.active.get(&id) {
             let nodes = active.fault.nodes().map(list).unwrap_or_default();
             let lasted = active.since.elapsed().as_secs_f64();
             let (bit, did) = match &active.fault {
-                Resolved::Kill {
+                ResolvedFault::Kill {
                     crash: Crash::Kill, ..
                 } => (true, format!("killed {nodes}")),
                 _ => (active.bite.bit, active.bite.evidence.clone()),
             };
-            self.healed(id, Ok(bite(bit, format!("{did}, back after {lasted:.1} s"))));
+            self.report_healed(id, Ok(bite(bit, format!("{did}, back after {lasted:.1} s"))));
         }
     }
 }

@@ -9,9 +9,9 @@ use perjury_nemesis::Node;
 use perjury_runner::View;
 
 use super::ForeignCluster;
-use super::ask::{Purpose, exchange};
+use super::ask::{Purpose, run_exchange};
 use crate::foreign::description::{is_true, text_of};
-use crate::foreign::driver::meaning::answer;
+use crate::foreign::driver::meaning::answer_context;
 use crate::foreign::driver::message::Response;
 use crate::foreign::protocol::Exchange;
 
@@ -82,7 +82,7 @@ impl ForeignCluster {
     pub(super) fn told_who_leads(&mut self, place: usize, response: &Response) {
         let process = &self.programs.get(place).process;
         let (node, group) = (process.node, process.group);
-        let Exchange::Answered(reply) = exchange(response) else {
+        let Exchange::Answered(reply) = run_exchange(response) else {
             self.leaders.renounce(node);
             return;
         };
@@ -91,13 +91,13 @@ impl ForeignCluster {
             .as_ref()
             .and_then(|leader| leader.meaning.as_ref());
         let value = match meaning {
-            Some(meaning) => meaning.evaluate(&answer(reply)).unwrap_or_default(),
+            Some(meaning) => meaning.evaluate(&answer_context(reply)).unwrap_or_default(),
             // A program says it by its end, or by a word.
             None if reply.error.is_some() => Value::from(false),
             None if reply.text.trim().is_empty() => Value::from(true),
             None => Value::from(reply.text.trim()),
         };
-        match self.named(&text_of(&value)) {
+        match self.node_named(&text_of(&value)) {
             Some(other) if other != node => {
                 self.leaders.renounce(node);
                 self.leaders.claim(other);
@@ -111,7 +111,7 @@ impl ForeignCluster {
     }
 
     /// The node that a name or an address means.
-    fn named(&self, word: &str) -> Option<Node> {
+    fn node_named(&self, word: &str) -> Option<Node> {
         let means = |address: &crate::net::Address| {
             [address.listen, address.announced, address.direct]
                 .iter()

@@ -21,9 +21,9 @@ use std::sync::{Arc, Mutex};
 
 use perjury_nemesis::Node;
 
-use super::description::{Description, needed};
-use super::driver::message::{Hello, Response, Told};
-use super::driver::{Driver, Said};
+use super::description::{Description, required_keys};
+use super::driver::message::{DriverConfig, Hello, Response};
+use super::driver::{Driver, DriverOutput};
 use super::layout::Layout;
 use crate::bundled::environment::{StartError, Summary};
 use crate::event_loop::Interrupter;
@@ -55,7 +55,7 @@ pub struct ForeignConfig {
 
 /// What the loop waits for.
 #[derive(Clone, Debug)]
-enum Happened {
+enum LoopEvent {
     /// A driver, or a program that was asked something, answered.
     Answered(Response),
     /// A driver or a host is gone.
@@ -81,8 +81,8 @@ pub struct ForeignCluster {
     asker: Driver,
     programs: Programs,
     net: Box<dyn Net>,
-    events: Receiver<Happened>,
-    happened: Sender<Happened>,
+    events: Receiver<LoopEvent>,
+    happened: Sender<LoopEvent>,
     asked: HashMap<u64, Purpose>,
     next_question: u64,
     faults: Faults,
@@ -143,7 +143,7 @@ impl ForeignCluster {
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let happened = happened.clone();
             host.on_loss(Box::new(move |why| {
-                drop(happened.send(Happened::Silent { what: "a host", why }))
+                drop(happened.send(LoopEvent::Silent { what: "a host", why }))
             }));
         }
         let hello = Hello {
@@ -156,8 +156,8 @@ impl ForeignCluster {
             let happened = happened.clone();
             move |said| {
                 let event = match said {
-                    Said::Answer(response) => Happened::Answered(response),
-                    Said::Silent(why) => Happened::Silent { what, why },
+                    DriverOutput::Answer(response) => LoopEvent::Answered(response),
+                    DriverOutput::Silent(why) => LoopEvent::Silent { what, why },
                 };
                 // It fails only if the run is over.
                 let _ = happened.send(event);
@@ -165,9 +165,11 @@ impl ForeignCluster {
         };
         let mut built_in = crate::host::spawn::this_program(program.as_deref())
             .map_err(|error| cannot("cannot start the clients", error))?;
-        built_in.arg(subprocess::CLIENTS).stderr(log(&folder, "clients")?);
+        built_in
+            .arg(subprocess::CLIENTS)
+            .stderr(open_log(&folder, "clients")?);
         let told = Hello {
-            description: Some(Box::new(Told {
+            description: Some(Box::new(DriverConfig {
                 file: description.file.clone(),
                 folder: description.folder.clone(),
                 text: description.text.clone(),
@@ -181,12 +183,12 @@ impl ForeignCluster {
         let clients = match &description.clients.driver {
             Some(text) => {
                 let context = layout.client_context(&description, Node(1));
-                let words = words(&text.template.fill(&context).map_err(StartError)?)?;
+                let words = split_command(&text.template.fill(&context).map_err(StartError)?)?;
                 let mut command = Command::new(&words[0]);
                 command
                     .args(&words[1..])
                     .current_dir(&description.folder)
-                    .stderr(log(&folder, "driver")?);
+                    .stderr(open_log(&folder, "driver")?);
                 let driver = Driver::start(&mut *net, command, &hello, hear("the driver"));
                 let driver = driver.map_err(|why| StartError(format!("the driver: {why}")))?;
                 guard.watch(driver.id());
@@ -221,11 +223,11 @@ impl ForeignCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::sending(self.happened.clone(), || Happened::Interrupted)
+        Interrupter::from_sender(self.happened.clone(), || LoopEvent::Interrupted)
     }
 
     /// Where the nodes' ports are, as clients reach them.
-    pub fn addresses(
+    pub fn client_addresses(
         &self,
     ) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
         addresses(&self.layout, |address| address.direct.to_string())
@@ -256,7 +258,7 @@ impl Drop for ForeignCluster {
 }
 
 /// A file for what a program says.
-fn log(folder: &Path, name: &str) -> Result<std::fs::File, StartError> {
+fn open_log(folder: &Path, name: &str) -> Result<std::fs::File, StartError> {
     let path = folder.join(format!("{name}.log"));
     OpenOptions::new()
         .create(true)
@@ -266,7 +268,7 @@ fn log(folder: &Path, name: &str) -> Result<std::fs::File, StartError> {
 }
 
 /// The words of a command line, as a shell splits them.
-fn words(line: &str) -> Result<Vec<String>, StartError> {
+fn split_command(line: &str) -> Result<Vec<String>, StartError> {
     shlex::split(line)
         .filter(|words| !words.is_empty())
         .ok_or_else(|| {
@@ -296,7 +298,7 @@ fn addresses(
 fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> {
     let missing = |workload: &str| -> Vec<&str> {
         // Drivers are asked to read a list as they are to read a register.
-        let asked = needed(workload)
+        let asked = required_keys(workload)
             .iter()
             .map(|key| if *key == "members" { "read" } else { key });
         asked
@@ -307,7 +309,7 @@ fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> 
         return Ok(());
     }
     let mut names = perjury_workloads::MENU.iter().map(|entry| entry.name);
-    let served = names.find(|name| !needed(name).is_empty() && missing(name).is_empty());
+    let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
     Err(StartError(format!(
         "the driver offers {}, and the workload {workload} also needs {}{}",
         known.join(", "),

@@ -19,7 +19,7 @@ impl ForeignCluster {
     ///
     /// # Errors
     /// If a program ended meanwhile, or the driver is gone.
-    pub fn operate(
+    pub fn run_operation(
         &mut self,
         node: Node,
         f: &str,
@@ -63,7 +63,7 @@ impl ForeignCluster {
     ///
     /// # Errors
     /// If it does not come up.
-    pub fn revive(&mut self, node: Node) -> Result<(), StartError> {
+    pub fn revive_node(&mut self, node: Node) -> Result<(), StartError> {
         let places = self.programs.of_node(node);
         for place in &places {
             self.programs
@@ -77,10 +77,10 @@ impl ForeignCluster {
     ///
     /// # Errors
     /// If its processes cannot be found.
-    pub fn freeze(&mut self, node: Node, frozen: bool) -> io::Result<()> {
+    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> io::Result<()> {
         for place in self.programs.of_node(node) {
             if frozen {
-                self.programs.freeze(place)?;
+                self.programs.freeze_program(place)?;
             } else {
                 self.programs.thaw(place)?;
             }
@@ -108,7 +108,7 @@ impl ForeignCluster {
     }
 
     /// Connections between nodes that a partition would not cut.
-    pub fn leaks(&mut self) -> Vec<String> {
+    pub fn leaking_connections(&mut self) -> Vec<String> {
         self.net.leaks()
     }
 }

@@ -10,7 +10,7 @@ use std::time::Instant;
 use minijinja::Value;
 use perjury_nemesis::Node;
 
-use super::{Happened, words};
+use super::{LoopEvent, split_command};
 use crate::foreign::description::Description;
 use crate::foreign::layout::{Layout, Process};
 use crate::host::Supervised;
@@ -57,7 +57,7 @@ impl Programs {
         let mut all = Vec::new();
         for process in &layout.processes {
             let group = &description.groups[process.group];
-            let context = layout.context(description, process);
+            let context = layout.build_context(description, process);
             let line = group
                 .start
                 .template
@@ -66,7 +66,7 @@ impl Programs {
             all.push(Program {
                 process: process.clone(),
                 context,
-                command: words(&line).map_err(|error| error.0)?,
+                command: split_command(&line).map_err(|error| error.0)?,
                 log: logs.join(format!("{}.log", process.name)),
                 kept: None,
                 frozen: false,
@@ -113,7 +113,7 @@ impl Programs {
         &mut self,
         place: usize,
         net: &mut dyn Net,
-        happened: &Sender<Happened>,
+        happened: &Sender<LoopEvent>,
     ) -> Result<(), String> {
         let program = &mut self.all[place];
         let name = &program.process.name;
@@ -127,7 +127,7 @@ impl Programs {
         let (happened, start) = (happened.clone(), program.starts + 1);
         // Sending fails only if the run is over.
         let on_report =
-            Box::new(move |report| drop(happened.send(Happened::Reported { place, start, report })));
+            Box::new(move |report| drop(happened.send(LoopEvent::Reported { place, start, report })));
         let kept = match net.remote_host(program.process.node) {
             Some(host) => host
                 .start(&program.command, disk, log, on_report)
@@ -162,13 +162,13 @@ impl Programs {
     }
 
     /// Tells a program's keeper to do something; says whether there is one.
-    pub fn tell(&mut self, place: usize, order: Order) -> bool {
+    pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
         let kept = self.all[place].kept.as_mut();
         kept.is_some_and(|kept| kept.tell(order).is_ok())
     }
 
     /// Freezes a program with all that it started; says how many processes that are.
-    pub fn freeze(&mut self, place: usize) -> std::io::Result<usize> {
+    pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
         let program = &mut self.all[place];
         let Some(kept) = &program.kept else { return Ok(0) };
         program.frozen = true;
@@ -214,7 +214,7 @@ impl Programs {
     }
 
     /// How a program ended, with what it wrote last, and what may be wrong in the description.
-    pub fn obituary(&self, place: usize, report: &Report) -> String {
+    pub fn describe_exit(&self, place: usize, report: &Report) -> String {
         let program = &self.all[place];
         let last = program.last_lines();
         let mut text = format!("{report} after {:.1} s", program.started.elapsed().as_secs_f64());

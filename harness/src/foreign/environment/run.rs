@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
-use perjury_nemesis::Resolved;
+use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Answer, Attempt, Input, Notice, View};
 use perjury_workloads::Call;
 
 use super::ask::{Purpose, QUESTIONS};
-use super::{ForeignCluster, Happened};
+use super::{ForeignCluster, LoopEvent};
 use crate::bundled::environment::Summary;
 use crate::event_loop::{self, Environment, Inbox, Step};
 use crate::foreign::description::key_of;
@@ -65,11 +65,14 @@ impl Environment for ForeignCluster {
         match driver.send(&request) {
             Ok(()) => inbox.await_answer(id, call, Duration::from_millis(timeout_ms) + GRACE),
             // Nobody knows how much of the line was read.
-            Err(error) => inbox.answer(id, unknown(&format!("the driver does not listen: {error}"))),
+            Err(error) => inbox.answer(
+                id,
+                unknown_answer(&format!("the driver does not listen: {error}")),
+            ),
         }
     }
 
-    fn inject_fault(&mut self, id: u32, fault: Resolved, _: &mut Inbox) {
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {
         self.inject(id, fault);
     }
 
@@ -81,7 +84,7 @@ impl Environment for ForeignCluster {
         let now = Instant::now();
         self.ask_who_leads(now);
         self.look_at_restarted(now);
-        self.faults.done().for_each(|input| inbox.push(input));
+        self.faults.take_finished().for_each(|input| inbox.push(input));
         self.leaders.next().into_iter().chain(self.faults.next()).min()
     }
 
@@ -90,29 +93,29 @@ impl Environment for ForeignCluster {
             return false;
         };
         match event {
-            Happened::Answered(response) if response.id >= QUESTIONS => {
+            LoopEvent::Answered(response) if response.id >= QUESTIONS => {
                 match self.asked.remove(&response.id) {
                     Some(Purpose::Leader { place }) => self.told_who_leads(place, &response),
-                    Some(Purpose::Listens { place }) if response.ok => self.listens(place),
+                    Some(Purpose::Listens { place }) if response.ok => self.on_listens(place),
                     _ => {}
                 }
             }
-            Happened::Answered(response) => {
+            LoopEvent::Answered(response) => {
                 if let Some(call) = inbox.take_pending(response.id) {
-                    inbox.answer(response.id, concluded(&call, response));
+                    inbox.answer(response.id, conclude_answer(&call, response));
                 }
             }
-            Happened::Silent { what, why } => {
+            LoopEvent::Silent { what, why } => {
                 inbox.push(Input::Trouble(format!("{what} does not answer any more: {why}")));
             }
-            Happened::Reported { place, start, report } => {
+            LoopEvent::Reported { place, start, report } => {
                 let current = self.programs.is_current(place, start);
                 if current && !report.is_end() {
-                    self.reported(place, report);
+                    self.on_reported(place, report);
                 } else if current {
-                    let reason = self.programs.obituary(place, &report);
+                    let reason = self.programs.describe_exit(place, &report);
                     let process = self.programs.get(place).process.clone();
-                    self.listens(place);
+                    self.on_listens(place);
                     self.kill_program(place);
                     let reason = if process.name == process.node.to_string() {
                         reason
@@ -125,7 +128,7 @@ impl Environment for ForeignCluster {
                     });
                 }
             }
-            Happened::Interrupted => inbox.push(Input::Interrupt),
+            LoopEvent::Interrupted => inbox.push(Input::Interrupt),
         }
         true
     }
@@ -135,17 +138,17 @@ impl Environment for ForeignCluster {
     }
 }
 
-fn unknown(why: &str) -> Answer {
+fn unknown_answer(why: &str) -> Answer {
     Answer::Unknown { error: why.into() }
 }
 
 /// What a client may conclude from what its driver says.
-fn concluded(call: &Call, response: Response) -> Answer {
+fn conclude_answer(call: &Call, response: Response) -> Answer {
     if response.ok {
         let value = match call.f {
             Function::Read | Function::Txn => match serde_json::from_value::<Value>(response.value) {
                 Ok(value) => value,
-                Err(error) => return unknown(&format!("no value: {error}")),
+                Err(error) => return unknown_answer(&format!("no value: {error}")),
             },
             _ => Value::Nil,
         };
@@ -175,7 +178,7 @@ fn concluded(call: &Call, response: Response) -> Answer {
             error: Arc::from(why),
             leader: None,
         },
-        (_, why) => unknown(why.as_deref().unwrap_or("no-answer")),
+        (_, why) => unknown_answer(why.as_deref().unwrap_or("no-answer")),
     }
 }
 

@@ -33,7 +33,7 @@ impl ForeignCluster {
             for place in &places {
                 self.write_files(*place)?;
                 if let Some(init) = &kind.init {
-                    let line = self.filled(*place, init)?;
+                    let line = self.fill_text(*place, init)?;
                     if let Err(why) = self.carry_out(*place, &line, "init")? {
                         let name = &self.programs.get(*place).process.name;
                         return Err(self.at(init.line, &format!("`init` of {name}: {line}: {why}")));
@@ -49,9 +49,9 @@ impl ForeignCluster {
                 self.await_listener(*place, deadline)?;
             }
             if let (Some(setup), Some(first)) = (&kind.setup, places.first()) {
-                let lines = self.filled(*first, setup)?;
+                let lines = self.fill_text(*first, setup)?;
                 for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
-                    self.insist(*first, line, deadline)?;
+                    self.retry_until_success(*first, line, deadline)?;
                 }
             }
             for place in &places {
@@ -80,7 +80,7 @@ impl ForeignCluster {
     }
 
     /// A program's text, filled in.
-    fn filled(&self, place: usize, text: &Text) -> Result<String, StartError> {
+    fn fill_text(&self, place: usize, text: &Text) -> Result<String, StartError> {
         text.template
             .fill(&self.programs.get(place).context)
             .map_err(|why| self.at(text.line, &format!("`{}`: {why}", text.key)))
@@ -95,7 +95,7 @@ impl ForeignCluster {
             None => std::fs::create_dir_all(path),
         };
         create_dir(&process.data).map_err(|error| cannot(&process.data, error))?;
-        for (file, content) in self.files(place)? {
+        for (file, content) in self.fill_files(place)? {
             if let Some(folder) = file.parent() {
                 create_dir(folder).map_err(|error| cannot(folder, error))?;
             }
@@ -109,14 +109,14 @@ impl ForeignCluster {
     }
 
     /// The files of a program, filled in.
-    fn files(&self, place: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
+    fn fill_files(&self, place: usize) -> Result<Vec<(PathBuf, String)>, StartError> {
         let process = &self.programs.get(place).process;
         let files = self.description.groups[process.group].files.iter();
         files
             .map(|(path, content)| {
                 // A relative one is the process's own.
-                let file = process.data.join(self.filled(place, path)?);
-                Ok((file, self.filled(place, content)?))
+                let file = process.data.join(self.fill_text(place, path)?);
+                Ok((file, self.fill_text(place, content)?))
             })
             .collect()
     }
@@ -127,7 +127,8 @@ impl ForeignCluster {
     /// If a template cannot be filled in.
     pub fn first_files(&self) -> Result<Vec<(PathBuf, String)>, StartError> {
         let places = self.programs.of_node(perjury_nemesis::Node(1));
-        let files: Result<Vec<_>, StartError> = places.into_iter().map(|place| self.files(place)).collect();
+        let files: Result<Vec<_>, StartError> =
+            places.into_iter().map(|place| self.fill_files(place)).collect();
         Ok(files?.concat())
     }
 
@@ -150,12 +151,12 @@ impl ForeignCluster {
                     return Ok(());
                 }
             }
-            self.wait_on(place, deadline, |cluster| cluster.deaf(place))?;
+            self.wait_on(place, deadline, |cluster| cluster.explain_not_listening(place))?;
         }
     }
 
     /// What is wrong with a program that runs and does not listen where it was told to.
-    fn deaf(&self, place: usize) -> String {
+    fn explain_not_listening(&self, place: usize) -> String {
         let program = self.programs.get(place);
         let given: Vec<String> = program
             .process
@@ -214,7 +215,7 @@ impl ForeignCluster {
     }
 
     /// Carries out a line until it succeeds.
-    fn insist(&mut self, place: usize, line: &str, deadline: Instant) -> Result<(), StartError> {
+    fn retry_until_success(&mut self, place: usize, line: &str, deadline: Instant) -> Result<(), StartError> {
         while let Err(why) = self.carry_out(place, line, "setup")? {
             self.wait_on(place, deadline, |_| format!("could not be set up: {line}: {why}"))?;
         }
@@ -241,7 +242,7 @@ impl ForeignCluster {
                     timeout_ms: REQUEST_LIMIT.as_millis() as u64,
                     ..Request::default()
                 };
-                let id = self.question(0, Purpose::Waited, request);
+                let id = self.ask_question(0, Purpose::Waited, request);
                 let response = self.wait_for(id)?;
                 if response.ok {
                     break;

@@ -65,7 +65,7 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
         let certificates = Certificate::from_pem_bundle(&text).map_err(|error| wrong(&error))?;
         builder = builder.tls_certs_merge(certificates);
     }
-    let client = builder.build().map_err(|error| reason(&error))?;
+    let client = builder.build().map_err(|error| innermost_reason(&error))?;
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()
@@ -136,11 +136,11 @@ async fn ask(
         let response = match request.timeout(left).send().await {
             Ok(response) => response,
             Err(error) if error.is_connect() && !error.is_timeout() => {
-                return Exchange::NotDone(reason(&error));
+                return Exchange::NotDone(innermost_reason(&error));
             }
-            Err(error) => return Exchange::Unknown(reason(&error)),
+            Err(error) => return Exchange::Unknown(innermost_reason(&error)),
         };
-        if let Some(next) = elsewhere(&response, &method, &url, announced) {
+        if let Some(next) = redirect_target(&response, &method, &url, announced) {
             url = next;
             continue;
         }
@@ -152,14 +152,14 @@ async fn ask(
         let headers = headers.collect();
         return match response.text().await {
             Ok(text) => Exchange::Answered(reply(status, headers, text)),
-            Err(error) => Exchange::Unknown(reason(&error)),
+            Err(error) => Exchange::Unknown(innermost_reason(&error)),
         };
     }
     Exchange::Unknown("redirected in circles".to_owned())
 }
 
 /// Where a node sends its client, by the address that clients reach. A node that does so did nothing itself.
-fn elsewhere(
+fn redirect_target(
     response: &reqwest::Response,
     method: &Method,
     from: &Url,
@@ -196,7 +196,7 @@ fn reply(status: StatusCode, headers: BTreeMap<String, String>, text: String) ->
 }
 
 /// The innermost reason, in a few words.
-fn reason(error: &reqwest::Error) -> String {
+fn innermost_reason(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "timeout".to_owned();
     }

@@ -55,7 +55,7 @@ pub struct Reply {
 
 impl Reply {
     /// Its status or error and its text in one line of at most so many letters, for a person.
-    pub fn line(&self, longest: usize) -> String {
+    pub fn summary_line(&self, longest: usize) -> String {
         let text = in_short(&self.text, longest);
         match (self.status, &self.error) {
             (0, Some(error)) if text.is_empty() || *error == text => error.clone(),
@@ -111,7 +111,7 @@ pub const PROTOCOLS: &[(&str, Open)] = &[
 ///
 /// # Errors
 /// If it is not built in, with those that are.
-pub fn named(name: &str) -> Result<Open, String> {
+pub fn find_by_name(name: &str) -> Result<Open, String> {
     let known = PROTOCOLS.iter().find(|(one, _)| *one == name);
     known.map(|(_, open)| *open).ok_or_else(|| {
         let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();

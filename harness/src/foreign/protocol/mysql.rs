@@ -81,7 +81,7 @@ impl Session for Conn {
         let first: Option<Row> = result.next().await.map_err(failure)?;
         result.drop_result().await.map_err(failure)?;
         let value = match first.and_then(|mut row| row.take::<Value, _>(0)) {
-            Some(Value::Bytes(text)) => sql::value(&String::from_utf8_lossy(&text)),
+            Some(Value::Bytes(text)) => sql::parse_value(&String::from_utf8_lossy(&text)),
             Some(Value::Int(number)) => Json::from(number),
             _ => Json::Null,
         };

@@ -92,7 +92,7 @@ impl Session for Client {
         Ok(messages
             .iter()
             .any(returns)
-            .then(|| first.map_or(Json::Null, sql::value)))
+            .then(|| first.map_or(Json::Null, sql::parse_value)))
     }
 
     /// A transaction that was rolled back (class 40, but for `statement_completion_unknown`), or a constraint that did not

@@ -51,7 +51,7 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
 }
 
 /// Why there is no answer.
-struct Lost {
+struct NoAnswer {
     /// Whether the command may have reached the server.
     sent: bool,
     why: String,
@@ -63,27 +63,27 @@ impl Connection for Redis {
         let Some(words) = shlex::split(request).filter(|words| !words.is_empty()) else {
             return Exchange::NotDone(format!("no command: {request:?}"));
         };
-        let mut url = match self.master(&to.url, deadline) {
+        let mut url = match self.find_master(&to.url, deadline) {
             Ok(url) => url,
             Err(why) => return Exchange::NotDone(why),
         };
         let mut asking = false;
         for _ in 0..REDIRECTIONS {
-            if asking && let Err(lost) = self.ask(&url, &["ASKING".to_owned()], deadline) {
+            if asking && let Err(lost) = self.send_command(&url, &["ASKING".to_owned()], deadline) {
                 return Exchange::NotDone(lost.why);
             }
-            let error = match self.ask(&url, &words, deadline) {
+            let error = match self.send_command(&url, &words, deadline) {
                 Ok(Ok(value)) => return Exchange::Answered(reply(value)),
                 Ok(Err(error)) => error,
-                Err(Lost { sent: true, why }) => return Exchange::Unknown(why),
-                Err(Lost { sent: false, why }) => return Exchange::NotDone(why),
+                Err(NoAnswer { sent: true, why }) => return Exchange::Unknown(why),
+                Err(NoAnswer { sent: false, why }) => return Exchange::NotDone(why),
             };
             let code = error.code().unwrap_or("ERR").to_owned();
             let text = format!("{code} {}", error.detail().unwrap_or_default());
             asking = code == "ASK";
             match error.redirect_node() {
                 Some((address, _)) if asking || code == "MOVED" => {
-                    url = format!("redis://{}", self.real(address));
+                    url = format!("redis://{}", self.reachable_address(address));
                 }
                 _ if REFUSALS.contains(&code.as_str()) => return Exchange::NotDone(text),
                 _ => {
@@ -102,7 +102,7 @@ impl Connection for Redis {
 
 impl Redis {
     /// Where clients reach what announces this address.
-    fn real(&self, announced: &str) -> String {
+    fn reachable_address(&self, announced: &str) -> String {
         self.announced
             .get(announced)
             .map_or(announced, String::as_str)
@@ -110,7 +110,7 @@ impl Redis {
     }
 
     /// The server to ask: the one that the URL names, or the master that a Sentinel names.
-    fn master(&mut self, url: &str, deadline: Instant) -> Result<String, String> {
+    fn find_master(&mut self, url: &str, deadline: Instant) -> Result<String, String> {
         let Some(rest) = url.strip_prefix(SENTINEL) else {
             return Ok(url.to_owned());
         };
@@ -118,10 +118,10 @@ impl Redis {
             return Err(format!("{url} names no master: {SENTINEL}HOST:PORT/MASTER"));
         };
         let question = ["SENTINEL", "get-master-addr-by-name", name].map(str::to_owned);
-        match self.ask(&format!("redis://{sentinel}"), &question, deadline) {
+        match self.send_command(&format!("redis://{sentinel}"), &question, deadline) {
             Ok(Ok(Value::Array(address))) if address.len() == 2 => {
                 let address: Vec<String> = address.into_iter().map(text).collect();
-                Ok(format!("redis://{}", self.real(&address.join(":"))))
+                Ok(format!("redis://{}", self.reachable_address(&address.join(":"))))
             }
             Ok(Ok(_)) => Err(format!("the Sentinel knows no master called {name:?}")),
             Ok(Err(error)) => Err(format!("the Sentinel refused: {error}")),
@@ -130,14 +130,14 @@ impl Redis {
     }
 
     /// Sends a command, once, over the connection that there is or a new one.
-    fn ask(
+    fn send_command(
         &mut self,
         url: &str,
         words: &[String],
         deadline: Instant,
-    ) -> Result<Result<Value, redis::RedisError>, Lost> {
+    ) -> Result<Result<Value, redis::RedisError>, NoAnswer> {
         let lost = |sent| {
-            move |error: redis::RedisError| Lost {
+            move |error: redis::RedisError| NoAnswer {
                 sent,
                 why: if error.is_timeout() {
                     "timeout".to_owned()
@@ -146,7 +146,7 @@ impl Redis {
                 },
             }
         };
-        let late = || Lost {
+        let late = || NoAnswer {
             sent: false,
             why: "timeout".to_owned(),
         };

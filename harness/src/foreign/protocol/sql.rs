@@ -31,7 +31,7 @@ pub(super) async fn carry_out<S: Session>(
     request: &str,
     deadline: Instant,
 ) -> (Exchange, Option<S>) {
-    let statements = statements(request);
+    let statements = split_statements(request);
     let transaction = statements.iter().any(|one| {
         one.get(..5)
             .is_some_and(|word| matches!(&*word.to_ascii_lowercase(), "begin" | "start"))
@@ -89,12 +89,12 @@ pub(super) async fn carry_out<S: Session>(
 }
 
 /// A value that a server gave as text: what is JSON counts as that.
-pub(super) fn value(text: &str) -> Json {
+pub(super) fn parse_value(text: &str) -> Json {
     serde_json::from_str(text).unwrap_or_else(|_| Json::from(text))
 }
 
 /// The statements of a text: semicolons part them, but not within quotes.
-fn statements(text: &str) -> Vec<&str> {
+fn split_statements(text: &str) -> Vec<&str> {
     let mut quote = None;
     let parts = text.split(|letter: char| {
         match quote {
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn statements_end_at_semicolons_outside_of_quotes() {
         assert_eq!(
-            statements("BEGIN; INSERT INTO t VALUES ('a;b');\n\nCOMMIT;"),
+            split_statements("BEGIN; INSERT INTO t VALUES ('a;b');\n\nCOMMIT;"),
             ["BEGIN", "INSERT INTO t VALUES ('a;b')", "COMMIT"]
         );
     }

@@ -5,24 +5,24 @@ use perjury_workloads::Call;
 use perjury_workloads::maelstrom::kafka::{COMMIT, COMMITTED, SEND, requested_offsets};
 use serde_json::{Value as Json, json};
 
-use super::{number, read};
-use crate::maelstrom::message::{Body, body};
+use super::{encode_key, read};
+use crate::maelstrom::message::{Body, build_body};
 
 /// Maelstrom's keys are strings of digits, and programs parse them to choose a key's node.
 fn wire_key(key: &str) -> String {
-    number(key).to_string()
+    encode_key(key).to_string()
 }
 
 /// Encodes a call. A probe is a poll of no log.
 pub fn encode(call: &Call) -> Body {
     let key = wire_key(&call.key);
     match call.f.name() {
-        SEND => body("send", [("key", key.into()), ("msg", json!(call.value))]),
-        COMMIT => body("commit_offsets", [("offsets", json!({ key: call.value }))]),
-        COMMITTED => body("list_committed_offsets", [("keys", json!([key]))]),
+        SEND => build_body("send", [("key", key.into()), ("msg", json!(call.value))]),
+        COMMIT => build_body("commit_offsets", [("offsets", json!({ key: call.value }))]),
+        COMMITTED => build_body("list_committed_offsets", [("keys", json!([key]))]),
         _ => {
             let offsets = requested_offsets(&call.value).map(|(key, offset)| (wire_key(key), offset));
-            body("poll", [("offsets", offsets.collect())])
+            build_body("poll", [("offsets", offsets.collect())])
         }
     }
 }

@@ -11,7 +11,7 @@ use perjury_runner::{Answer, PROBE_KEY};
 use perjury_workloads::Call;
 use serde_json::Value as Json;
 
-use super::message::{Body, body, codes, definite};
+use super::message::{Body, build_body, codes, definite_error};
 
 /// How a workload speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,17 +57,17 @@ impl Dialect {
     }
 
     /// What a client sends.
-    pub fn request(self, call: &Call) -> Body {
+    pub fn build_request(self, call: &Call) -> Body {
         let json = |value: &Value| serde_json::to_value(value).unwrap_or_default();
         let value = json(&call.value);
         match (self, &call.f) {
-            (Dialect::Echo, Function::Read) => body("echo", [("echo", PROBE_KEY.into())]),
-            (Dialect::Echo, _) => body("echo", [("echo", value)]),
-            (Dialect::UniqueIds, _) => body("generate", []),
+            (Dialect::Echo, Function::Read) => build_body("echo", [("echo", PROBE_KEY.into())]),
+            (Dialect::Echo, _) => build_body("echo", [("echo", value)]),
+            (Dialect::UniqueIds, _) => build_body("generate", []),
             (Dialect::Kafka, _) => kafka::encode(call),
             (Dialect::Txn, _) => txn::encode(call),
             (Dialect::LinKv, f) => {
-                let mut asked = body(f.name(), [("key", number(call.key.as_ref()).into())]);
+                let mut asked = build_body(f.name(), [("key", encode_key(call.key.as_ref()).into())]);
                 let mut add = |name: &str, value| drop(asked.insert(name.to_owned(), value));
                 match (f, &call.value) {
                     (Function::Write, _) => add("value", value),
@@ -79,23 +79,23 @@ impl Dialect {
                 }
                 asked
             }
-            (_, Function::Read) => body("read", []),
-            (Dialect::Broadcast, _) => body("broadcast", [("message", value)]),
-            (Dialect::GrowOnlySet, _) => body("add", [("element", value)]),
-            (Dialect::Counter, _) => body("add", [("delta", value)]),
+            (_, Function::Read) => build_body("read", []),
+            (Dialect::Broadcast, _) => build_body("broadcast", [("message", value)]),
+            (Dialect::GrowOnlySet, _) => build_body("add", [("element", value)]),
+            (Dialect::Counter, _) => build_body("add", [("delta", value)]),
         }
     }
 
     /// What a client may conclude from an answer.
-    pub fn answer(self, call: &Call, said: &Body) -> Answer {
+    pub fn conclude_answer(self, call: &Call, said: &Body) -> Answer {
         let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {
-            return failed(self, call, said);
+            return conclude_error(self, call, said);
         }
-        let asked = self.request(call);
+        let asked = self.build_request(call);
         let asked = asked.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind.strip_suffix("_ok") != Some(asked) {
-            return unknown(&format!("{MALFORMED}{asked} was answered by {kind:?}"));
+            return unknown_answer(&format!("{MALFORMED}{asked} was answered by {kind:?}"));
         }
         let field = |name: &'static str| said.get(name).map(read).ok_or(name);
         // Many languages write an empty list as null.
@@ -113,14 +113,14 @@ impl Dialect {
             _ => Ok(Value::Nil),
         };
         result.map_or_else(
-            |expected| unknown(&format!("{MALFORMED}{kind} lacks {expected}")),
+            |expected| unknown_answer(&format!("{MALFORMED}{kind} lacks {expected}")),
             done,
         )
     }
 }
 
 /// Keys are numbers for most nodes that others wrote.
-fn number(key: &str) -> i64 {
+fn encode_key(key: &str) -> i64 {
     let digits = key.trim_start_matches(|letter: char| !letter.is_ascii_digit());
     digits.parse().unwrap_or(PROBE)
 }
@@ -148,17 +148,17 @@ fn done(value: Value) -> Answer {
     }
 }
 
-fn unknown(why: &str) -> Answer {
+fn unknown_answer(why: &str) -> Answer {
     Answer::Unknown {
         error: Arc::from(why),
     }
 }
 
-fn failed(dialect: Dialect, call: &Call, said: &Body) -> Answer {
+fn conclude_error(dialect: Dialect, call: &Call, said: &Body) -> Answer {
     let code = said.get("code").and_then(Json::as_i64).unwrap_or_default();
     let text = said.get("text").and_then(Json::as_str).unwrap_or_default();
-    let Some(error) = definite(code) else {
-        return unknown(format!("error {code} {text}").trim_end());
+    let Some(error) = definite_error(code) else {
+        return unknown_answer(format!("error {code} {text}").trim_end());
     };
     match (code, &call.f) {
         (codes::KEY_DOES_NOT_EXIST, Function::Read)
@@ -170,12 +170,12 @@ fn failed(dialect: Dialect, call: &Call, said: &Body) -> Answer {
             error: error.into(),
             leader: None,
         },
-        (codes::PRECONDITION_FAILED, Function::Cas) => refused(PRECONDITION_FAILED),
-        _ => refused(error),
+        (codes::PRECONDITION_FAILED, Function::Cas) => definite_failure(PRECONDITION_FAILED),
+        _ => definite_failure(error),
     }
 }
 
-fn refused(error: &str) -> Answer {
+fn definite_failure(error: &str) -> Answer {
     Answer::Failed {
         error: error.into(),
         observed: None,
@@ -196,13 +196,13 @@ mod tests {
     }
 
     fn said(dialect: Dialect, call: &Call, answer: Json) -> Answer {
-        dialect.answer(call, answer.as_object().expect("a body"))
+        dialect.conclude_answer(call, answer.as_object().expect("a body"))
     }
 
     #[test]
     fn calls_are_the_messages_of_the_workload() {
         let cas = call("cas", "k12", vec![Value::Int(1), Value::Int(2)].into());
-        let asked = |dialect: Dialect, call: &Call| Json::from(dialect.request(call));
+        let asked = |dialect: Dialect, call: &Call| Json::from(dialect.build_request(call));
         assert_eq!(
             asked(Dialect::LinKv, &cas),
             json!({"type": "cas", "key": 12, "from": 1, "to": 2})
@@ -273,11 +273,11 @@ mod tests {
         );
         assert_eq!(
             said(lin, &cas, json!({"type": "error", "code": 22})),
-            refused(PRECONDITION_FAILED)
+            definite_failure(PRECONDITION_FAILED)
         );
         assert_eq!(
             said(lin, &cas, json!({"type": "error", "code": 20})),
-            refused("key-does-not-exist")
+            definite_failure("key-does-not-exist")
         );
         for tells_nothing in [
             json!({"type": "error", "code": 0}),

@@ -4,11 +4,11 @@ use perjury_checker::Value;
 use perjury_workloads::Call;
 use serde_json::{Value as Json, json};
 
-use super::{number, read};
-use crate::maelstrom::message::{Body, body};
+use super::{encode_key, read};
+use crate::maelstrom::message::{Body, build_body};
 
 /// Function, key and value of each step. A probe reads the first key.
-fn steps(call: &Call) -> Vec<(&str, &str, &Value)> {
+fn parse_steps(call: &Call) -> Vec<(&str, &str, &Value)> {
     let Value::List(steps) = &call.value else {
         return vec![("r", "k0", &Value::Nil)];
     };
@@ -24,23 +24,23 @@ fn steps(call: &Call) -> Vec<(&str, &str, &Value)> {
 
 /// Encodes a call.
 pub fn encode(call: &Call) -> Body {
-    let steps = steps(call)
+    let steps = parse_steps(call)
         .into_iter()
-        .map(|(f, key, value)| json!([f, number(key), value]));
-    body("txn", [("txn", steps.collect())])
+        .map(|(f, key, value)| json!([f, encode_key(key), value]));
+    build_body("txn", [("txn", steps.collect())])
 }
 
 /// Decodes the completed transaction, or says what the reply should have held.
 pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
     const EXPECTED: &str = "`txn`, the steps of the request in their order, with the values that were read";
-    let steps = steps(call);
+    let steps = parse_steps(call);
     let completed = reply
         .get("txn")
         .and_then(Json::as_array)
         .filter(|completed| completed.len() == steps.len());
     let mut result = Vec::new();
     for ((f, key, written), step) in steps.iter().zip(completed.ok_or(EXPECTED)?) {
-        if step[0] != *f || read(&step[1]) != Value::Int(number(key)) || step.get(2).is_none() {
+        if step[0] != *f || read(&step[1]) != Value::Int(encode_key(key)) || step.get(2).is_none() {
             return Err(EXPECTED);
         }
         let value = match read(&step[2]) {

@@ -95,7 +95,7 @@ impl Net for Namespaces {
         let port = match self.ports.get(port) {
             Some(port) => *port,
             None => {
-                let free = ports::free(|port| self.ports.values().all(|taken| *taken != port))?;
+                let free = ports::free_port(|port| self.ports.values().all(|taken| *taken != port))?;
                 self.ports.insert(port.to_owned(), free);
                 free
             }
@@ -117,7 +117,7 @@ impl Net for Namespaces {
     }
 
     fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
-        self.shared.links.mistreat(fault, link, how)
+        self.shared.links.impair_link(fault, link, how)
     }
 
     fn heal(&mut self, fault: u32, link: Link) -> u64 {
@@ -125,7 +125,7 @@ impl Net for Namespaces {
     }
 
     fn hits(&self, fault: u32, link: Link) -> u64 {
-        self.shared.links.hits(fault, link)
+        self.shared.links.count_hits(fault, link)
     }
 
     fn leaks(&mut self) -> Vec<String> {

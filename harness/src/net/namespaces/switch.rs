@@ -15,7 +15,7 @@ use perjury_nemesis::{Link, Node};
 use rand_chacha::ChaCha8Rng;
 
 use super::node_at;
-use crate::net::fate::fate;
+use crate::net::fate::draw_fate;
 use crate::net::faults::Links;
 
 /// The token of the control node's waker; those of the wires are their nodes' numbers.
@@ -145,7 +145,7 @@ impl Switch {
             to,
         };
         let to = usize::from(to.0);
-        let faults = self.shared.links.active(link.from, link.to);
+        let faults = self.shared.links.active_on(link.from, link.to);
         let Some(way) = self.ways.get_mut(&link) else {
             // From and to clients, whom no fault touches.
             return self.deliver(to, packet);
@@ -154,7 +154,7 @@ impl Switch {
         if faults.is_empty() && way.not_before <= now {
             return self.deliver(to, packet);
         }
-        let fate = fate(&faults, &mut way.rng);
+        let fate = draw_fate(&faults, &mut way.rng);
         if fate.dropped {
             return;
         }

@@ -12,8 +12,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::owner::Caller;
 use crate::net::LinkFault;
-use crate::net::fate::fate;
-use crate::net::faults::{Active, count_stopped};
+use crate::net::fate::draw_fate;
+use crate::net::faults::{ActiveFault, count_stopped};
 
 /// What one direction may hold back before its sender feels it.
 const LIMIT: usize = 1 << 20;
@@ -42,9 +42,9 @@ pub(super) struct Connection {
 }
 
 /// What the links do to it: there and back.
-pub(super) type Ways<'a> = [&'a [Active]; 2];
+pub(super) type Ways<'a> = [&'a [ActiveFault]; 2];
 
-fn is_cut(faults: &[Active]) -> bool {
+fn is_cut(faults: &[ActiveFault]) -> bool {
     faults.iter().any(|fault| fault.how == LinkFault::Cut)
 }
 
@@ -66,7 +66,7 @@ impl Connection {
     }
 
     /// The caller's end, to be registered.
-    pub fn near(&mut self) -> &mut TcpStream {
+    pub fn caller_socket(&mut self) -> &mut TcpStream {
         &mut self.near
     }
 
@@ -76,13 +76,13 @@ impl Connection {
     }
 
     /// Whether all has been said.
-    pub fn finished(&self) -> bool {
+    pub fn is_finished(&self) -> bool {
         self.flows.iter().all(|flow| flow.finished)
     }
 
     /// Moves all that can be moved now, and says when there is more to do if nothing happens before. An error means
     /// that it is over: see [`Connection::reset`].
-    pub fn pump(
+    pub fn move_data(
         &mut self,
         ways: Ways<'_>,
         far: Token,
@@ -190,7 +190,7 @@ struct Flow {
 
 impl Flow {
     /// The link is cut: what comes stays where it is, and is counted.
-    fn wait(&mut self, from: &TcpStream, faults: &[Active], scratch: &mut [u8]) {
+    fn wait(&mut self, from: &TcpStream, faults: &[ActiveFault], scratch: &mut [u8]) {
         let unread = from.peek(scratch).unwrap_or(0);
         if unread > self.unread {
             count_stopped(faults);
@@ -202,7 +202,7 @@ impl Flow {
         &mut self,
         from: &TcpStream,
         to: &TcpStream,
-        faults: &[Active],
+        faults: &[ActiveFault],
         rng: &mut ChaCha8Rng,
         scratch: &mut [u8],
     ) -> io::Result<Option<Instant>> {
@@ -219,7 +219,7 @@ impl Flow {
             }
             match (&*from).read(scratch) {
                 Ok(0) => self.ended = true,
-                Ok(length) => self.take(&scratch[..length], to, faults, rng)?,
+                Ok(length) => self.queue_data(&scratch[..length], to, faults, rng)?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(next),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
@@ -229,16 +229,16 @@ impl Flow {
     }
 
     /// Takes in what was read. What nothing holds back is passed on at once.
-    fn take(
+    fn queue_data(
         &mut self,
         mut bytes: &[u8],
         to: &TcpStream,
-        faults: &[Active],
+        faults: &[ActiveFault],
         rng: &mut ChaCha8Rng,
     ) -> io::Result<()> {
         let mut due = Instant::now();
         if !faults.is_empty() {
-            due += fate(faults, rng).delay;
+            due += draw_fate(faults, rng).delay;
         }
         if let Some((last, _)) = self.pieces.back() {
             due = due.max(*last);

@@ -51,7 +51,7 @@ fn listens_at(node: Node) -> Ipv4Addr {
 }
 
 /// Where the others reach it.
-fn announces(node: Node) -> Ipv4Addr {
+fn announced_address(node: Node) -> Ipv4Addr {
     let [high, low] = node.0.to_be_bytes();
     Ipv4Addr::new(127, 2, high, low)
 }
@@ -101,15 +101,15 @@ impl Proxies {
     }
 
     /// A number that is free at both addresses of all nodes.
-    fn port(&mut self, name: &str) -> io::Result<u16> {
+    fn free_port(&mut self, name: &str) -> io::Result<u16> {
         if let Some(port) = self.ports.get(name) {
             return Ok(*port);
         }
         let hosts = (1..=self.nodes)
             .map(Node)
-            .flat_map(|node| [listens_at(node), announces(node)]);
+            .flat_map(|node| [listens_at(node), announced_address(node)]);
         let taken = |port| self.ports.values().any(|taken| *taken == port);
-        let port = ports::free(|port| {
+        let port = ports::free_port(|port| {
             !taken(port) && hosts.clone().all(|host| TcpListener::bind((host, port)).is_ok())
         })?;
         self.ports.insert(name.to_owned(), port);
@@ -117,8 +117,8 @@ impl Proxies {
     }
 
     /// Puts a proxy before a node's port, and returns the proxy's address.
-    pub(crate) fn forward(&mut self, node: Node, target: SocketAddrV4) -> io::Result<SocketAddrV4> {
-        let announced = SocketAddrV4::new(announces(node), target.port());
+    pub(crate) fn add_proxy(&mut self, node: Node, target: SocketAddrV4) -> io::Result<SocketAddrV4> {
+        let announced = SocketAddrV4::new(announced_address(node), target.port());
         if self.served.insert(target, node).is_none() {
             // Linux lets a closed door keep its port only if it was asked for by number.
             let listener = mio::net::TcpListener::bind(announced.into())?;
@@ -151,7 +151,7 @@ fn knows_callers(sockets: &Sockets) -> io::Result<()> {
     else {
         return Err(io::ErrorKind::AddrNotAvailable.into());
     };
-    match sockets.connected(near, far) {
+    match sockets.find_connected(near, far) {
         Ok(Some(_)) => Ok(()),
         _ => Err(io::Error::other(
             "this kernel does not say whose a connection is (sock_diag)",
@@ -165,10 +165,10 @@ impl Net for Proxies {
     }
 
     fn address(&mut self, node: Node, port: &str) -> io::Result<Address> {
-        let listen = SocketAddrV4::new(listens_at(node), self.port(port)?);
+        let listen = SocketAddrV4::new(listens_at(node), self.free_port(port)?);
         Ok(Address {
             listen,
-            announced: self.forward(node, listen)?,
+            announced: self.add_proxy(node, listen)?,
             direct: listen,
         })
     }
@@ -183,7 +183,7 @@ impl Net for Proxies {
         if let Some(why) = self.cannot(how) {
             return Err(why);
         }
-        self.shared.links.mistreat(fault, link, how)
+        self.shared.links.impair_link(fault, link, how)
     }
 
     fn heal(&mut self, fault: u32, link: Link) -> u64 {
@@ -193,7 +193,7 @@ impl Net for Proxies {
     }
 
     fn hits(&self, fault: u32, link: Link) -> u64 {
-        self.shared.links.hits(fault, link)
+        self.shared.links.count_hits(fault, link)
     }
 
     fn leaks(&mut self) -> Vec<String> {

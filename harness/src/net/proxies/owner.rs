@@ -81,7 +81,7 @@ impl Callers {
 
     /// Who opened the connection from `caller` to `here`.
     pub fn who(&mut self, roots: &Roots, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<Caller> {
-        let Some(inode) = self.sockets.connected(caller, here)? else {
+        let Some(inode) = self.sockets.find_connected(caller, here)? else {
             return Ok(Caller::Gone);
         };
         let fresh = self.since.is_some_and(|since| since.elapsed() < BELIEVED);
@@ -95,13 +95,13 @@ impl Callers {
             return Ok(caller);
         }
         // Somebody else's, or closed while we looked: the kernel knows.
-        let still = self.sockets.connected(caller, here)?;
+        let still = self.sockets.find_connected(caller, here)?;
         Ok(still.map_or(Caller::Gone, |_| Caller::Outside))
     }
 
     /// Whether anybody listens there; yes if the kernel does not say.
     pub fn listens(&self, at: SocketAddrV4) -> bool {
-        self.sockets.listens(at).unwrap_or(true)
+        self.sockets.is_listening(at).unwrap_or(true)
     }
 
     fn holder(&self, inode: Inode) -> Option<Caller> {

@@ -18,7 +18,7 @@ use rustix::net::Shutdown;
 use super::connection::Connection;
 use super::owner::{Caller, Callers, Roots};
 use crate::net::LinkFault;
-use crate::net::faults::{Active, Links};
+use crate::net::faults::{ActiveFault, Links};
 
 /// The token of the control node's waker; those of doors and connections are even, and the far end of a connection has
 /// the one after its own.
@@ -43,9 +43,9 @@ pub(super) struct Shared {
 
 impl Shared {
     /// What is done to a connection's data, there and back.
-    fn ways(&self, caller: Caller, node: Node) -> [Vec<Active>; 2] {
+    fn link_faults(&self, caller: Caller, node: Node) -> [Vec<ActiveFault>; 2] {
         match caller {
-            Caller::Node(from) => [self.links.active(from, node), self.links.active(node, from)],
+            Caller::Node(from) => [self.links.active_on(from, node), self.links.active_on(node, from)],
             Caller::Outside => [Vec::new(), Vec::new()],
             // It may be anybody's, and a cut has to hold.
             Caller::Gone => {
@@ -73,7 +73,7 @@ pub(super) struct Door {
 impl Door {
     /// A port that nobody serves has to refuse connections, and none can be refused once it was accepted. On Linux a
     /// listener that was shut down refuses, but keeps its port, and can listen again.
-    fn follow(&mut self, callers: &Callers) {
+    fn follow_listeners(&mut self, callers: &Callers) {
         let open = callers.listens(self.target);
         if open != self.open {
             // If it fails, connections are accepted and reset instead.
@@ -141,7 +141,7 @@ impl Server {
             for event in &events {
                 let token = event.token().0;
                 if event.token() == WAKER {
-                    self.changed();
+                    self.on_changed();
                 } else if self.doors.contains_key(&token) {
                     self.accept(token);
                 } else {
@@ -173,7 +173,7 @@ impl Server {
                     if self.shared.only_node.is_none()
                         && let Some(door) = self.doors.get_mut(&token)
                     {
-                        door.follow(&self.callers);
+                        door.follow_listeners(&self.callers);
                     }
                     // Of callers that could not be accepted, for want of descriptors, the poll does not tell again.
                     self.accept(token);
@@ -183,7 +183,7 @@ impl Server {
     }
 
     /// There are new doors, or a link is treated otherwise.
-    fn changed(&mut self) {
+    fn on_changed(&mut self) {
         while let Ok(mut door) = self.inbox.try_recv() {
             let token = self.next_token;
             self.next_token += 2;
@@ -213,7 +213,7 @@ impl Server {
             };
             let who = who.unwrap_or(Caller::Gone);
             // What was written and closed before anybody could look may have come from any node.
-            if who == Caller::Gone && !self.shared.ways(who, node)[0].is_empty() {
+            if who == Caller::Gone && !self.shared.link_faults(who, node)[0].is_empty() {
                 continue;
             }
             // Without it, answers wait for each other, but arrive.
@@ -223,7 +223,10 @@ impl Server {
             let mut connection = Connection::new(who, node, near, target.into());
             let both = Interest::READABLE | Interest::WRITABLE;
             let registry = self.poll.registry();
-            if registry.register(connection.near(), Token(key), both).is_ok() {
+            if registry
+                .register(connection.caller_socket(), Token(key), both)
+                .is_ok()
+            {
                 self.connections.insert(key, connection);
                 self.pump(key);
             }
@@ -234,8 +237,8 @@ impl Server {
         let Some(connection) = self.connections.get_mut(&key) else {
             return;
         };
-        let [there, back] = self.shared.ways(connection.caller, connection.node);
-        let result = connection.pump(
+        let [there, back] = self.shared.link_faults(connection.caller, connection.node);
+        let result = connection.move_data(
             [&there, &back],
             Token(key + 1),
             self.poll.registry(),
@@ -244,7 +247,7 @@ impl Server {
         );
         match result {
             Ok(next) => {
-                if connection.finished() {
+                if connection.is_finished() {
                     self.connections.remove(&key);
                 } else if let Some(next) = next
                     && connection.alarm.is_none_or(|alarm| next < alarm)

@@ -61,20 +61,20 @@ impl Sockets {
     }
 
     /// The socket at `near` that is connected to `far`; none if there is none, or if its program has closed it.
-    pub fn connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
+    pub fn find_connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
         self.ask(question(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
         let mut answer = [0; 1024];
         let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
-        let (kind, body) = message(&answer[..length]).ok_or(io::ErrorKind::InvalidData)?;
+        let (kind, body) = parse_message(&answer[..length]).ok_or(io::ErrorKind::InvalidData)?;
         // Any other kind says that there is no such socket.
-        let found = (kind == BY_FAMILY).then(|| socket(body)).flatten();
+        let found = (kind == BY_FAMILY).then(|| parse_socket(body)).flatten();
         Ok(found.map(|socket| socket.inode).filter(|inode| *inode != 0))
     }
 
     /// Whether anybody listens there.
-    pub fn listens(&self, at: SocketAddrV4) -> io::Result<bool> {
+    pub fn is_listening(&self, at: SocketAddrV4) -> io::Result<bool> {
         let nobody = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
-        self.connected(at, nobody).map(|inode| inode.is_some())
+        self.find_connected(at, nobody).map(|inode| inode.is_some())
     }
 
     /// All connections that stand, by TCP.
@@ -96,9 +96,9 @@ impl Sockets {
             'answers: loop {
                 let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
                 let mut rest = &answer[..length];
-                while let Some((kind, body)) = message(rest) {
+                while let Some((kind, body)) = parse_message(rest) {
                     match kind {
-                        BY_FAMILY => found.extend(socket(body)),
+                        BY_FAMILY => found.extend(parse_socket(body)),
                         DONE => break 'answers,
                         ERROR => return Err(io::Error::other("the kernel does not list its sockets")),
                         _ => {}
@@ -120,7 +120,7 @@ impl Sockets {
 }
 
 /// The first message of what was received: its type and what follows the header.
-fn message(bytes: &[u8]) -> Option<(u16, &[u8])> {
+fn parse_message(bytes: &[u8]) -> Option<(u16, &[u8])> {
     let length = u32::from_ne_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     let kind = u16::from_ne_bytes(bytes.get(4..6)?.try_into().ok()?);
     Some((kind, bytes.get(HEADER..length)?))
@@ -155,7 +155,7 @@ fn question(
 }
 
 /// Reads an `inet_diag_msg`.
-fn socket(body: &[u8]) -> Option<Socket> {
+fn parse_socket(body: &[u8]) -> Option<Socket> {
     let body: &[u8; ANSWER] = body.get(..ANSWER)?.try_into().ok()?;
     let address = |port: usize, ip: usize| {
         let word = match body[0] {

@@ -3,7 +3,7 @@
 //! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
 //! ([`super::mutants`]).
 
-use super::types::{Stage, Tx};
+use super::types::{BranchStage, Tx};
 use crate::skeleton::rules::{Gate, rules};
 
 pub mod coordinator;
@@ -27,7 +27,7 @@ rules! {
     participant::is_held = IsHeld(prepared: bool) -> bool;
     participant::refuses = Refuses(is_over: bool) -> bool;
     participant::does_again = DoesAgain(commit: bool) -> bool;
-    participant::decides_alone = DecidesAlone(stage: Stage, restarted: bool) -> Option<bool>;
+    participant::decides_alone = DecidesAlone(stage: BranchStage, restarted: bool) -> Option<bool>;
     participant::decides_among_the_uncertain = DecidesAmongTheUncertain(others: usize) -> Option<bool>;
 
     three_phase::awaits_pre_commits = AwaitsPreCommits() -> bool;

@@ -1,6 +1,6 @@
 //! What a participant that voted may do.
 
-use super::super::types::Stage;
+use super::super::types::BranchStage;
 use crate::skeleton::rules::Gate;
 
 /// Is what a participant votes yes on written down first? Yes: it must be able to commit after a failure (BHG §7.4; Mohan,
@@ -35,7 +35,7 @@ pub fn does_again(commit: bool) -> bool {
 /// What does a participant decide alone that voted yes and hears no more? Nothing: any other may have learned either
 /// outcome (BHG §7.3, AC2). In 2PC it is blocked; in 3PC it may decide with others, and after a restart only ask (Skeen
 /// 1981).
-pub fn decides_alone(stage: Stage, restarted: bool) -> Option<bool> {
+pub fn decides_alone(stage: BranchStage, restarted: bool) -> Option<bool> {
     let _ = (stage, restarted);
     None
 }

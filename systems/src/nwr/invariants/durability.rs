@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::super::types::Trace;
-use super::facts::told;
+use super::facts::describe_tag;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
 
@@ -23,12 +23,12 @@ pub(super) struct Durability {
 
 impl Durability {
     /// What it wrote is gone.
-    pub(super) fn wiped(&mut self, node: NodeId) {
+    pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.written.remove(&node);
     }
 
     /// The node's log is durable up to here.
-    pub(super) fn durable(&mut self, node: NodeId, durable: Lsn) {
+    pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
         let Some(written) = self.written.get_mut(&node) else {
             return;
         };
@@ -67,7 +67,7 @@ impl Durability {
         }
         Err(format!(
             "it counts {replica} for {} of {key}, where it is not durable",
-            told(*tag)
+            describe_tag(*tag)
         ))
     }
 }

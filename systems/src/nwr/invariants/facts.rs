@@ -45,17 +45,17 @@ impl Facts {
         }
     }
 
-    fn ordered(&self) -> bool {
+    fn is_ordered(&self) -> bool {
         self.settings.versions != Versions::Vector
     }
 
     /// What a node holds may have been lost with the end of its log.
-    pub fn stopped(&mut self, node: NodeId) {
+    pub fn on_stopped(&mut self, node: NodeId) {
         self.held.remove(&node);
     }
 
     /// A node lost its disk.
-    pub fn wiped(&mut self, node: NodeId) {
+    pub fn on_wiped(&mut self, node: NodeId) {
         self.held.remove(&node);
     }
 
@@ -67,17 +67,18 @@ impl Facts {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         match trace {
             Trace::Recovered { epoch, empty, .. } => {
-                self.stopped(node);
+                self.on_stopped(node);
                 self.lost_views(node, *epoch);
                 if *empty {
                     self.empty.insert(node);
                 }
             }
-            Trace::CaughtUp { epoch } if self.renews(*epoch, node) => drop(self.empty.remove(&node)),
+            Trace::CaughtUp { epoch } if self.view_renews(*epoch, node) => drop(self.empty.remove(&node)),
             // A removal that is forgotten stays known here: an older value that comes back came back.
             Trace::Wrote { key, versions, .. } => self.wrote(node, key, versions)?,
             Trace::Adopted { view, sample } => {
-                self.adopted(node, view, sample).map_err(breach(PLACEMENT))?;
+                self.check_adopted(node, view, sample)
+                    .map_err(breach(PLACEMENT))?;
                 let renewed = view.renewed.contains(&node) && self.empty.contains(&node);
                 if renewed && self.settings.forgets_removals() {
                     self.held.remove(&node);
@@ -92,8 +93,8 @@ impl Facts {
                 return Err(Breach::new(OWN_VIEW, node, what));
             }
             Trace::Done { .. } => {
-                distinct(trace, &self.settings).map_err(breach(DISTINCT))?;
-                self.quorum(trace).map_err(breach(QUORUM))?;
+                check_distinct(trace, &self.settings).map_err(breach(DISTINCT))?;
+                self.check_quorum(trace).map_err(breach(QUORUM))?;
             }
             _ => {}
         }
@@ -104,12 +105,12 @@ impl Facts {
         for (tag, digest) in versions {
             let known = *self.values.entry((Arc::clone(key), *tag)).or_insert(*digest);
             if known != *digest {
-                let what = format!("{key} has two values under {}", told(*tag));
+                let what = format!("{key} has two values under {}", describe_tag(*tag));
                 return Err(Breach::new(FUNCTION, node, what));
             }
         }
         let newest = versions.iter().map(|(tag, _)| *tag).max();
-        let Some(newest) = newest.filter(|_| self.ordered()) else {
+        let Some(newest) = newest.filter(|_| self.is_ordered()) else {
             return Ok(());
         };
         let held = self.held.entry(node).or_default();
@@ -117,8 +118,8 @@ impl Facts {
             Some(before) if before > newest => {
                 let what = format!(
                     "its version of {key} fell from {} to {}",
-                    told(before),
-                    told(newest)
+                    describe_tag(before),
+                    describe_tag(newest)
                 );
                 Err(Breach::new(MONOTONE, node, what))
             }
@@ -127,7 +128,7 @@ impl Facts {
     }
 
     /// Whether the view of this epoch brings a node what it lost.
-    fn renews(&self, epoch: u64, node: NodeId) -> bool {
+    fn view_renews(&self, epoch: u64, node: NodeId) -> bool {
         let known = self.views.get(&epoch);
         known.is_some_and(|(view, _)| view.renewed.contains(&node))
     }
@@ -140,7 +141,7 @@ impl Facts {
         self.views.retain(|_, (_, holders)| !holders.is_empty());
     }
 
-    fn adopted(&mut self, node: NodeId, view: &View, sample: &[Vec<NodeId>]) -> Result<(), String> {
+    fn check_adopted(&mut self, node: NodeId, view: &View, sample: &[Vec<NodeId>]) -> Result<(), String> {
         let (known, holders) = self
             .views
             .entry(view.epoch)
@@ -151,7 +152,7 @@ impl Facts {
         }
         let settings = &self.settings;
         let places = Places::new(&view.members, settings.shape());
-        for (key, placed) in views::sample().iter().zip(sample) {
+        for (key, placed) in views::sample_keys().iter().zip(sample) {
             let right = places.of(key, settings.n);
             if *placed != right {
                 return Err(format!(
@@ -166,7 +167,7 @@ impl Facts {
     }
 
     /// E2, E4 and E6: enough distinct replicas took part, and what was returned is the newest among them.
-    fn quorum(&self, trace: &Trace) -> Result<(), String> {
+    fn check_quorum(&self, trace: &Trace) -> Result<(), String> {
         let Trace::Done {
             key,
             kind,
@@ -193,15 +194,15 @@ impl Facts {
                 ));
             }
         }
-        if *kind != Kind::Read || !self.ordered() {
+        if *kind != Kind::Read || !self.is_ordered() {
             return Ok(());
         }
         let newest = answers.iter().filter_map(|(_, tag)| *tag).max();
         if newest != *tag {
             return Err(format!(
                 "a read of {key} returned {}, and the newest answer was {}",
-                tag.map_or("nothing".to_owned(), told),
-                newest.map_or("nothing".to_owned(), told)
+                tag.map_or("nothing".to_owned(), describe_tag),
+                newest.map_or("nothing".to_owned(), describe_tag)
             ));
         }
         if let Some(tag) = tag
@@ -211,7 +212,7 @@ impl Facts {
             if holders.len() < self.settings.w {
                 return Err(format!(
                     "an atomic read of {key} returned {} when {} of {} replicas were known to hold it",
-                    told(*tag),
+                    describe_tag(*tag),
                     holders.len(),
                     self.settings.w
                 ));
@@ -223,12 +224,12 @@ impl Facts {
 
 /// A node lets go of keys that others hold in this view, or in the one of before where a change begins.
 pub(super) fn keep_own<V>(held: &mut FxHashMap<Arc<str>, V>, node: NodeId, view: &View, settings: &Settings) {
-    let places = Places::new(view.agreed(), settings.shape());
+    let places = Places::new(view.agreed_members(), settings.shape());
     held.retain(|key, _| places.of(key, settings.n).contains(&node));
 }
 
 /// E1: as many distinct replicas as there should be.
-fn distinct(trace: &Trace, settings: &Settings) -> Result<(), String> {
+fn check_distinct(trace: &Trace, settings: &Settings) -> Result<(), String> {
     let Trace::Done { key, of, .. } = trace else {
         return Ok(());
     };
@@ -243,7 +244,7 @@ fn distinct(trace: &Trace, settings: &Settings) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn told(tag: Tag) -> String {
+pub(super) fn describe_tag(tag: Tag) -> String {
     format!("version {}.{}", tag.counter, tag.node)
 }
 
@@ -254,16 +255,16 @@ fn names(nodes: &[NodeId]) -> String {
 /// Judges the recorded traces of processes: the newest version of a node may be lost with a kill, so Q-I1 is judged within an
 /// incarnation.
 #[derive(Clone, Debug)]
-pub struct Recorded(Facts);
+pub struct TraceJudge(Facts);
 
-impl Recorded {
+impl TraceJudge {
     /// A cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        Recorded(Facts::new(Settings::parse(&cluster.settings).unwrap_or_default()))
+        TraceJudge(Facts::new(Settings::parse(&cluster.settings).unwrap_or_default()))
     }
 }
 
-impl Judge<Trace> for Recorded {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         self.0.observe(node, trace)
     }

@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use super::super::Settings;
 use super::super::settings::{ReadMode, Versions};
 use super::super::types::{Kind, Trace};
-use super::facts::told;
+use super::facts::describe_tag;
 use crate::api::Tag;
 use crate::replica::{NodeId, RequestId};
 
@@ -44,7 +44,7 @@ impl Freshness {
         }
     }
 
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.floor.retain(|(at, _), _| *at != node);
     }
 
@@ -95,8 +95,8 @@ impl Freshness {
                     };
                     return Err(format!(
                         "an operation on {key} {did} {}, though {} was done before it began",
-                        tag.map_or("nothing".to_owned(), told),
-                        told(floor)
+                        tag.map_or("nothing".to_owned(), describe_tag),
+                        describe_tag(floor)
                     ));
                 }
                 if let Some(tag) = tag

@@ -30,7 +30,7 @@ mod rest;
 mod restarts;
 mod siblings;
 
-pub use facts::{Facts, Recorded};
+pub use facts::{Facts, TraceJudge};
 
 /// Watches a cluster.
 #[derive(Clone, Debug)]
@@ -46,9 +46,9 @@ pub struct Invariants {
 impl invariants::Invariants<Nwr> for Invariants {
     fn observe(&mut self, node: NodeId, nwr: &Nwr, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
-        self.durability.durable(node, durable);
+        self.durability.on_durable(node, durable);
         self.rest.durable(node, durable);
-        self.restarts.durable(node, durable);
+        self.restarts.on_durable(node, durable);
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.restarts
@@ -65,18 +65,18 @@ impl invariants::Invariants<Nwr> for Invariants {
     }
 
     fn stopped(&mut self, node: NodeId) {
-        self.facts.stopped(node);
-        self.freshness.stopped(node);
-        self.siblings.stopped(node);
-        self.rest.stopped(node);
+        self.facts.on_stopped(node);
+        self.freshness.on_stopped(node);
+        self.siblings.on_stopped(node);
+        self.rest.on_stopped(node);
     }
 
     fn wiped(&mut self, node: NodeId) {
-        self.facts.wiped(node);
-        self.durability.wiped(node);
-        self.siblings.wiped(node);
-        self.rest.wiped(node);
-        self.restarts.wiped(node);
+        self.facts.on_wiped(node);
+        self.durability.on_wiped(node);
+        self.siblings.on_wiped(node);
+        self.rest.on_wiped(node);
+        self.restarts.on_wiped(node);
     }
 
     // What is compared with everything is compared when nothing happens any more.

@@ -18,7 +18,7 @@ impl Places {
         for node in members {
             for index in 0..shape.virtual_nodes {
                 let token = digest(&(0x6e6f_6465_u32, node.0, index));
-                tokens.push((cut(token, shape.bits), *node));
+                tokens.push((low_bits(token, shape.bits), *node));
             }
         }
         tokens.sort_unstable();
@@ -30,7 +30,7 @@ impl Places {
 
     /// The replicas of a key, its owner first.
     pub(super) fn of(&self, key: &str, n: usize) -> Vec<NodeId> {
-        let hash = cut(digest(&key), self.bits);
+        let hash = low_bits(digest(&key), self.bits);
         let (before, after) = self
             .tokens
             .split_at(self.tokens.partition_point(|(token, _)| *token < hash));
@@ -45,7 +45,7 @@ impl Places {
 }
 
 /// The last bits of a number.
-fn cut(number: u64, bits: u32) -> u64 {
+fn low_bits(number: u64, bits: u32) -> u64 {
     if bits >= 64 { number } else { number % (1 << bits) }
 }
 

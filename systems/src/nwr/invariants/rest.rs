@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::types::{Trace, is_removed, newest};
+use super::super::types::{Trace, is_removed, newest_tag};
 use super::super::{Nwr, Settings};
-use super::facts::told;
+use super::facts::describe_tag;
 use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::invariants::Breach;
@@ -24,7 +24,7 @@ const AT_LEAST: Duration = Duration::from_secs(20);
 
 /// Something that is kept for a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Kept {
+struct OwedHint {
     replica: NodeId,
     key: Arc<str>,
     tag: Tag,
@@ -37,7 +37,7 @@ struct Kept {
 pub(super) struct Rest {
     settings: Settings,
     /// What each node keeps for others.
-    kept: BTreeMap<NodeId, Vec<Kept>>,
+    kept: BTreeMap<NodeId, Vec<OwedHint>>,
     /// The newest removal of each key that a node has forgotten.
     forgotten: BTreeMap<(NodeId, Arc<str>), Tag>,
 }
@@ -67,13 +67,13 @@ impl Rest {
     }
 
     /// What was not durable may be gone.
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         if let Some(kept) = self.kept.get_mut(&node) {
             kept.retain(|kept| kept.at.is_none());
         }
     }
 
-    pub(super) fn wiped(&mut self, node: NodeId) {
+    pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.kept.remove(&node);
         self.forgotten.retain(|(at, _), _| *at != node);
     }
@@ -85,7 +85,7 @@ impl Rest {
                 key,
                 replica,
                 tag: Some(tag),
-            } => self.kept.entry(node).or_default().push(Kept {
+            } => self.kept.entry(node).or_default().push(OwedHint {
                 replica: *replica,
                 key: Arc::clone(key),
                 tag: *tag,
@@ -96,7 +96,7 @@ impl Rest {
                 replica,
                 tag: Some(tag),
             } => {
-                let done = |kept: &Kept| kept.replica == *replica && kept.key == *key && kept.tag == *tag;
+                let done = |kept: &OwedHint| kept.replica == *replica && kept.key == *key && kept.tag == *tag;
                 if let Some(kept) = self.kept.get_mut(&node) {
                     kept.retain(|kept| !done(kept));
                 }
@@ -126,7 +126,7 @@ impl Rest {
                         };
                         // A removal is forgotten by one replica after the other.
                         if held != *cell && !(is_removed(&held) && is_removed(cell)) {
-                            let (mine, theirs) = (version(newest(cell)), version(newest(&held)));
+                            let (mine, theirs) = (version(newest_tag(cell)), version(newest_tag(&held)));
                             let what = format!("it holds {mine} of {key}, and {other} holds {theirs}");
                             return Err(Breach::new(NAME, *node, what));
                         }
@@ -144,13 +144,14 @@ impl Rest {
             };
             let forgotten = self.forgotten.get(&(kept.replica, Arc::clone(&kept.key)));
             let held = replica.held(&kept.key);
-            let is_missing = forgotten < Some(&kept.tag) && siblings.lacks(&kept.key, &held, kept.tag);
+            let is_missing =
+                forgotten < Some(&kept.tag) && siblings.lacks_version(&kept.key, &held, kept.tag);
             if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
                 let what = format!(
                     "{keeper} kept {} of {} for it, and it holds {}",
-                    told(kept.tag),
+                    describe_tag(kept.tag),
                     kept.key,
-                    version(newest(&held))
+                    version(newest_tag(&held))
                 );
                 return Err(Breach::new(NAME, kept.replica, what));
             }
@@ -160,5 +161,5 @@ impl Rest {
 }
 
 fn version(tag: Option<Tag>) -> String {
-    tag.map_or("nothing".to_owned(), told)
+    tag.map_or("nothing".to_owned(), describe_tag)
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::super::types::{Trace, newest};
+use super::super::types::{Trace, newest_tag};
 use super::super::{Nwr, Settings};
-use super::facts::told;
+use super::facts::describe_tag;
 use super::placement::Places;
 use super::siblings::Siblings;
 use crate::api::Tag;
@@ -36,13 +36,13 @@ impl Restarts {
         }
     }
 
-    pub(super) fn wiped(&mut self, node: NodeId) {
+    pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.written.remove(&node);
         self.durable.remove(&node);
     }
 
     /// The node's log is durable up to here.
-    pub(super) fn durable(&mut self, node: NodeId, durable: Lsn) {
+    pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
         let Some(written) = self.written.get_mut(&node) else {
             return;
         };
@@ -71,9 +71,12 @@ impl Restarts {
             // A node lets go of nothing else, and of all that when it loses its disk.
             Trace::Adopted { view, .. } if !view.settled => {
                 if view.renewed.contains(&node) && !nwr.is_ready() {
-                    self.wiped(node);
+                    self.on_wiped(node);
                 }
-                let (n, places) = (self.settings.n, Places::new(view.agreed(), self.settings.shape()));
+                let (n, places) = (
+                    self.settings.n,
+                    Places::new(view.agreed_members(), self.settings.shape()),
+                );
                 self.let_go(node, |key| !places.of(key, n).contains(&node));
                 // Who answers keeps what it has.
                 if nwr.is_ready() {
@@ -93,11 +96,11 @@ impl Restarts {
         let durable = self.durable.get(&node).into_iter().flatten();
         for (key, tags) in durable.filter(|(key, _)| nwr.replicas(key).contains(&node)) {
             let held = nwr.held(key);
-            if let Some(tag) = tags.iter().find(|tag| siblings.lacks(key, &held, **tag)) {
+            if let Some(tag) = tags.iter().find(|tag| siblings.lacks_version(key, &held, **tag)) {
                 return Err(format!(
                     "{when} its version of {key} had fallen from {} to {}",
-                    told(*tag),
-                    newest(&held).map_or("nothing".to_owned(), told)
+                    describe_tag(*tag),
+                    newest_tag(&held).map_or("nothing".to_owned(), describe_tag)
                 ));
             }
         }

@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::super::Settings;
 use super::super::settings::Versions;
 use super::super::types::{Kind, Trace, Version};
-use super::facts::{keep_own, told};
+use super::facts::{describe_tag, keep_own};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -49,13 +49,13 @@ impl Siblings {
         }
     }
 
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.held.remove(&node);
     }
 
     /// A node lost its disk.
-    pub(super) fn wiped(&mut self, node: NodeId) {
-        self.stopped(node);
+    pub(super) fn on_wiped(&mut self, node: NodeId) {
+        self.on_stopped(node);
         self.kept.retain(|(keeper, ..)| *keeper != node);
         if let Some(epoch) = self.epochs.remove(&node) {
             self.lost.insert(node, epoch);
@@ -86,10 +86,10 @@ impl Siblings {
                 };
                 for (replica, _) in answers.iter().filter(|(replica, _)| here(replica)) {
                     let held = self.held.get(replica).and_then(|keys| keys.get(key));
-                    if held.is_some_and(|held| !self.knows(key, held, *tag)) {
+                    if held.is_some_and(|held| !self.descends_from(key, held, *tag)) {
                         return Err(format!(
                             "{} of {key} is done, and {replica}, which counts for it, neither holds it nor what knew of it",
-                            told(*tag)
+                            describe_tag(*tag)
                         ));
                     }
                 }
@@ -117,12 +117,13 @@ impl Siblings {
                     .unwrap_or_default();
                 let mut gone = before.into_iter().filter(|tag| !now.contains(tag));
                 let lost = gone.find(|tag| {
-                    self.acknowledged.contains(&(Arc::clone(key), *tag)) && !self.knows(key, &now, *tag)
+                    self.acknowledged.contains(&(Arc::clone(key), *tag))
+                        && !self.descends_from(key, &now, *tag)
                 });
                 if let Some(lost) = lost {
                     let what = format!(
                         "{} of {key} was acknowledged, and went without a trace",
-                        told(lost)
+                        describe_tag(lost)
                     );
                     return Err(what);
                 }
@@ -134,17 +135,17 @@ impl Siblings {
 
     /// Whether a replica holds neither a version nor one that takes its place: a greater one, or a sibling that knew of it.
     /// Of a sibling that was never acknowledged nothing is promised.
-    pub(super) fn lacks(&self, key: &Arc<str>, held: &[Version], wanted: Tag) -> bool {
+    pub(super) fn lacks_version(&self, key: &Arc<str>, held: &[Version], wanted: Tag) -> bool {
         let mut tags = held.iter().map(|version| version.tag);
         if !self.judged {
             return tags.all(|tag| tag < wanted);
         }
         self.acknowledged.contains(&(Arc::clone(key), wanted))
-            && !self.knows(key, &Vec::from_iter(tags), wanted)
+            && !self.descends_from(key, &Vec::from_iter(tags), wanted)
     }
 
     /// Whether one of these versions is this one, or took its place by way of others.
-    fn knows(&self, key: &Arc<str>, versions: &[Tag], wanted: Tag) -> bool {
+    fn descends_from(&self, key: &Arc<str>, versions: &[Tag], wanted: Tag) -> bool {
         let (mut seen, mut todo): (BTreeSet<Tag>, Vec<Tag>) = (BTreeSet::new(), versions.to_vec());
         while let Some(tag) = todo.pop() {
             if tag == wanted {
@@ -235,7 +236,7 @@ mod tests {
     #[test]
     fn a_disk_that_was_lost_counts_for_what_it_held() {
         let mut siblings = stored();
-        siblings.wiped(NodeId(1));
+        siblings.on_wiped(NodeId(1));
         let after = [(1, adopted(0)), (1, wrote(OLD)), (1, adopted(3)), (3, done(3))];
         all_hold(&mut siblings, &after);
     }
@@ -243,7 +244,7 @@ mod tests {
     #[test]
     fn a_new_disk_counts_only_for_what_it_holds() {
         let mut siblings = stored();
-        siblings.wiped(NodeId(1));
+        siblings.on_wiped(NodeId(1));
         let renewed = [(1, adopted(0)), (1, adopted(6)), (3, adopted(6)), (1, wrote(OLD))];
         all_hold(&mut siblings, &renewed);
         assert!(siblings.check(NodeId(3), &done(6)).is_err());
@@ -272,7 +273,7 @@ mod tests {
     #[test]
     fn a_node_that_was_killed_still_holds_what_it_counts_for() {
         let mut siblings = stored();
-        siblings.stopped(NodeId(1));
+        siblings.on_stopped(NodeId(1));
         all_hold(&mut siblings, &[(1, adopted(3)), (1, wrote(OLD))]);
         assert!(siblings.check(NodeId(3), &done(3)).is_err());
     }

@@ -1,6 +1,6 @@
 //! Mistakes about who counts, and when.
 
-use super::super::rules::quorums::{Gate, Short};
+use super::super::rules::quorums::{Gate, PartialWriteAnswer};
 
 crate::skeleton::rules::planted_bugs! { "nwr":
     Q05 core Easy "ack-on-send": "counts a replica as soon as the write was sent to it",
@@ -32,12 +32,12 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         source: "Scylla 4.2 (Jepsen): aborted reads",
         test: "register" under "partition" at "store",
         finding: "a value is read whose write failed (G1)",
-        mistake: ShortOfQuorum(|_| Short::Refused);
+        mistake: ShortOfQuorum(|_| PartialWriteAnswer::Refused);
     Q17 more Easy "partial-write-reported-ok": "says that a write which too few replicas stored is done",
         source: "MongoDB 2.4 (Jepsen)",
         test: "register" under "partition" at "store",
         finding: "fewer than W replicas (E2), a stale read",
-        mistake: ShortOfQuorum(|_| Short::Done);
+        mistake: ShortOfQuorum(|_| PartialWriteAnswer::Done);
     Q29 more Easy "quorum-sum-geq": "takes W + R = N for enough",
         source: "Gifford §2: more than N",
         test: "register" under "none" with "w=1",

@@ -17,7 +17,7 @@ pub mod removals;
 pub mod repair;
 pub mod versions;
 
-use quorums::{Gate, Heard, Met, Short};
+use quorums::{Gate, Heard, Met, PartialWriteAnswer};
 use versions::Order;
 
 rules! {
@@ -38,7 +38,7 @@ rules! {
     quorums::counts_when_sent = CountsWhenSent() -> bool;
     quorums::counts_stand_in = CountsStandIn(sloppy: bool) -> bool;
     quorums::ack_gate = AckGate() -> Gate;
-    quorums::short_of_quorum = ShortOfQuorum(may_be_stored: bool) -> Short;
+    quorums::short_of_quorum = ShortOfQuorum(may_be_stored: bool) -> PartialWriteAnswer;
     quorums::needed = Needed(wished: Option<usize>, usual: usize) -> usize;
     quorums::is_renewed = IsRenewed(named: bool, answers: bool) -> bool;
     quorums::accepts_epoch = AcceptsEpoch(theirs: u64, mine: u64) -> bool;

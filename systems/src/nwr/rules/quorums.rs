@@ -22,7 +22,7 @@ pub enum Gate {
 
 /// What a client is told of a write that too few replicas are known to have stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Short {
+pub enum PartialWriteAnswer {
     /// It may take effect, now or later.
     Unknown,
     /// It surely takes no effect.
@@ -83,11 +83,11 @@ pub fn ack_gate() -> Gate {
 
 /// What is a client told of a write that did not reach its quorum in time? That nobody knows, once any replica may have
 /// stored it: any later read, repair or hint may spread it.
-pub fn short_of_quorum(may_be_stored: bool) -> Short {
+pub fn short_of_quorum(may_be_stored: bool) -> PartialWriteAnswer {
     if may_be_stored {
-        Short::Unknown
+        PartialWriteAnswer::Unknown
     } else {
-        Short::Refused
+        PartialWriteAnswer::Refused
     }
 }
 

@@ -2,7 +2,7 @@
 //! that a quorum shows to be safe, and learners that know only what is chosen.
 //!
 //! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
-//! [`Recorded`] judges what traces alone decide, for runs of real processes.
+//! [`TraceJudge`] judges what traces alone decide, for runs of real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::replica::{Lsn, NodeId};
 
 /// What an acceptor has said of a register.
 #[derive(Clone, Copy, Debug, Default)]
-struct Word {
+struct Commitments {
     promised: Ballot,
     voted: Ballot,
 }
@@ -32,9 +32,9 @@ pub struct Invariants {
     ledger: Ledger<Key>,
     requested: BTreeMap<Key, BTreeSet<u64>>,
     /// What each acceptor has said durably, by register.
-    durable: BTreeMap<Key, BTreeMap<NodeId, Word>>,
+    durable: BTreeMap<Key, BTreeMap<NodeId, Commitments>>,
     /// What it has said in this incarnation, by register.
-    current: BTreeMap<NodeId, BTreeMap<Key, Word>>,
+    current: BTreeMap<NodeId, BTreeMap<Key, Commitments>>,
     pending: AfterDisk<Said>,
     /// What was promised on disks that are lost: their nodes are silent from then on.
     lost: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
@@ -49,7 +49,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         durable: Lsn,
     ) -> Result<(), Breach> {
         let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.promote(node, durable).map_err(breach)?;
+        self.promote_durable(node, durable).map_err(breach)?;
         traces
             .iter()
             .try_for_each(|trace| self.take(node, paxos, trace))
@@ -74,7 +74,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
             for (key, instance) in paxos.instances() {
                 if let Some((_, offer)) = instance.chosen() {
                     self.ledger
-                        .learned(key, offer.digest())
+                        .check_learned(key, offer.digest())
                         .map_err(|(name, what)| Breach::new(name, *node, what))?;
                 }
             }
@@ -98,7 +98,7 @@ impl Invariants {
     }
 
     /// What waited for the disk and is durable now.
-    fn promote(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
+    fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((key, ballot, vote)) = self.pending.next(node, durable) {
             let word = self
                 .durable
@@ -111,7 +111,7 @@ impl Invariants {
                 word.voted = word.voted.max(ballot);
                 let acceptors = &self.acceptors;
                 self.ledger
-                    .voted((node, &key), (ballot, value), |some| is_majority(some, acceptors))?;
+                    .check_voted((node, &key), (ballot, value), |some| is_majority(some, acceptors))?;
             }
         }
         Ok(())
@@ -119,19 +119,19 @@ impl Invariants {
 
     fn take(&mut self, node: NodeId, paxos: &BasicPaxos, trace: &Trace) -> Result<(), Broken> {
         match trace {
-            Trace::Recovered { .. } => self.recovered(node, paxos),
+            Trace::Recovered { .. } => self.check_recovered(node, paxos),
             Trace::Requested { key, value } => {
                 self.requested.entry(key.clone()).or_default().insert(*value);
                 Ok(())
             }
-            Trace::Promised { key, ballot, at } => self.said(node, key, (*ballot, None), *at),
+            Trace::Promised { key, ballot, at } => self.check_commitment(node, key, (*ballot, None), *at),
             Trace::Accepted {
                 key,
                 ballot,
                 value,
                 at,
             } => {
-                self.said(node, key, (*ballot, Some(*value)), *at)?;
+                self.check_commitment(node, key, (*ballot, Some(*value)), *at)?;
                 let acceptor = paxos.instances().get(key).map(|instance| instance.acceptor());
                 if let Some(acceptor) = acceptor
                     && acceptor.promised < *ballot
@@ -147,7 +147,7 @@ impl Invariants {
                 if !self.requested.get(key).is_some_and(|some| some.contains(value)) {
                     return Err((VALIDITY, format!("it proposes for {key} what no client wants")));
                 }
-                self.ledger.proposed(key, *ballot, *value)?;
+                self.ledger.check_proposed(key, *ballot, *value)?;
                 let words = self.durable.get(key).into_iter().flatten();
                 let words = words.map(|(node, word)| (*node, word.promised));
                 let lost = self.lost.get(key).into_iter().flatten();
@@ -159,13 +159,13 @@ impl Invariants {
                     is_majority(some, acceptors)
                 })
             }
-            Trace::Learned { key, value } => self.ledger.learned(key, *value),
+            Trace::Learned { key, value } => self.ledger.check_learned(key, *value),
             _ => Ok(()),
         }
     }
 
     /// An acceptor promises or votes.
-    fn said(
+    fn check_commitment(
         &mut self,
         node: NodeId,
         key: &Key,
@@ -192,12 +192,12 @@ impl Invariants {
         if vote.is_some() {
             word.voted = ballot;
         }
-        self.pending.say(node, at, (key.clone(), ballot, vote));
+        self.pending.push(node, at, (key.clone(), ballot, vote));
         Ok(())
     }
 
     /// A node is back: what it had said durably, it must still know.
-    fn recovered(&mut self, node: NodeId, paxos: &BasicPaxos) -> Result<(), Broken> {
+    fn check_recovered(&mut self, node: NodeId, paxos: &BasicPaxos) -> Result<(), Broken> {
         // What was not durable is gone, and was told to nobody.
         self.pending.forget(node);
         let current = self.current.entry(node).or_default();
@@ -232,7 +232,7 @@ impl Invariants {
 
 /// Judges recorded traces.
 #[derive(Clone, Debug, Default)]
-pub struct Recorded {
+pub struct TraceJudge {
     requested: BTreeSet<(Key, u64)>,
     proposed: BTreeMap<(Key, Ballot), u64>,
     learned: BTreeMap<Key, (NodeId, u64)>,
@@ -240,7 +240,7 @@ pub struct Recorded {
     nodes: BTreeSet<NodeId>,
 }
 
-impl Judge<Trace> for Recorded {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         self.nodes.insert(node);
         match trace {

@@ -35,7 +35,7 @@ pub use settings::{SETTINGS, Settings};
 pub use types::{Key, Message, Offer, Proposal, Record, Timer, Trace, Vote};
 
 use super::Ballot;
-use requests::{Waiting, Want};
+use requests::{RegisterRequest, WaitingClient};
 use rules::Rules;
 
 type Cx = Context<BasicPaxos>;
@@ -77,14 +77,14 @@ pub struct Instance {
     in_vain: u32,
     /// Not before this is another ballot begun.
     resume_at: Duration,
-    waiting: Vec<Waiting>,
+    waiting: Vec<WaitingClient>,
 }
 
 impl Instance {
     /// What the first client that waits to write wants.
     fn wish(&self) -> Option<Offer> {
         self.waiting.iter().find_map(|waiting| match &waiting.want {
-            Want::Propose(offer) => Some(offer.clone()),
+            RegisterRequest::Propose(offer) => Some(offer.clone()),
             _ => None,
         })
     }
@@ -122,7 +122,7 @@ impl Replica for BasicPaxos {
     }
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Recorded::default()))
+        Some(Box::new(invariants::TraceJudge::default()))
     }
 
     fn recover(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {

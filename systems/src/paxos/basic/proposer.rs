@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::marks::Place;
-use super::requests::Want;
+use super::requests::RegisterRequest;
 use super::types::{Key, Message, Offer, Record, Timer, Trace, Vote};
 use super::{BasicPaxos, Cx};
 use crate::paxos::Ballot;
@@ -40,7 +40,7 @@ pub enum Phase {
 
 impl BasicPaxos {
     /// Begins a ballot for a register that somebody waits for.
-    pub(super) fn begin(&mut self, key: &Key, cx: &mut Cx) {
+    pub(super) fn begin_ballot(&mut self, key: &Key, cx: &mut Cx) {
         let before = self.round_before_first();
         let instance = self.instances.entry(key.clone()).or_default();
         if instance.waiting.is_empty() || instance.chosen.is_some() {
@@ -184,7 +184,7 @@ impl BasicPaxos {
                 if !proposes {
                     instance.attempt = None;
                     self.answer_looking(key, Some(&offer), cx);
-                    self.begin(key, cx);
+                    self.begin_ballot(key, cx);
                     return;
                 }
                 if wish.is_none() {
@@ -202,7 +202,7 @@ impl BasicPaxos {
                             instance.attempt = None;
                         }
                         // Those who came meanwhile want a ballot of their own.
-                        self.begin(key, cx);
+                        self.begin_ballot(key, cx);
                     }
                 }
             }
@@ -221,7 +221,7 @@ impl BasicPaxos {
         attempt.refused.clear();
         attempt.deadline = cx.now + self.settings.ballot_timeout;
         for waiting in &mut instance.waiting {
-            waiting.sent |= waiting.want == Want::Propose(offer.clone());
+            waiting.sent |= waiting.want == RegisterRequest::Propose(offer.clone());
         }
         cx.trace(Trace::Proposed {
             key: key.clone(),
@@ -260,7 +260,7 @@ impl BasicPaxos {
     pub(super) fn retry(&mut self, cx: &mut Cx) {
         let keys: Vec<Key> = self.busy.iter().cloned().collect();
         for key in keys {
-            self.expire(&key, cx);
+            self.expire_requests(&key, cx);
             let Some(instance) = self.instances.get_mut(&key) else {
                 continue;
             };
@@ -271,7 +271,7 @@ impl BasicPaxos {
             }
             match &instance.attempt {
                 Some(attempt) if attempt.deadline <= cx.now => self.give_up(&key, cx),
-                None if instance.resume_at <= cx.now => self.begin(&key, cx),
+                None if instance.resume_at <= cx.now => self.begin_ballot(&key, cx),
                 _ => {}
             }
         }

@@ -11,7 +11,7 @@ use super::{BasicPaxos, Cx, mutants};
 use crate::paxos::Ballot;
 use crate::replica::{Cluster, Durable, NodeId};
 use crate::skeleton::Loopback;
-use crate::skeleton::identity::{Disk, Identity, Registers, Standing};
+use crate::skeleton::identity::{Disk, Identity, Registers, RegistrationContext};
 
 /// The whole state, as a snapshot holds it.
 #[derive(Serialize, Deserialize)]
@@ -151,8 +151,8 @@ impl Registers for BasicPaxos {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> Standing<'_> {
-        Standing {
+    fn standing(&mut self) -> RegistrationContext<'_> {
+        RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,
             me: self.me,

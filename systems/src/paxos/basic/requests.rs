@@ -17,7 +17,7 @@ const WRITTEN: u64 = 1;
 
 /// What a client wants of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Want {
+pub(crate) enum RegisterRequest {
     /// To write this, if nothing is written yet.
     Propose(Offer),
     /// To know what is written.
@@ -28,9 +28,9 @@ pub(crate) enum Want {
 
 /// A client that waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Waiting {
+pub(crate) struct WaitingClient {
     pub(crate) id: RequestId,
-    pub(crate) want: Want,
+    pub(crate) want: RegisterRequest,
     pub(crate) deadline: Duration,
     /// It came before the ballot that is under way began.
     pub(crate) joined: bool,
@@ -40,26 +40,26 @@ pub(crate) struct Waiting {
 
 impl BasicPaxos {
     pub(super) fn request(&mut self, id: RequestId, request: Request, cx: &mut Cx) {
-        let (key, want) = match self.wanted(request, cx) {
+        let (key, want) = match self.parse_request(request, cx) {
             Ok(wanted) => wanted,
             Err(reason) => {
-                self.answer(id, Err(invalid(reason)), cx);
+                self.answer_client(id, Err(invalid(reason)), cx);
                 return;
             }
         };
-        if let Want::Propose(offer) = &want {
+        if let RegisterRequest::Propose(offer) = &want {
             cx.trace(Trace::Requested {
                 key: key.clone(),
                 value: offer.digest(),
             });
         }
         if self.waiting >= MAX_WAITING {
-            self.answer(id, Err(unavailable("too many requests are waiting")), cx);
+            self.answer_client(id, Err(unavailable("too many requests are waiting")), cx);
             return;
         }
         let deadline = cx.now + self.settings.request_timeout;
         let instance = self.instances.entry(key.clone()).or_default();
-        instance.waiting.push(Waiting {
+        instance.waiting.push(WaitingClient {
             id,
             want,
             deadline,
@@ -72,29 +72,31 @@ impl BasicPaxos {
         if instance.chosen.is_some() {
             self.answer_waiting(&key, cx);
         } else if free {
-            self.begin(&key, cx);
+            self.begin_ballot(&key, cx);
         }
         self.arm_retry(cx);
     }
 
-    fn wanted(&self, request: Request, cx: &mut Cx) -> Result<(Key, Want), &'static str> {
+    fn parse_request(&self, request: Request, cx: &mut Cx) -> Result<(Key, RegisterRequest), &'static str> {
         let by = request.session.unwrap_or_else(|| Session {
             client: cx.rng.next_u64(),
             sequence: 0,
         });
         let propose = |value: Value| match value {
             Value::Nil => Err("nil is what an unwritten register holds"),
-            value => Ok(Want::Propose(std::sync::Arc::new(Proposal { by, value }.into()))),
+            value => Ok(RegisterRequest::Propose(std::sync::Arc::new(
+                Proposal { by, value }.into(),
+            ))),
         };
         match request.command {
-            Command::Read { key } => Ok((key, Want::Read)),
+            Command::Read { key } => Ok((key, RegisterRequest::Read)),
             Command::Write { key, value } => Ok((key, propose(value)?)),
             Command::Cas {
                 key,
                 expected: Value::Nil,
                 new,
             } => Ok((key, propose(new)?)),
-            Command::Cas { key, expected, .. } => Ok((key, Want::Compare(expected))),
+            Command::Cas { key, expected, .. } => Ok((key, RegisterRequest::Compare(expected))),
             Command::Delete { .. } => Err("a register is written once"),
             Command::Txn(_) => Err("a register is decided alone"),
             Command::Reconfigure(_) | Command::Transfer { .. } => {
@@ -114,9 +116,9 @@ impl BasicPaxos {
         let waiting = std::mem::take(&mut instance.waiting);
         self.busy.remove(key);
         self.waiting -= waiting.len();
-        for Waiting { id, want, .. } in waiting {
+        for WaitingClient { id, want, .. } in waiting {
             let result = self.outcome(id, key, &want, Some(&chosen), cx);
-            self.answer(id, result, cx);
+            self.answer_client(id, result, cx);
         }
     }
 
@@ -131,14 +133,15 @@ impl BasicPaxos {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
         };
-        let looks = |waiting: &Waiting| waiting.joined && !matches!(waiting.want, Want::Propose(_));
+        let looks =
+            |waiting: &WaitingClient| waiting.joined && !matches!(waiting.want, RegisterRequest::Propose(_));
         let (done, left) = std::mem::take(&mut instance.waiting).into_iter().partition(looks);
         instance.waiting = left;
-        let done: Vec<Waiting> = done;
+        let done: Vec<WaitingClient> = done;
         self.waiting -= done.len();
-        for Waiting { id, want, .. } in done {
+        for WaitingClient { id, want, .. } in done {
             let result = self.outcome(id, key, &want, found, cx);
-            self.answer(id, result, cx);
+            self.answer_client(id, result, cx);
         }
     }
 
@@ -146,7 +149,7 @@ impl BasicPaxos {
         &self,
         id: RequestId,
         key: &Key,
-        want: &Want,
+        want: &RegisterRequest,
         chosen: Option<&Offer>,
         cx: &mut Cx,
     ) -> Result<Reply, Failure> {
@@ -155,12 +158,12 @@ impl BasicPaxos {
             None => (Value::Nil, 0),
         };
         match want {
-            Want::Propose(mine) if chosen.is_some_and(|chosen| chosen.by == mine.by) => {
+            RegisterRequest::Propose(mine) if chosen.is_some_and(|chosen| chosen.by == mine.by) => {
                 cx.trace(Trace::Acked { id, key: key.clone() });
                 let value = Value::Nil;
                 Ok(Reply { value, version })
             }
-            Want::Read => {
+            RegisterRequest::Read => {
                 cx.trace(Trace::ReadServed {
                     id,
                     key: key.clone(),
@@ -169,34 +172,38 @@ impl BasicPaxos {
                 let value = observed;
                 Ok(Reply { value, version })
             }
-            Want::Compare(expected) if *expected == observed => Err(invalid("a register is written once")),
-            Want::Propose(_) | Want::Compare(_) => Err(Failure::Precondition { observed, version }),
+            RegisterRequest::Compare(expected) if *expected == observed => {
+                Err(invalid("a register is written once"))
+            }
+            RegisterRequest::Propose(_) | RegisterRequest::Compare(_) => {
+                Err(Failure::Precondition { observed, version })
+            }
         }
     }
 
     /// Gives up on clients that wait too long.
-    pub(super) fn expire(&mut self, key: &Key, cx: &mut Cx) {
+    pub(super) fn expire_requests(&mut self, key: &Key, cx: &mut Cx) {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
         };
-        let late = |waiting: &Waiting| waiting.deadline <= cx.now;
+        let late = |waiting: &WaitingClient| waiting.deadline <= cx.now;
         let (late, left) = std::mem::take(&mut instance.waiting).into_iter().partition(late);
         instance.waiting = left;
-        let late: Vec<Waiting> = late;
+        let late: Vec<WaitingClient> = late;
         self.waiting -= late.len();
         for waiting in late {
-            let proposes = matches!(waiting.want, Want::Propose(_));
+            let proposes = matches!(waiting.want, RegisterRequest::Propose(_));
             let failure = if proposes && self.rules.may_be_chosen(waiting.sent) {
                 Failure::unknown("no ballot of it was decided in time")
             } else {
                 unavailable("no ballot of it succeeded in time")
             };
-            self.answer(waiting.id, Err(failure), cx);
+            self.answer_client(waiting.id, Err(failure), cx);
         }
     }
 
     /// What is said rests on what a quorum has on disk: nothing to wait for.
-    pub(super) fn answer(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
+    pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
             term: 0,

@@ -7,12 +7,12 @@ use crate::replica::ConfigError;
 use crate::skeleton::settings::{setting, settings, shared};
 
 settings! { "basic-paxos":
-    ballot_timeout: Duration = setting!("ballot-timeout-ms", 100, milliseconds(1, 60_000),
+    ballot_timeout: Duration = setting!("ballot-timeout-ms", 100, parse_milliseconds(1, 60_000),
         "How long a ballot may take before its proposer tries another.");
-    backoff: Duration = setting!("backoff-ms", 10, milliseconds(1, 60_000),
+    backoff: Duration = setting!("backoff-ms", 10, parse_milliseconds(1, 60_000),
         "The shortest wait before another ballot; the longest doubles with every ballot in vain.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
-    snapshot_every: u64 = setting!("snapshot-every", 20_000, number(0, 1_000_000_000),
+    snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
         "The whole state is written anew after so many records; 0 for never.");
     register_disks: bool = shared::IDENTITY;
 }

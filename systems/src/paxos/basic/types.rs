@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Session, Value};
-use crate::hashed::Sealed;
+use crate::hashed::Hashed;
 use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId, RequestId};
 use crate::skeleton::identity::{Disk, Identity};
@@ -23,7 +23,7 @@ pub struct Proposal {
 }
 
 /// A proposal as it travels.
-pub type Offer = Arc<Sealed<Proposal>>;
+pub type Offer = Arc<Hashed<Proposal>>;
 
 /// A vote: the ballot in which an acceptor accepted a proposal.
 pub type Vote = (Ballot, Offer);

@@ -74,7 +74,7 @@ impl Paxos {
             self.promise(ballot, cx);
             self.arm_election(cx);
         }
-        self.report(from, ballot, first, cx);
+        self.report_accepted(from, ballot, first, cx);
     }
 
     /// Promises a higher ballot: whoever leads in a lower one does not lead this node any more.
@@ -99,7 +99,7 @@ impl Paxos {
     }
 
     /// Tells a proposer what it has accepted.
-    pub(super) fn report(&mut self, to: NodeId, ballot: Ballot, first: Slot, cx: &mut Cx) {
+    pub(super) fn report_accepted(&mut self, to: NodeId, ballot: Ballot, first: Slot, cx: &mut Cx) {
         let trimmed = self.rules.reported_trim(self.trimmed);
         if self.trimmed >= first {
             self.rules.reach(Place::TrimReported as u8);
@@ -150,7 +150,7 @@ impl Paxos {
             cx.send(from, Message::Nack { ballot, promised });
         }
         if ballot >= self.promised {
-            self.follow(ballot, cx);
+            self.follow_leader(ballot, cx);
         }
         if !slots.is_empty() {
             cx.send(from, Message::Accepted { ballot, slots });

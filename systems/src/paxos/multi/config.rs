@@ -30,7 +30,7 @@ impl Config {
     }
 
     /// Whether these are a majority of the acceptors.
-    pub fn agrees(&self, some: &BTreeSet<NodeId>) -> bool {
+    pub fn is_quorum(&self, some: &BTreeSet<NodeId>) -> bool {
         some.len() > self.voters.len() / 2 && self.agrees_by(|node| some.contains(&node))
     }
 
@@ -68,7 +68,7 @@ impl Configs {
     }
 
     /// Those that decide a slot from this one on.
-    pub fn from(&self, slot: Slot) -> impl Iterator<Item = &Config> {
+    pub fn in_force_from(&self, slot: Slot) -> impl Iterator<Item = &Config> {
         let first = self.0.iter().rposition(|(from, _)| *from <= slot).unwrap_or(0);
         self.0.range(first..).map(|(_, config)| config)
     }
@@ -98,11 +98,11 @@ mod tests {
         configs.push(20, config(&[2, 3, 4]));
         assert_eq!(configs.of(14), &config(&[1, 2, 3]));
         assert_eq!(configs.of(15), &config(&[1, 2, 3, 4]));
-        assert_eq!(configs.from(15).count(), 2);
-        assert_eq!(configs.from(3).count(), 3);
+        assert_eq!(configs.in_force_from(15).count(), 2);
+        assert_eq!(configs.in_force_from(3).count(), 3);
         configs.trim(14);
         assert_eq!(configs.of(15), &config(&[1, 2, 3, 4]));
-        assert_eq!(configs.from(3).count(), 2);
+        assert_eq!(configs.in_force_from(3).count(), 2);
         assert_eq!(configs.latest().0, 20);
     }
 }

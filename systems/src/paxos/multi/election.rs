@@ -37,7 +37,7 @@ impl Paxos {
         let expected = self.configs.latest().1.disks.get(&self.me).copied();
         let acceptor = self
             .configs
-            .from(executed + 1)
+            .in_force_from(executed + 1)
             .any(|config| config.voters.contains(&self.me));
         if !acceptor || !self.may_use_vote(expected) {
             return;
@@ -56,7 +56,7 @@ impl Paxos {
             transfer,
         });
         self.send_prepares(cx);
-        self.report(self.me, ballot, from, cx);
+        self.report_accepted(self.me, ballot, from, cx);
     }
 
     /// Asks those for their promise who have not given it.
@@ -86,7 +86,7 @@ impl Paxos {
 
     /// Everybody who decides a slot from the next one on, each with the disk by which it is known.
     pub(super) fn acceptors(&self) -> BTreeMap<NodeId, Option<u64>> {
-        let configs = self.configs.from(self.executed() + 1);
+        let configs = self.configs.in_force_from(self.executed() + 1);
         let voters = configs.flat_map(|config| {
             config
                 .voters
@@ -97,15 +97,15 @@ impl Paxos {
     }
 
     /// The disk by which a node is known that decides a slot from the next one on; none for one that decides none.
-    pub(super) fn acceptor(&self, node: NodeId) -> Option<Option<u64>> {
-        let configs = self.configs.from(self.executed() + 1);
+    pub(super) fn acceptor_disk(&self, node: NodeId) -> Option<Option<u64>> {
+        let configs = self.configs.in_force_from(self.executed() + 1);
         let latest = configs.filter(|config| config.voters.contains(&node)).last();
         latest.map(|config| config.disks.get(&node).copied())
     }
 
     /// Whether a quorum of every configuration that decides a slot from the next one on does so.
-    pub(super) fn agree(&self, does: impl Fn(NodeId) -> bool) -> bool {
-        let mut configs = self.configs.from(self.executed() + 1);
+    pub(super) fn all_quorums_agree(&self, does: impl Fn(NodeId) -> bool) -> bool {
+        let mut configs = self.configs.in_force_from(self.executed() + 1);
         configs.all(|config| config.agrees_by(&does))
     }
 
@@ -133,8 +133,8 @@ impl Paxos {
             State::Candidate(candidate) => {
                 candidate.reports.add(from, trimmed, votes);
                 let promised = candidate.reports.from.clone();
-                if self.agree(|node| promised.contains(&node)) {
-                    self.lead(cx);
+                if self.all_quorums_agree(|node| promised.contains(&node)) {
+                    self.become_leader(cx);
                 }
             }
             // Members that joined meanwhile, or that were slow.
@@ -144,7 +144,7 @@ impl Paxos {
     }
 
     /// A quorum has promised.
-    fn lead(&mut self, cx: &mut Cx) {
+    fn become_leader(&mut self, cx: &mut Cx) {
         let State::Candidate(Candidate {
             ballot,
             from,

@@ -9,7 +9,7 @@ use super::types::{Clock, Grant, Message, Slot, Timer};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
-use crate::snapshot_transfer::Incoming;
+use crate::snapshot_transfer::IncomingSnapshot;
 
 impl Paxos {
     /// Begins a round of heartbeats.
@@ -22,7 +22,7 @@ impl Paxos {
             .members()
             .chain(self.acceptors().into_keys())
             .collect();
-        let recovered = self.recovered();
+        let recovered = self.is_recovered();
         let replicas = self.settings.reads == ReadMode::Replicas;
         let length = self.settings.election_timeout;
         // Out of order, perhaps: clients are told when what is before it is chosen too.
@@ -54,7 +54,7 @@ impl Paxos {
             let config = self.configs.of(executed + 1);
             // What one never accepts that has lost its disk would wait for its lease, again and again.
             let disk = config.disks.get(&node).copied();
-            let votes = leader.peers.get(&node).is_some_and(|peer| peer.votes(disk));
+            let votes = leader.peers.get(&node).is_some_and(|peer| peer.may_vote(disk));
             let voter = votes && config.voters.contains(&node);
             let grant = confirmed
                 .as_ref()
@@ -87,15 +87,15 @@ impl Paxos {
             return;
         }
         self.begin_round(cx);
-        self.resend(cx);
-        self.confirm(cx);
+        self.resend_proposals(cx);
+        self.confirm_rounds(cx);
         cx.arm(Timer::Heartbeat, self.settings.heartbeat);
     }
 
     /// Whether it gets nowhere with what others have forgotten: whoever could tell it may be gone. The promises for a
     /// later ballot come from those who are left.
     fn waits_in_vain(&mut self, patience: Duration, now: Duration) -> bool {
-        let bytes = self.incoming.as_ref().map_or(0, Incoming::wanted);
+        let bytes = self.incoming.as_ref().map_or(0, IncomingSnapshot::next_offset);
         let progress = (self.executed(), bytes);
         let State::Leader(leader) = &mut self.state else {
             return false;
@@ -107,7 +107,7 @@ impl Paxos {
     }
 
     /// A leader of this ballot is alive.
-    pub(super) fn follow(&mut self, ballot: Ballot, cx: &mut Cx) {
+    pub(super) fn follow_leader(&mut self, ballot: Ballot, cx: &mut Cx) {
         if ballot.node == self.me {
             return;
         }
@@ -137,7 +137,7 @@ impl Paxos {
         if ballot > self.promised {
             self.promise(ballot, cx);
         }
-        self.follow(ballot, cx);
+        self.follow_leader(ballot, cx);
         if let Some(grant) = grant {
             self.take_read_lease(ballot, grant);
         }
@@ -180,18 +180,18 @@ impl Paxos {
         peer.disk = Some(disk);
         peer.registered = registered;
         // Whoever lost its disk may have promised another leader, and confirms nothing.
-        if peer.votes(known_by) {
+        if peer.may_vote(known_by) {
             peer.confirmed = peer.confirmed.max(round);
         }
         if executed > self.executed() {
             self.wanted = self.wanted.max(executed);
             self.fetch_from(from, cx);
         }
-        self.confirm(cx);
+        self.confirm_rounds(cx);
     }
 
     /// Which rounds has a quorum answered?
-    pub(super) fn confirm(&mut self, cx: &mut Cx) {
+    pub(super) fn confirm_rounds(&mut self, cx: &mut Cx) {
         let State::Leader(leader) = &self.state else {
             return;
         };
@@ -216,7 +216,8 @@ impl Paxos {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        let answered = |round| self.agree(|node| node == self.me || leader.has_answered(node, round));
+        let answered =
+            |round| self.all_quorums_agree(|node| node == self.me || leader.has_answered(node, round));
         let rounds = leader.rounds.iter().rev().map(|round| round.number);
         let mut news = rounds.take_while(|later| *later > round);
         news.find(|round| answered(*round))
@@ -224,12 +225,12 @@ impl Paxos {
 
     /// Whether everything that earlier leaders may have got chosen is executed: what a quorum of those told who decide
     /// from the next slot on, who may be others than those that it was elected by.
-    pub(super) fn recovered(&self) -> bool {
+    pub(super) fn is_recovered(&self) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         let told = leader.recovered_to.max(leader.reports.top());
-        self.machine.applied() >= told && self.agree(|node| leader.reports.from.contains(&node))
+        self.machine.applied() >= told && self.all_quorums_agree(|node| leader.reports.from.contains(&node))
     }
 
     /// What is executed.

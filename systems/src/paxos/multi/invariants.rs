@@ -3,7 +3,7 @@
 //! effect once, reads that see what was answered.
 //!
 //! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
-//! [`Recorded`] judges what traces alone decide, for runs of real processes.
+//! [`TraceJudge`] judges what traces alone decide, for runs of real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,12 +101,12 @@ impl Executions {
 
 /// What an acceptor has said.
 #[derive(Clone, Debug, Default)]
-struct Word {
+struct Commitments {
     promised: Ballot,
     votes: BTreeMap<Slot, Ballot>,
 }
 
-impl Word {
+impl Commitments {
     fn vote(&self, slot: Slot) -> Ballot {
         self.votes.get(&slot).copied().unwrap_or_default()
     }
@@ -123,8 +123,8 @@ pub struct Invariants {
     ledger: Ledger<Slot>,
     requested: BTreeSet<u64>,
     /// What each acceptor has said durably, and in this incarnation.
-    durable: BTreeMap<NodeId, Word>,
-    current: BTreeMap<NodeId, Word>,
+    durable: BTreeMap<NodeId, Commitments>,
+    current: BTreeMap<NodeId, Commitments>,
     pending: AfterDisk<Said>,
     /// What was promised on disks that are lost, by nodes that have not joined again since: they are silent.
     lost: BTreeMap<NodeId, Ballot>,
@@ -138,7 +138,7 @@ pub struct Invariants {
 impl invariants::Invariants<Paxos> for Invariants {
     fn observe(&mut self, node: NodeId, paxos: &Paxos, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.promote(node, durable).map_err(breach)?;
+        self.promote_durable(node, durable).map_err(breach)?;
         traces
             .iter()
             .try_for_each(|trace| self.take(node, paxos, trace))
@@ -190,14 +190,14 @@ impl Invariants {
     }
 
     /// What waited for the disk and is durable now.
-    fn promote(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
+    fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((ballot, vote)) = self.pending.next(node, durable) {
             let word = self.durable.entry(node).or_default();
             word.promised = word.promised.max(ballot);
             if let Some((slot, value)) = vote {
                 word.votes.insert(slot, ballot);
                 let config = self.configs.of(slot);
-                self.ledger.voted((node, &slot), (ballot, value), |some| {
+                self.ledger.check_voted((node, &slot), (ballot, value), |some| {
                     is_majority(some, &config.voters)
                 })?;
             }
@@ -208,7 +208,7 @@ impl Invariants {
     fn take(&mut self, node: NodeId, paxos: &Paxos, trace: &Trace) -> Result<(), Broken> {
         self.executions.take(node, trace)?;
         match trace {
-            Trace::Recovered { .. } => self.recovered(node, paxos),
+            Trace::Recovered { .. } => self.check_recovered(node, paxos),
             Trace::Requested { value } => {
                 self.requested.insert(*value);
                 Ok(())
@@ -223,7 +223,7 @@ impl Invariants {
                     ));
                 }
                 word.promised = *ballot;
-                self.pending.say(node, *at, (*ballot, None));
+                self.pending.push(node, *at, (*ballot, None));
                 Ok(())
             }
             Trace::Accepted {
@@ -240,7 +240,7 @@ impl Invariants {
                 }
                 word.promised = word.promised.max(*ballot);
                 word.votes.insert(*slot, *ballot);
-                self.pending.say(node, *at, (*ballot, Some((*slot, *value))));
+                self.pending.push(node, *at, (*ballot, Some((*slot, *value))));
                 Ok(())
             }
             Trace::Reported { trimmed, .. } if *trimmed < paxos.trimmed() => {
@@ -263,7 +263,7 @@ impl Invariants {
                 if !noop && !self.requested.contains(value) {
                     return Err((VALIDITY, format!("it proposes in slot {slot} what nobody wants")));
                 }
-                self.ledger.proposed(slot, *ballot, *value)?;
+                self.ledger.check_proposed(slot, *ballot, *value)?;
                 let promises = self.promises();
                 let config = self.configs.of(*slot);
                 self.ledger
@@ -271,7 +271,7 @@ impl Invariants {
                         is_majority(some, &config.voters)
                     })
             }
-            Trace::Learned { slot, value } => self.ledger.learned(slot, *value),
+            Trace::Learned { slot, value } => self.ledger.check_learned(slot, *value),
             // The first that executes it says who decides the slots from α later on; the rule is stated once more here.
             Trace::ConfigExecuted { slot, voters, .. } => {
                 let effective = slot + self.alpha;
@@ -305,7 +305,7 @@ impl Invariants {
                 self.floors.insert((node, *id), self.acknowledged);
                 Ok(())
             }
-            Trace::ReadServed { id, slot, lease } => self.served(node, *id, *slot, *lease),
+            Trace::ReadServed { id, slot, lease } => self.check_served(node, *id, *slot, *lease),
             _ => Ok(()),
         }
     }
@@ -328,11 +328,11 @@ impl Invariants {
         let promised = promises
             .filter_map(|(node, promised)| (promised >= ballot).then_some(node))
             .collect();
-        let mut configs = self.configs.from(self.acknowledged + 1);
+        let mut configs = self.configs.in_force_from(self.acknowledged + 1);
         configs.all(|config| is_majority(&promised, &config.voters))
     }
 
-    fn served(
+    fn check_served(
         &mut self,
         node: NodeId,
         id: RequestId,
@@ -359,7 +359,7 @@ impl Invariants {
     }
 
     /// A node is back: what it had said durably, it must still know, but for what is trimmed.
-    fn recovered(&mut self, node: NodeId, paxos: &Paxos) -> Result<(), Broken> {
+    fn check_recovered(&mut self, node: NodeId, paxos: &Paxos) -> Result<(), Broken> {
         // What was not durable is gone, and was told to nobody.
         self.pending.forget(node);
         let word = self.durable.entry(node).or_default();
@@ -390,14 +390,14 @@ impl Invariants {
 
 /// Judges recorded traces.
 #[derive(Clone, Debug, Default)]
-pub struct Recorded {
+pub struct TraceJudge {
     executions: Executions,
     proposed: BTreeMap<(Slot, Ballot), u64>,
     learned: BTreeMap<Slot, u64>,
     leaders: BTreeMap<Ballot, NodeId>,
 }
 
-impl Judge<Trace> for Recorded {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |(name, what): Broken| Breach::new(name, node, what);
         self.executions.take(node, trace).map_err(breach)?;
@@ -464,7 +464,7 @@ mod tests {
             for node in promised {
                 watch.durable.entry(NodeId(*node)).or_default().promised = ballot(2);
             }
-            watch.served(NodeId(1), RequestId(1), 20, Some(ballot(1)))
+            watch.check_served(NodeId(1), RequestId(1), 20, Some(ballot(1)))
         };
         assert_eq!(reads(&[2, 4, 5]), Ok(()), "n2 cannot get anything chosen");
         assert_eq!(reads(&[3]).map_err(|(name, _)| name), Err(LEASE));

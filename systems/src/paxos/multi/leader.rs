@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::marks::Place;
 use super::membership::Change;
-use super::requests::Queued;
+use super::requests::QueuedCommand;
 use super::types::{Clock, Decree, Message, Slot, Trace, Value};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
@@ -69,7 +69,7 @@ pub(crate) struct Leader {
     pub(crate) next: Slot,
     pub(crate) open: BTreeMap<Slot, OpenSlot>,
     /// Commands that wait for a slot.
-    pub(crate) queue: VecDeque<Queued>,
+    pub(crate) queue: VecDeque<QueuedCommand>,
     /// Proposals that are to be sent.
     pub(crate) outbox: Vec<(Slot, Value)>,
     /// The last notice that was sent.
@@ -82,7 +82,7 @@ pub(crate) struct Leader {
     pub(crate) heard_quorum: Duration,
     /// How far it is with what others have forgotten (slot, bytes of a snapshot), and since when.
     pub(crate) caught_up: ((Slot, u64), Duration),
-    pub(crate) reads: VecDeque<super::reads::Pending>,
+    pub(crate) reads: VecDeque<super::reads::LeaderRead>,
     /// Until when others may read by a lease, on this node's clock.
     pub(crate) readers: BTreeMap<NodeId, Duration>,
     pub(crate) change: Option<Change>,
@@ -114,7 +114,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     /// Whether it accepts what it is sent, if it is known by this disk.
-    pub(super) fn votes(&self, known_by: Option<u64>) -> bool {
+    pub(super) fn may_vote(&self, known_by: Option<u64>) -> bool {
         known_by.map_or(self.registered, |disk| self.disk == Some(disk))
     }
 }
@@ -130,7 +130,7 @@ pub(crate) struct Round {
 
 impl Paxos {
     /// Proposes whatever may be proposed now: what earlier leaders may have got chosen first, then clients' commands.
-    pub(super) fn pump(&mut self, cx: &mut Cx) {
+    pub(super) fn propose_pending(&mut self, cx: &mut Cx) {
         while let Some((slot, value)) = self.next_proposal() {
             self.propose(slot, value, cx);
         }
@@ -155,7 +155,7 @@ impl Paxos {
             }
             return None;
         }
-        if !self.configs.of(slot).agrees(&leader.reports.from) {
+        if !self.configs.of(slot).is_quorum(&leader.reports.from) {
             return None;
         }
         let reported = leader.reports.votes.get(&slot).map(|(_, value)| value.clone());
@@ -172,7 +172,7 @@ impl Paxos {
                 reported.unwrap_or_else(|| Decree::Noop.into())
             }
         } else if let Some(queued) = leader.queue.pop_front() {
-            queued.place(slot, &mut self.requests)
+            queued.assign_slot(slot, &mut self.requests)
         } else if slot < self.configs.latest().0 {
             // What sets the members is to come into force soon.
             Decree::Noop.into()
@@ -202,7 +202,7 @@ impl Paxos {
             value: value.digest(),
             noop: matches!(**value, Decree::Noop),
         });
-        if let Some(disk) = self.acceptor(self.me)
+        if let Some(disk) = self.acceptor_disk(self.me)
             && self.may_use_vote(disk)
             && self.vote(slot, ballot, value, cx)
         {
@@ -277,7 +277,7 @@ impl Paxos {
         let accepted = leader
             .open
             .iter()
-            .filter(|(slot, open)| self.configs.of(**slot).agrees(&open.acks));
+            .filter(|(slot, open)| self.configs.of(**slot).is_quorum(&open.acks));
         let mut chosen = Vec::new();
         for (slot, open) in accepted {
             let readers = leader.readers.keys();
@@ -300,7 +300,7 @@ impl Paxos {
     }
 
     /// Sends again what was proposed and is not accepted.
-    pub(super) fn resend(&mut self, cx: &mut Cx) {
+    pub(super) fn resend_proposals(&mut self, cx: &mut Cx) {
         let commit = self.executed();
         let acceptors = self.acceptors();
         let State::Leader(leader) = &self.state else {

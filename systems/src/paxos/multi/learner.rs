@@ -12,7 +12,7 @@ use crate::atomicity::Atomicity;
 use crate::machine::Conduct;
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
-use crate::snapshot_transfer::{Chunk, Incoming, Taken};
+use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
 /// The most slots that one notice is held against.
 const MAX_NOTICED: Slot = 1_000;
@@ -30,9 +30,9 @@ pub(crate) struct Fetching {
     tries: u32,
 }
 
-struct Local<'a>(&'a Rules);
+struct ApplyContext<'a>(&'a Rules);
 
-impl Conduct for Local<'_> {
+impl Conduct for ApplyContext<'_> {
     fn was_applied(&self, last: Option<u64>, sequence: u64) -> bool {
         self.0.was_applied(last, sequence)
     }
@@ -113,7 +113,7 @@ impl Paxos {
                 self.rules.reach(Place::ExecutionWaits as u8);
                 break;
             }
-            let conduct = Local(&self.rules);
+            let conduct = ApplyContext(&self.rules);
             let capacity = self.settings.session_capacity;
             let done = self
                 .machine
@@ -195,7 +195,7 @@ impl Paxos {
         let snapshot = self
             .incoming
             .as_ref()
-            .map(|incoming| (*incoming.label(), incoming.wanted()));
+            .map(|incoming| (*incoming.label(), incoming.next_offset()));
         let message = Message::Fetch {
             from: self.executed() + 1,
             snapshot,
@@ -216,12 +216,12 @@ impl Paxos {
         match self.leader.filter(|leader| *leader != self.me) {
             Some(leader) => self.ask(leader, 0, cx),
             None if tries + 1 < TRIES => self.ask(from, tries + 1, cx),
-            None => self.ask(self.after(from), 0, cx),
+            None => self.ask(self.next_peer(from), 0, cx),
         }
     }
 
     /// The node behind this one, going round, itself apart.
-    fn after(&self, node: NodeId) -> NodeId {
+    fn next_peer(&self, node: NodeId) -> NodeId {
         let count = self.nodes.len();
         let place = self.nodes.iter().position(|one| *one == node).unwrap_or(0);
         let behind = (1..=count).map(|step| self.nodes[(place + step) % count]);
@@ -277,19 +277,21 @@ impl Paxos {
             self.incoming = None;
             return;
         }
-        let wanted = |incoming: &Option<Incoming<Slot>>| incoming.as_ref().map_or(0, Incoming::wanted);
+        let wanted = |incoming: &Option<IncomingSnapshot<Slot>>| {
+            incoming.as_ref().map_or(0, IncomingSnapshot::next_offset)
+        };
         let before = wanted(&self.incoming);
-        match Incoming::take(&mut self.incoming, from, last, chunk) {
-            Taken::Whole(bytes) => {
-                self.install(last, bytes, cx);
+        match IncomingSnapshot::add_chunk(&mut self.incoming, from, last, chunk) {
+            ChunkResult::Whole(bytes) => {
+                self.install_snapshot(last, bytes, cx);
                 self.fetching = None;
                 if self.wanted > self.executed() {
                     self.ask(from, 0, cx);
                 }
             }
             // As above: a piece that brings nothing asks for nothing.
-            Taken::Wanted(wanted) if wanted > before => self.ask(from, 0, cx),
-            Taken::Wanted(_) => {}
+            ChunkResult::Wanted(wanted) if wanted > before => self.ask(from, 0, cx),
+            ChunkResult::Wanted(_) => {}
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::config::Config;
 use super::marks::Place;
-use super::requests::Queued;
+use super::requests::QueuedCommand;
 use super::types::{Decree, Message, Slot, Trace};
 use super::{Cx, Paxos, State};
 use crate::api::{Failure, Reconfigure, Reply};
@@ -54,16 +54,16 @@ impl Paxos {
     pub(super) fn reconfigure(&mut self, id: RequestId, change: Reconfigure, cx: &mut Cx) {
         let refusal = self.refusal().or_else(|| self.not_now());
         if let Some(refusal) = refusal {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         let config = self.configs.latest().1.clone();
         match self.plan(&config, change) {
-            Err(reason) => self.answer(id, Err(Failure::Invalid { reason }), cx),
-            Ok(None) => self.answer(id, Ok(Reply::default()), cx),
+            Err(reason) => self.answer_client(id, Err(Failure::Invalid { reason }), cx),
+            Ok(None) => self.answer_client(id, Ok(Reply::default()), cx),
             Ok(Some(Plan { first, .. })) if first.as_ref().is_some_and(|next| !self.can_decide(next)) => {
                 let reason = "of those who would be left, too few are known to vote";
-                self.answer(id, Err(self.unavailable(reason)), cx);
+                self.answer_client(id, Err(self.unavailable(reason)), cx);
             }
             Ok(Some(Plan { first, leaves, joins })) => {
                 let step = if joins.is_some() {
@@ -94,7 +94,7 @@ impl Paxos {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        let may = self.members_are_settled() && leader.change.is_none() && self.recovered();
+        let may = self.members_are_settled() && leader.change.is_none() && self.is_recovered();
         (!may).then(|| self.unavailable("another change of the members is under way"))
     }
 
@@ -121,7 +121,7 @@ impl Paxos {
         };
         let votes = |node: &&NodeId| {
             let disk = next.disks.get(node).copied();
-            let known = |node| leader.peers.get(node).is_some_and(|peer| peer.votes(disk));
+            let known = |node| leader.peers.get(node).is_some_and(|peer| peer.may_vote(disk));
             **node == self.me || known(*node)
         };
         next.voters.iter().filter(votes).count() > next.voters.len() / 2
@@ -180,7 +180,7 @@ impl Paxos {
             value: value.digest(),
         });
         if let State::Leader(leader) = &mut self.state {
-            leader.queue.push_front(Queued {
+            leader.queue.push_front(QueuedCommand {
                 id: None,
                 value,
                 deadline: Duration::MAX,
@@ -241,7 +241,7 @@ impl Paxos {
             return;
         };
         if let Some(id) = leader.change.take().and_then(|change| change.id) {
-            self.answer(id, answer, cx);
+            self.answer_client(id, answer, cx);
         }
     }
 
@@ -249,7 +249,7 @@ impl Paxos {
     fn leave_when_removed(&mut self, executed: Slot, cx: &mut Cx) {
         let named = self
             .configs
-            .from(executed + 1)
+            .in_force_from(executed + 1)
             .any(|config| config.voters.contains(&self.me));
         let State::Leader(leader) = &self.state else {
             return;
@@ -293,14 +293,14 @@ impl Paxos {
             "the new members are not in force yet"
         };
         if let Some(id) = id {
-            self.answer(id, Err(Failure::unknown(reason)), cx);
+            self.answer_client(id, Err(Failure::unknown(reason)), cx);
         }
     }
 
     /// A client asks the leader to hand over.
     pub(super) fn transfer(&mut self, id: RequestId, to: Option<NodeId>, cx: &mut Cx) {
         if let Some(refusal) = self.refusal() {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         let voters = self.configs.of(self.executed() + 1).voters.clone();
@@ -315,7 +315,7 @@ impl Paxos {
         let chosen = to.filter(|node| voters.contains(node) && *node != me);
         let Some(to) = (if to.is_some() { chosen } else { fittest }) else {
             let reason = "it is not another acceptor".to_owned();
-            self.answer(id, Err(Failure::Invalid { reason }), cx);
+            self.answer_client(id, Err(Failure::Invalid { reason }), cx);
             return;
         };
         // From here on no lease: the other's election does not wait for it to end.

@@ -16,7 +16,7 @@ use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId,
 use crate::skeleton::Loopback;
 use crate::skeleton::identity::{Identity, Registers, Registration};
 use crate::skeleton::marks::Marks;
-use crate::snapshot_transfer::{Chunk, Incoming};
+use crate::snapshot_transfer::{Chunk, IncomingSnapshot};
 
 mod acceptor;
 pub mod config;
@@ -80,7 +80,7 @@ pub struct Paxos {
     configs: Configs,
     machine: Machine,
     image: Option<Image>,
-    incoming: Option<Incoming<Slot>>,
+    incoming: Option<IncomingSnapshot<Slot>>,
     fetching: Option<Fetching>,
 
     // The proposer.
@@ -122,7 +122,7 @@ impl Replica for Paxos {
     }
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Recorded::default()))
+        Some(Box::new(invariants::TraceJudge::default()))
     }
 
     fn recover(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
@@ -152,7 +152,7 @@ impl Replica for Paxos {
             Event::Timer(timer) => self.tick(timer, cx),
             Event::Durable(_) => {}
         }
-        self.settle(cx);
+        self.finish_step(cx);
     }
 
     fn term_taken_up(trace: &Trace) -> Option<u64> {
@@ -184,7 +184,7 @@ impl Replica for Paxos {
 
     // Whoever wants to lead needs promises for slots that a later configuration decides, too.
     fn quorums_of(&self) -> Vec<Vec<NodeId>> {
-        let configs = self.configs.from(self.executed() + 1);
+        let configs = self.configs.in_force_from(self.executed() + 1);
         configs
             .map(|config| config.voters.iter().copied().collect())
             .collect()
@@ -275,21 +275,21 @@ impl Paxos {
         match timer {
             Timer::Election => self.election_timeout(cx),
             Timer::Heartbeat => self.heartbeat(cx),
-            Timer::Sweep => self.sweep(cx),
+            Timer::Sweep => self.expire_requests(cx),
             Timer::Fetch => self.fetch_again(cx),
             Timer::Register => self.ask_to_be_registered(cx),
         }
     }
 
     /// What follows from a step, whatever it was: hear oneself, choose, execute, propose, carry on with changes, answer.
-    fn settle(&mut self, cx: &mut Cx) {
+    fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
         }
         self.choose(cx);
         self.execute(cx);
         self.advance_change(cx);
-        self.pump(cx);
+        self.propose_pending(cx);
         self.answer_reads(cx);
     }
 
@@ -319,7 +319,7 @@ impl Paxos {
     }
 
     /// The ballot in which it leads.
-    pub fn leading(&self) -> Option<Ballot> {
+    pub fn leading_ballot(&self) -> Option<Ballot> {
         match &self.state {
             State::Leader(leader) => Some(leader.ballot),
             _ => None,

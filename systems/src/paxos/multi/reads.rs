@@ -12,7 +12,7 @@ use crate::replica::RequestId;
 
 /// A read that waits at the leader.
 #[derive(Clone, Debug)]
-pub(crate) struct Pending {
+pub(crate) struct LeaderRead {
     pub(crate) id: RequestId,
     pub(crate) command: Command,
     /// The round that confirms it: one that began after it came.
@@ -22,7 +22,7 @@ pub(crate) struct Pending {
 
 /// A read that waits at a replica with a lease, until everything that the replica has accepted is executed.
 #[derive(Clone, Debug)]
-pub(crate) struct Local {
+pub(crate) struct LeaseRead {
     pub(crate) id: RequestId,
     pub(crate) command: Command,
     pub(crate) deadline: Duration,
@@ -46,11 +46,11 @@ impl Paxos {
             return;
         }
         let deadline = cx.now + self.settings.request_timeout;
-        let recovered = self.recovered();
+        let recovered = self.is_recovered();
         let lease = self.settings.reads.has_leases() && self.leader_lease_holds(cx.now);
         let State::Leader(leader) = &mut self.state else {
             if self.read_lease.is_some_and(|lease| lease.until > cx.now) {
-                self.requests.local.push(Local {
+                self.requests.local.push(LeaseRead {
                     id,
                     command,
                     deadline,
@@ -64,7 +64,7 @@ impl Paxos {
             } else {
                 "no leader is known"
             };
-            self.answer(id, Err(self.unavailable(reason)), cx);
+            self.answer_client(id, Err(self.unavailable(reason)), cx);
             return;
         };
         if lease && self.rules.may_read(recovered) {
@@ -74,7 +74,7 @@ impl Paxos {
             return;
         }
         let idle = leader.confirmed >= leader.round;
-        leader.reads.push_back(Pending {
+        leader.reads.push_back(LeaderRead {
             id,
             command,
             round: leader.round + 1,
@@ -90,7 +90,7 @@ impl Paxos {
     /// Answers the reads that are confirmed, at a leader that has recovered, and those of a replica that has executed
     /// all that it knows of.
     pub(super) fn answer_reads(&mut self, cx: &mut Cx) {
-        let recovered = self.recovered();
+        let recovered = self.is_recovered();
         let mut ready = Vec::new();
         let mut another = false;
         if let State::Leader(leader) = &mut self.state {
@@ -124,7 +124,7 @@ impl Paxos {
         match self.read_lease.filter(|lease| lease.until > cx.now) {
             None => {
                 for read in std::mem::take(&mut self.requests.local) {
-                    self.answer(read.id, Err(self.unavailable("the lease is over")), cx);
+                    self.answer_client(read.id, Err(self.unavailable("the lease is over")), cx);
                 }
             }
             Some(lease) if self.executed() >= lease.chosen.max(self.highest_accepted_in(lease.ballot)) => {
@@ -144,7 +144,7 @@ impl Paxos {
         let result = reply.ok_or_else(|| Failure::Invalid {
             reason: "it is not a read".into(),
         });
-        self.answer(id, result, cx);
+        self.answer_client(id, result, cx);
     }
 
     /// The highest slot that it has accepted in a ballot: what that leader calls chosen while this node has a lease of it,
@@ -190,6 +190,7 @@ impl Paxos {
             return false;
         };
         let number = oldest.number;
-        !leader.handed_over && self.agree(|node| node == self.me || leader.has_answered(node, number))
+        !leader.handed_over
+            && self.all_quorums_agree(|node| node == self.me || leader.has_answered(node, number))
     }
 }

@@ -13,7 +13,7 @@ use super::{Cx, Paxos, State, mutants};
 use crate::paxos::Ballot;
 use crate::replica::{Cluster, Durable, NodeId};
 use crate::skeleton::Loopback;
-use crate::skeleton::identity::{Disk, Identity, Registers, Standing};
+use crate::skeleton::identity::{Disk, Identity, Registers, RegistrationContext};
 
 impl Paxos {
     pub(super) fn start(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
@@ -103,8 +103,8 @@ impl Registers for Paxos {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> Standing<'_> {
-        Standing {
+    fn standing(&mut self) -> RegistrationContext<'_> {
+        RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,
             me: self.me,

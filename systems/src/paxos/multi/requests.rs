@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::leader::Leader;
-use super::reads::Local;
+use super::reads::LeaseRead;
 use super::settings::ReadMode;
 use super::types::{Decree, Slot, Timer, Trace, Value};
 use super::{Cx, Paxos, State};
@@ -16,16 +16,16 @@ const MAX_WAITING: usize = 20_000;
 
 /// A command that waits for a slot.
 #[derive(Clone, Debug)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedCommand {
     /// The client that waits; none for what the leader wants itself.
     pub(crate) id: Option<RequestId>,
     pub(crate) value: Value,
     pub(crate) deadline: Duration,
 }
 
-impl Queued {
+impl QueuedCommand {
     /// It is proposed in this slot.
-    pub(crate) fn place(self, slot: Slot, requests: &mut Requests) -> Value {
+    pub(crate) fn assign_slot(self, slot: Slot, requests: &mut Requests) -> Value {
         if let Some(id) = self.id {
             let proposal = Proposal {
                 id,
@@ -51,7 +51,7 @@ pub(crate) struct Proposal {
 pub(crate) struct Requests {
     pub(crate) proposals: BTreeMap<Slot, Proposal>,
     /// Reads of a replica that has a lease.
-    pub(crate) local: Vec<Local>,
+    pub(crate) local: Vec<LeaseRead>,
 }
 
 impl Paxos {
@@ -75,7 +75,7 @@ impl Paxos {
 
     fn enqueue(&mut self, id: RequestId, value: Value, cx: &mut Cx) {
         if let Some(refusal) = self.refusal() {
-            self.answer(id, Err(refusal), cx);
+            self.answer_client(id, Err(refusal), cx);
             return;
         }
         cx.trace(Trace::Requested {
@@ -83,7 +83,7 @@ impl Paxos {
         });
         let deadline = cx.now + self.settings.request_timeout;
         if let State::Leader(leader) = &mut self.state {
-            leader.queue.push_back(Queued {
+            leader.queue.push_back(QueuedCommand {
                 id: Some(id),
                 value,
                 deadline,
@@ -120,7 +120,7 @@ impl Paxos {
         };
         if proposal.value != value.digest() {
             // It was proposed here alone, and something else is chosen.
-            self.answer(
+            self.answer_client(
                 proposal.id,
                 Err(self.unavailable("another leader's command took its slot")),
                 cx,
@@ -133,14 +133,14 @@ impl Paxos {
                 slot,
             });
         }
-        self.answer(proposal.id, outcome, cx);
+        self.answer_client(proposal.id, outcome, cx);
     }
 
     /// A snapshot took the place of these slots: what came of them is not known here.
     pub(super) fn lose_proposals(&mut self, last: Slot, cx: &mut Cx) {
         let left = self.requests.proposals.split_off(&(last + 1));
         for proposal in std::mem::replace(&mut self.requests.proposals, left).into_values() {
-            self.answer(
+            self.answer_client(
                 proposal.id,
                 Err(Failure::unknown("its slot was decided elsewhere")),
                 cx,
@@ -151,19 +151,19 @@ impl Paxos {
     /// A leader lost its place. What it proposed may be chosen, and is answered when it is executed here; what waits
     /// for a slot will never have one.
     pub(super) fn give_up_leading(&mut self, leader: Leader, cx: &mut Cx) {
-        for Queued { id, .. } in leader.queue {
+        for QueuedCommand { id, .. } in leader.queue {
             if let Some(id) = id {
-                self.answer(id, Err(self.unavailable("the leader stepped down")), cx);
+                self.answer_client(id, Err(self.unavailable("the leader stepped down")), cx);
             }
         }
         for read in leader.reads {
-            self.answer(read.id, Err(self.unavailable("the leader stepped down")), cx);
+            self.answer_client(read.id, Err(self.unavailable("the leader stepped down")), cx);
         }
         if let Some(id) = leader.change.and_then(|change| change.id) {
-            self.answer(id, Err(Failure::unknown("the leader stepped down")), cx);
+            self.answer_client(id, Err(Failure::unknown("the leader stepped down")), cx);
         }
         if let Some((id, _)) = leader.handing_over {
-            self.answer(id, Ok(Reply::default()), cx);
+            self.answer_client(id, Ok(Reply::default()), cx);
         }
     }
 
@@ -172,21 +172,21 @@ impl Paxos {
     }
 
     /// Gives up on requests that waited too long: the outcome of what was proposed is not known.
-    pub(super) fn sweep(&mut self, cx: &mut Cx) {
+    pub(super) fn expire_requests(&mut self, cx: &mut Cx) {
         let now = cx.now;
         let proposals = self.requests.proposals.iter();
         let late = proposals.filter(|(_, waits)| waits.deadline <= now);
         let late: Vec<(Slot, RequestId)> = late.map(|(slot, waits)| (*slot, waits.id)).collect();
         for (slot, id) in late {
             self.requests.proposals.remove(&slot);
-            self.answer(id, Err(Failure::unknown("it was not chosen in time")), cx);
+            self.answer_client(id, Err(Failure::unknown("it was not chosen in time")), cx);
         }
         let (late, local) = std::mem::take(&mut self.requests.local)
             .into_iter()
             .partition(|read| read.deadline <= now);
         self.requests.local = local;
         let mut refused: Vec<RequestId> = Vec::new();
-        refused.extend(Vec::<Local>::into_iter(late).map(|read| read.id));
+        refused.extend(Vec::<LeaseRead>::into_iter(late).map(|read| read.id));
         let mut waiting = !self.requests.proposals.is_empty() || !self.requests.local.is_empty();
         if let State::Leader(leader) = &mut self.state {
             while leader.queue.front().is_some_and(|queued| queued.deadline <= now) {
@@ -203,7 +203,7 @@ impl Paxos {
             }
         }
         for id in refused {
-            self.answer(id, Err(self.unavailable("its turn did not come in time")), cx);
+            self.answer_client(id, Err(self.unavailable("its turn did not come in time")), cx);
         }
         self.expire_change(cx);
         if waiting {
@@ -212,7 +212,7 @@ impl Paxos {
     }
 
     /// What is said rests on what is chosen, and that is durable where it has to be: nothing to wait for.
-    pub(super) fn answer(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
+    pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
         let response = Response {
             node: self.me,
             term: self.promised.round,

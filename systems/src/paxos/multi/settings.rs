@@ -30,7 +30,7 @@ impl ReadMode {
 settings! { "paxos":
     heartbeat: Duration = shared::HEARTBEAT;
     election_timeout: Duration = setting!("election-timeout-ms", 300,
-        milliseconds(2, 600_000, "at least twice heartbeat-ms"),
+        parse_milliseconds(2, 600_000, "at least twice heartbeat-ms"),
         "The shortest election timeout, and the length of a lease; each timeout is drawn between this and twice this.");
     reads: ReadMode = setting!("reads", "quorum",
         words("quorum" = ReadMode::Quorum, "slot" = ReadMode::Slot, "lease" = ReadMode::Lease,
@@ -38,16 +38,16 @@ settings! { "paxos":
         "How reads are served: the leader asks a quorum; a read takes a slot; the leader has a lease; every replica \
          has a lease, and writes wait for all that do.");
     lease_drift_ppm: u32 = shared::LEASE_DRIFT_PPM;
-    alpha: Slot = setting!("alpha", 64, number(1, 10_000),
+    alpha: Slot = setting!("alpha", 64, parse_number(1, 10_000),
         "How many slots may be open at a time, and how many after its own a configuration takes effect.");
-    max_batch: usize = setting!("max-batch", 64, number(1, 10_000), "The most decrees that one Accept carries.");
-    snapshot_every: u64 = setting!("snapshot-every", 10_000, number(0, 1_000_000_000),
+    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The most decrees that one Accept carries.");
+    snapshot_every: u64 = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
         "A snapshot after so many executed slots; 0 for never.");
-    snapshot_keep: u64 = setting!("snapshot-keep", 1000, number(0, 1_000_000_000),
+    snapshot_keep: u64 = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
         "How many slots before a snapshot are kept for nodes that lag a little.");
-    chunk_bytes: usize = setting!("chunk-bytes", 65_536, number(1, 16_777_216),
+    chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
         "The bytes of one piece of a snapshot.");
-    catch_up_lag: u64 = setting!("catch-up-lag", 16, number(0, 1_000_000),
+    catch_up_lag: u64 = setting!("catch-up-lag", 16, parse_number(0, 1_000_000),
         "How many slots a learner may lack when it becomes an acceptor.");
     catch_up_timeout: Duration = shared::CATCH_UP_TIMEOUT;
     request_timeout: Duration = shared::REQUEST_TIMEOUT;

@@ -8,7 +8,7 @@ use super::config::Configs;
 use super::marks::Place;
 use super::types::{Record, Slot, Trace};
 use super::{Cx, Paxos};
-use crate::machine::{Machine, Stored};
+use crate::machine::{Machine, MachineSnapshot};
 use crate::replica::Lsn;
 
 /// A snapshot in a node's memory.
@@ -25,7 +25,7 @@ pub struct Image {
 pub(crate) struct Contents {
     last: Slot,
     configs: Configs,
-    state: Stored,
+    state: MachineSnapshot,
 }
 
 impl Contents {
@@ -52,7 +52,7 @@ impl Paxos {
         let contents = Contents {
             last,
             configs: self.configs.clone(),
-            state: self.machine.stored(true),
+            state: self.machine.to_snapshot(true),
         };
         let Ok(bytes) = postcard::to_allocvec(&contents) else {
             return;
@@ -62,7 +62,7 @@ impl Paxos {
             last,
             bytes: bytes.into(),
         });
-        self.trim(last.saturating_sub(self.settings.snapshot_keep), cx);
+        self.trim_log(last.saturating_sub(self.settings.snapshot_keep), cx);
         cx.trace(Trace::SnapshotTaken {
             last,
             hash: self.machine.hash(),
@@ -72,7 +72,7 @@ impl Paxos {
 
     /// Forgets the votes, and what was chosen, up to a slot that a snapshot covers. The snapshot is written already, and
     /// the log is let go of once it is durable.
-    fn trim(&mut self, to: Slot, cx: &mut Cx) {
+    fn trim_log(&mut self, to: Slot, cx: &mut Cx) {
         if to > self.trimmed {
             self.rules.reach(Place::LogTrimmed as u8);
             self.trimmed = to;
@@ -87,7 +87,7 @@ impl Paxos {
     }
 
     /// Replaces the state by another node's snapshot.
-    pub(super) fn install(&mut self, last: Slot, bytes: Vec<u8>, cx: &mut Cx) {
+    pub(super) fn install_snapshot(&mut self, last: Slot, bytes: Vec<u8>, cx: &mut Cx) {
         let Some(contents) = Contents::decode(&bytes).filter(|contents| contents.last == last) else {
             return;
         };
@@ -102,7 +102,7 @@ impl Paxos {
             last,
             hash: self.machine.hash(),
         });
-        self.trim(last, cx);
+        self.trim_log(last, cx);
         self.lose_proposals(last, cx);
         // What another leader got chosen there may be something else than this one proposed.
         if let super::State::Leader(leader) = &self.state

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::Config;
 use crate::api::{Request, Session};
-use crate::hashed::Sealed;
+use crate::hashed::Hashed;
 use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId, RequestId};
 use crate::skeleton::identity::{Disk, Identity};
@@ -39,7 +39,7 @@ pub enum Decree {
 }
 
 /// A decree as it travels.
-pub type Value = Arc<Sealed<Decree>>;
+pub type Value = Arc<Hashed<Decree>>;
 
 impl From<Decree> for Value {
     fn from(decree: Decree) -> Self {

@@ -16,7 +16,7 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> 
             continue;
         };
         let log = step.raft.log();
-        for (index, committed) in oracle.after(log.base().index) {
+        for (index, committed) in oracle.committed_after(log.base().index) {
             if committed.commit_term < *term && log.term_at(index) != Some(committed.term) {
                 return Err(format!(
                     "it leads term {term} without the entry at {index} of term {}, committed in term {}",

@@ -64,11 +64,13 @@ fn held_by_majority(step: &NodeStep<'_>, oracle: &Oracle, index: Index, word: &s
     };
     let holds = |node: NodeId| {
         // No protocol can help it that a disk is lost: what was on it counts as held.
-        let lost = || step.lost.get(node).is_some_and(|log| log.holds(at));
+        let lost = || step.lost.get(node).is_some_and(|log| log.holds_durably(at));
         let there = if node == step.node {
             itself_holds(step.raft.log(), at)
         } else {
-            step.views.get(node).is_some_and(|view| view.log.holds(at))
+            step.views
+                .get(node)
+                .is_some_and(|view| view.log.holds_durably(at))
         };
         there || lost()
     };
@@ -80,7 +82,7 @@ fn held_by_majority(step: &NodeStep<'_>, oracle: &Oracle, index: Index, word: &s
     let all = |config: &Config| majority(&config.voters) && config.outgoing.as_ref().is_none_or(majority);
     // Members may have changed since: then a majority of a later committed configuration is as good.
     let later = || {
-        let after = oracle.after(index).map(|(_, later)| &*later.config);
+        let after = oracle.committed_after(index).map(|(_, later)| &*later.config);
         after
             .into_iter()
             .any(|config| *config != *committed.config && all(config))

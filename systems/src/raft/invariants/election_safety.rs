@@ -17,7 +17,7 @@ impl ElectionSafety {
     pub(super) fn check(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             if let Trace::BecameLeader { term } = trace {
-                self.elected(step.node, *term)?;
+                self.check_elected(step.node, *term)?;
                 let config = step.raft.configs().latest();
                 if !config.is_voter(step.node)
                     && !step.raft.configs().iter().any(|(_, c)| c.is_voter(step.node))
@@ -29,7 +29,7 @@ impl ElectionSafety {
         Ok(())
     }
 
-    pub(super) fn elected(&mut self, node: NodeId, term: Term) -> Result<(), String> {
+    pub(super) fn check_elected(&mut self, node: NodeId, term: Term) -> Result<(), String> {
         match self.leaders.insert(term, node) {
             Some(earlier) if earlier == node => Err(format!("it became leader of term {term} twice")),
             Some(earlier) => Err(format!("{earlier} and {node} both became leader of term {term}")),

@@ -35,10 +35,10 @@ impl LogMatching {
         let log = step.raft.log();
         for trace in step.traces {
             match trace {
-                Trace::Appended { first, last, .. } => self.added(log, *first, *last)?,
+                Trace::Appended { first, last, .. } => self.check_added(log, *first, *last)?,
                 // What was found on a disk or kept behind a snapshot has to follow from what is before it, too.
                 Trace::Recovered { .. } | Trace::SnapshotInstalled { .. } => {
-                    self.added(log, log.base().index + 1, log.last().index)?;
+                    self.check_added(log, log.base().index + 1, log.last().index)?;
                 }
                 _ => {}
             }
@@ -46,7 +46,7 @@ impl LogMatching {
         Ok(())
     }
 
-    fn added(&mut self, log: &Log, first: Index, last: Index) -> Result<(), String> {
+    fn check_added(&mut self, log: &Log, first: Index, last: Index) -> Result<(), String> {
         for index in first..=last {
             let Some(entry) = log.entry(index) else {
                 // Compacted in the same step, or removed again by a planted mistake.
@@ -80,7 +80,7 @@ impl LogMatching {
 }
 
 /// Compares every pair of logs.
-pub(super) fn full(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+pub(super) fn check_everything(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
     let logs: Vec<(NodeId, &Log)> = nodes.iter().map(|(node, raft)| (*node, raft.log())).collect();
     for (position, (node, one)) in logs.iter().enumerate() {
         for (other_node, other) in &logs[position + 1..] {

@@ -25,12 +25,12 @@ impl Mirror {
             entries: VecDeque::new(),
             durable: log.durable(),
         };
-        mirror.take(log);
+        mirror.copy_new_entries(log);
         mirror
     }
 
     /// The log changed in a step with these traces.
-    pub(super) fn follow(&mut self, log: &Log, traces: &[Trace]) {
+    pub(super) fn follow_log(&mut self, log: &Log, traces: &[Trace]) {
         let mut from = Index::MAX;
         for trace in traces {
             match trace {
@@ -56,14 +56,14 @@ impl Mirror {
         self.durable = log.durable();
         let keep = from.saturating_sub(base.index + 1);
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
-        self.take(log);
+        self.copy_new_entries(log);
         if self.last() != log.last() {
             *self = Mirror::of(log);
         }
     }
 
     /// Takes over what the log has beyond the end.
-    fn take(&mut self, log: &Log) {
+    fn copy_new_entries(&mut self, log: &Log) {
         let next = self.base.index + 1 + self.entries.len() as u64;
         self.entries.extend(
             (next..)
@@ -99,7 +99,7 @@ impl Mirror {
     }
 
     /// Whether the node holds this entry, durably.
-    pub(super) fn holds(&self, at: Position) -> bool {
+    pub(super) fn holds_durably(&self, at: Position) -> bool {
         self.durable >= at.index
             && (at.index <= self.base.index || self.entry(at.index).is_some_and(|(seen, _)| seen == at))
     }

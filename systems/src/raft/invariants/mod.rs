@@ -4,7 +4,7 @@
 //! what the node traced in it and how far its log is durable. Nothing here is used by the protocol.
 //!
 //! What is volatile (commit and applied index, a leader's bookkeeping) is compared within one incarnation only; what
-//! is durable, across them. [`Recorded`] is the part that needs no more than traces, in the order of each node, and
+//! is durable, across them. [`TraceJudge`] is the part that needs no more than traces, in the order of each node, and
 //! so also judges runs of real processes.
 
 use std::collections::BTreeMap;
@@ -34,9 +34,9 @@ mod state_hash;
 mod terms;
 mod votes;
 
-pub use oracle::{Committed, Oracle};
-pub use parts::{Observed, Own, Shared};
-pub use recorded::Recorded;
+pub use oracle::{CommittedEntry, Oracle};
+pub use parts::{ClusterHistory, NodeHistory, ObservedStep};
+pub use recorded::TraceJudge;
 
 use mirror::Mirror;
 
@@ -167,7 +167,7 @@ impl invariants::Invariants<Raft> for Invariants {
             self.look(node, raft, traces, durable);
             return Ok(());
         }
-        let kinds = kinds(traces);
+        let kinds = trace_kinds(traces);
         let any = |of: u8| kinds & of != 0;
         if any(RARE) {
             no_holes(&step).map_err(breach(log_matching::NAME))?;
@@ -219,21 +219,21 @@ impl invariants::Invariants<Raft> for Invariants {
         if let Some(view) = self.views.get_mut(node) {
             view.running = false;
         }
-        self.votes.stopped(node);
-        self.monotone.stopped(node);
-        self.reads.stopped(node);
+        self.votes.on_stopped(node);
+        self.monotone.on_stopped(node);
+        self.reads.on_stopped(node);
     }
 
     fn wiped(&mut self, node: NodeId) {
         if let Some(view) = self.views.remove(node) {
             self.lost.insert(node, view.log);
         }
-        self.votes.wiped(node);
+        self.votes.on_wiped(node);
     }
 
     fn full(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
-        log_matching::full(nodes)?;
-        self.oracle.full(nodes)
+        log_matching::check_everything(nodes)?;
+        self.oracle.check_everything(nodes)
     }
 }
 
@@ -257,7 +257,7 @@ impl Invariants {
         match self.views.get_mut(node) {
             Some(view) => {
                 if changed(view) {
-                    view.log.follow(raft.log(), traces);
+                    view.log.follow_log(raft.log(), traces);
                 }
                 view.commit = raft.commit();
                 view.applied = raft.machine().applied();
@@ -286,7 +286,7 @@ const ASKED: u8 = 8;
 const RARE: u8 = 16;
 
 /// What a step recorded, as bits: most steps record one or two of these, which few of the invariants are about.
-fn kinds(traces: &[Trace]) -> u8 {
+fn trace_kinds(traces: &[Trace]) -> u8 {
     let kind = |trace: &Trace| match trace {
         Trace::Appended { .. } => APPENDED,
         Trace::Committed { .. } => COMMITTED,

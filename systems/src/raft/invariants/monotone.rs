@@ -19,7 +19,7 @@ pub(super) struct Monotone {
 }
 
 impl Monotone {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.matched.remove(node);
     }
 

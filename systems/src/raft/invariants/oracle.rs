@@ -22,7 +22,7 @@ pub(super) const NAME: (&str, &str) = ("R-I5", "state-machine safety");
 
 /// An entry that is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Committed {
+pub struct CommittedEntry {
     /// The term of the entry.
     pub term: Term,
     /// A hash of its payload.
@@ -37,7 +37,7 @@ pub struct Committed {
 #[derive(Clone, Debug, Default)]
 pub struct Oracle {
     /// By place, from 1 on; some may be unknown, since they were compacted before they could be seen.
-    entries: Vec<Option<Committed>>,
+    entries: Vec<Option<CommittedEntry>>,
     proposed: FxHashMap<(NodeId, RequestId), Position>,
 }
 
@@ -50,7 +50,7 @@ impl Hash for Oracle {
 
 impl Oracle {
     /// The committed entry at a place.
-    pub fn get(&self, index: Index) -> Option<&Committed> {
+    pub fn get(&self, index: Index) -> Option<&CommittedEntry> {
         let offset = usize::try_from(index.checked_sub(1)?).ok()?;
         self.entries.get(offset)?.as_ref()
     }
@@ -61,14 +61,14 @@ impl Oracle {
     }
 
     /// The committed entries after a place.
-    pub fn after(&self, index: Index) -> impl Iterator<Item = (Index, &Committed)> {
+    pub fn committed_after(&self, index: Index) -> impl Iterator<Item = (Index, &CommittedEntry)> {
         let offset =
             usize::try_from(index).map_or(self.entries.len(), |offset| offset.min(self.entries.len()));
         let places = (index + 1..).zip(&self.entries[offset..]);
         places.filter_map(|(index, committed)| Some((index, committed.as_ref()?)))
     }
 
-    fn put(&mut self, index: Index, committed: Committed) {
+    fn put(&mut self, index: Index, committed: CommittedEntry) {
         let Some(offset) = index
             .checked_sub(1)
             .and_then(|offset| usize::try_from(offset).ok())
@@ -82,7 +82,7 @@ impl Oracle {
     }
 
     /// The configuration, as the last entry has it if it is the same: few entries change it.
-    fn shared(&self, config: &Config) -> Arc<Config> {
+    fn share_config(&self, config: &Config) -> Arc<Config> {
         match self.entries.last() {
             Some(Some(last)) if *last.config == *config => Arc::clone(&last.config),
             _ => Arc::new(config.clone()),
@@ -101,7 +101,7 @@ impl Oracle {
                         counted_to = Some(*index);
                     }
                     let config = config_in_force(step, position);
-                    self.committed(step, *index, *term, counted.then_some(config))?;
+                    self.check_committed(step, *index, *term, counted.then_some(config))?;
                 }
                 Trace::Applied { at, digest, .. } => self.relied_on("it applied", *at, Some(*digest))?,
                 // The other invariants take what a snapshot covers for held, so it has to end with a committed entry.
@@ -123,7 +123,7 @@ impl Oracle {
     }
 
     /// `config` is the one under which a leader counted, if it did.
-    fn committed(
+    fn check_committed(
         &mut self,
         step: &NodeStep<'_>,
         index: Index,
@@ -141,11 +141,11 @@ impl Oracle {
                 continue;
             };
             if let (Some(config), None) = (config, self.get(place)) {
-                let committed = Committed {
+                let committed = CommittedEntry {
                     term: at.term,
                     digest,
                     commit_term: term,
-                    config: self.shared(config),
+                    config: self.share_config(config),
                 };
                 self.put(place, committed);
             } else {
@@ -173,7 +173,7 @@ impl Oracle {
     }
 
     /// Compares every node's committed entries with the committed log.
-    pub(super) fn full(&self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+    pub(super) fn check_everything(&self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
         for (node, raft) in nodes {
             for index in raft.log().base().index + 1..=raft.commit() {
                 if let Some(entry) = raft.log().entry(index) {

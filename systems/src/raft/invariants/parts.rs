@@ -16,7 +16,7 @@ use crate::replica::{Lsn, NodeId};
 
 /// What one node did before.
 #[derive(Clone, Debug, Default)]
-pub struct Own {
+pub struct NodeHistory {
     views: NodeMap<View>,
     votes: votes::Votes,
     monotone: monotone::Monotone,
@@ -24,7 +24,7 @@ pub struct Own {
 
 /// What the nodes did together.
 #[derive(Clone, Debug, Default, Hash)]
-pub struct Shared {
+pub struct ClusterHistory {
     oracle: oracle::Oracle,
     election_safety: election_safety::ElectionSafety,
     log_matching: log_matching::LogMatching,
@@ -38,7 +38,7 @@ pub struct Shared {
 
 /// One step of one node, as it is to be judged.
 #[derive(Clone, Copy, Debug)]
-pub struct Observed<'a> {
+pub struct ObservedStep<'a> {
     /// Which node.
     pub node: NodeId,
     /// As it is after the step.
@@ -49,7 +49,7 @@ pub struct Observed<'a> {
     pub durable: Lsn,
 }
 
-impl<'a> Observed<'a> {
+impl<'a> ObservedStep<'a> {
     fn step(self, views: Views<'a>, lost: &'a NodeMap<Mirror>) -> NodeStep<'a> {
         NodeStep {
             node: self.node,
@@ -67,21 +67,21 @@ fn breach(node: NodeId, name: (&'static str, &'static str)) -> impl Fn(String) -
     move |what| Breach::new(name, node, what)
 }
 
-impl Own {
+impl NodeHistory {
     /// The node stopped, losing what was not durable.
-    pub fn stopped(&mut self, node: NodeId) {
+    pub fn on_stopped(&mut self, node: NodeId) {
         if let Some(view) = self.views.get_mut(node) {
             view.running = false;
         }
-        self.votes.stopped(node);
-        self.monotone.stopped(node);
+        self.votes.on_stopped(node);
+        self.monotone.on_stopped(node);
     }
 
     /// Judges a step by the node's own past.
     ///
     /// # Errors
     /// The first invariant found broken.
-    pub fn observe(&mut self, observed: Observed<'_>) -> Result<(), Breach> {
+    pub fn observe(&mut self, observed: ObservedStep<'_>) -> Result<(), Breach> {
         let (node, lost) = (observed.node, NodeMap::default());
         let step = observed.step(Views::Kept(&self.views), &lost);
         no_holes(&step).map_err(breach(node, log_matching::NAME))?;
@@ -115,18 +115,18 @@ impl Own {
     }
 }
 
-impl Shared {
+impl ClusterHistory {
     /// Nodes that have not started; `initial` are the members from the start.
     pub fn new(initial: &[NodeId]) -> Self {
-        Shared {
+        ClusterHistory {
             configuration: configuration::Configuration::new(Config::initial(initial)),
-            ..Shared::default()
+            ..ClusterHistory::default()
         }
     }
 
     /// A node stopped, losing what was not durable.
-    pub fn stopped(&mut self, node: NodeId) {
-        self.reads.stopped(node);
+    pub fn on_stopped(&mut self, node: NodeId) {
+        self.reads.on_stopped(node);
     }
 
     /// Judges a step by what all nodes did before; `owns` is each node's past, the one's that stepped included.
@@ -135,8 +135,8 @@ impl Shared {
     /// The first invariant found broken.
     pub fn observe<'a>(
         &mut self,
-        observed: Observed<'_>,
-        owns: impl Iterator<Item = &'a Own>,
+        observed: ObservedStep<'_>,
+        owns: impl Iterator<Item = &'a NodeHistory>,
     ) -> Result<(), Breach> {
         let (node, lost) = (observed.node, NodeMap::default());
         let views = Views::Gathered(owns.flat_map(|own| own.views.iter()).collect());

@@ -25,7 +25,7 @@ impl Hash for Reads {
 }
 
 impl Reads {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.floors.retain(|(reader, _), _| *reader != node);
     }
 

@@ -10,7 +10,7 @@ use crate::replica::{NodeId, Status};
 
 /// Judges recorded traces.
 #[derive(Clone, Debug, Default)]
-pub struct Recorded {
+pub struct TraceJudge {
     election_safety: election_safety::ElectionSafety,
     applied: BTreeMap<Index, (Term, u64)>,
     counted: BTreeMap<(NodeId, Term), NodeId>,
@@ -22,22 +22,23 @@ pub struct Recorded {
     effects: effects::Effects,
 }
 
-impl Judge<Trace> for Recorded {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         match trace {
             Trace::BecameLeader { term } => {
                 self.election_safety
-                    .elected(node, *term)
+                    .check_elected(node, *term)
                     .map_err(breach(election_safety::NAME))?;
             }
             Trace::Voted { term, candidate } => {
-                self.cast.voted(node, *term, *candidate);
-                self.seen(node, *term).map_err(breach(votes::NAME))?;
+                self.cast.note_vote(node, *term, *candidate);
+                self.note_vote_seen(node, *term).map_err(breach(votes::NAME))?;
             }
             Trace::VoteCounted { term, voter } => {
-                self.counted(*voter, *term, node).map_err(breach(votes::NAME))?;
-                self.seen(*voter, *term).map_err(breach(votes::NAME))?;
+                self.check_counted(*voter, *term, node)
+                    .map_err(breach(votes::NAME))?;
+                self.note_vote_seen(*voter, *term).map_err(breach(votes::NAME))?;
             }
             Trace::Applied { at, digest, .. } => {
                 let known = self.applied.entry(at.index).or_insert((at.term, *digest));
@@ -52,8 +53,8 @@ impl Judge<Trace> for Recorded {
                 if (*term, last.index) == (0, 0) {
                     *lost = self.cast.last_term(node);
                 }
-                for term in self.cast.forgotten(node, (*term).max(*lost)) {
-                    self.seen(node, term).map_err(breach(votes::NAME))?;
+                for term in self.cast.find_forgotten_vote(node, (*term).max(*lost)) {
+                    self.note_vote_seen(node, term).map_err(breach(votes::NAME))?;
                 }
             }
             _ => {}
@@ -76,7 +77,7 @@ impl Judge<Trace> for Recorded {
     }
 }
 
-impl Recorded {
+impl TraceJudge {
     /// Takes in a node's status, in the order in which that node gave them; traces in between are not needed.
     ///
     /// # Errors
@@ -97,7 +98,7 @@ impl Recorded {
 
     /// A vote that was counted had left its voter, so it was durable: the voter never votes otherwise afterwards,
     /// nor comes back without it.
-    fn seen(&self, voter: NodeId, term: Term) -> Result<(), String> {
+    fn note_vote_seen(&self, voter: NodeId, term: Term) -> Result<(), String> {
         let Some(&candidate) = self.counted.get(&(voter, term)) else {
             return Ok(());
         };
@@ -112,7 +113,7 @@ impl Recorded {
         }
     }
 
-    fn counted(&mut self, voter: NodeId, term: Term, candidate: NodeId) -> Result<(), String> {
+    fn check_counted(&mut self, voter: NodeId, term: Term, candidate: NodeId) -> Result<(), String> {
         match self.counted.insert((voter, term), candidate) {
             Some(earlier) if earlier != candidate => Err(format!(
                 "{voter}'s vote in term {term} counted for {earlier} and for {candidate}"
@@ -127,7 +128,7 @@ impl Recorded {
 struct Cast(BTreeMap<NodeId, BTreeMap<Term, Vec<Option<NodeId>>>>);
 
 impl Cast {
-    fn voted(&mut self, voter: NodeId, term: Term, candidate: NodeId) {
+    fn note_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId) {
         self.0
             .entry(voter)
             .or_default()
@@ -142,7 +143,7 @@ impl Cast {
     }
 
     /// Marks the terms that a node came back without, and names them.
-    fn forgotten(&mut self, voter: NodeId, recovered: Term) -> Vec<Term> {
+    fn find_forgotten_vote(&mut self, voter: NodeId, recovered: Term) -> Vec<Term> {
         let Some(terms) = self.0.get_mut(&voter) else {
             return Vec::new();
         };

@@ -27,12 +27,12 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.terms.remove(node);
         self.incarnation.retain(|(voter, _), _| *voter != node);
     }
 
-    pub(super) fn wiped(&mut self, node: NodeId) {
+    pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.durable.remove(node);
     }
 
@@ -46,8 +46,8 @@ impl Votes {
         let (node, term, vote) = (step.node, step.raft.term(), step.raft.vote());
         for trace in step.traces {
             match trace {
-                Trace::Recovered { term, .. } => self.recovered(node, *term, vote)?,
-                Trace::Voted { term, candidate } => self.voted(node, *term, *candidate)?,
+                Trace::Recovered { term, .. } => self.check_recovered(node, *term, vote)?,
+                Trace::Voted { term, candidate } => self.check_voted(node, *term, *candidate)?,
                 _ => {}
             }
         }
@@ -92,7 +92,7 @@ impl Votes {
         format!("{:?} {votes:?}", self.durable.get(node))
     }
 
-    fn recovered(&self, node: NodeId, term: Term, vote: Option<NodeId>) -> Result<(), String> {
+    fn check_recovered(&self, node: NodeId, term: Term, vote: Option<NodeId>) -> Result<(), String> {
         let Some((earlier, voted_for)) = self.durable.get(node) else {
             return Ok(());
         };
@@ -109,7 +109,7 @@ impl Votes {
         }
     }
 
-    fn voted(&mut self, node: NodeId, term: Term, candidate: NodeId) -> Result<(), String> {
+    fn check_voted(&mut self, node: NodeId, term: Term, candidate: NodeId) -> Result<(), String> {
         match self.incarnation.insert((node, term), candidate) {
             Some(earlier) if earlier != candidate => Err(format!(
                 "in term {term} it voted for {earlier} and for {candidate}"

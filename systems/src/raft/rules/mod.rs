@@ -23,7 +23,7 @@ pub mod snapshots;
 pub mod state;
 
 use durability::{Gate, Removal};
-use replication::{Loss, Splice, Stage};
+use replication::{CommandStage, Loss, Splice};
 
 rules! {
     elections::may_vote_for = MayVoteFor(voted_for: Option<NodeId>, candidate: NodeId) -> bool;
@@ -55,7 +55,7 @@ rules! {
     replication::counts_append_reply = CountsAppendReply(reply_term: Term, term: Term) -> bool;
     replication::match_after = MatchAfter(matched: Index, acked: Index) -> Index;
     replication::acked_by_reply = AckedByReply(acked: Index, oldest_in_flight: Option<Index>) -> Index;
-    replication::may_answer = MayAnswer(stage: Stage) -> bool;
+    replication::may_answer = MayAnswer(stage: CommandStage) -> bool;
     replication::apply_limit = ApplyLimit(commit: Index, last: Index) -> Index;
     replication::answer_on_step_down = AnswerOnStepDown() -> Loss;
     replication::proposal_key = ProposalKey(index: Index, term: Term) -> (Index, Term);

@@ -15,7 +15,7 @@ pub enum Splice {
 
 /// How far a command has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum CommandStage {
     /// It stands in the leader's log.
     Appended,
     /// It is committed and applied.
@@ -113,8 +113,8 @@ pub fn acked_by_reply(acked: Index, oldest_in_flight: Option<Index>) -> Index {
 
 /// May a client be told that its command is done? Once it is applied (figure 2: "respond after entry applied to
 /// state machine").
-pub fn may_answer(stage: Stage) -> bool {
-    stage == Stage::Applied
+pub fn may_answer(stage: CommandStage) -> bool {
+    stage == CommandStage::Applied
 }
 
 /// How far may a node apply? What is committed (paper §5.3).

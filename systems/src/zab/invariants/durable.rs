@@ -3,7 +3,7 @@
 //! §V).
 
 use super::NodeStep;
-use super::oracle::{Committed, Oracle};
+use super::oracle::{CommittedTxn, Oracle};
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
 
@@ -11,7 +11,7 @@ pub(super) const NAME: (&str, &str) = ("Z-I4", "durable quorum");
 
 /// `known` is how many were committed before this step.
 pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Result<(), String> {
-    for committed in oracle.since(known) {
+    for committed in oracle.committed_since(known) {
         held_by_quorum(step, committed, "committed")?;
     }
     let loses = |trace: &Trace| {
@@ -31,7 +31,10 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Resul
     let until = before.log.durable();
     // From where either log begins: a snapshot can be lost too.
     let base = before.log.base().min(step.zab.log().base());
-    let mut lost = oracle.after(base).iter().take_while(|txn| txn.zxid <= until);
+    let mut lost = oracle
+        .committed_after(base)
+        .iter()
+        .take_while(|txn| txn.zxid <= until);
     lost.try_for_each(|committed| held_by_quorum(step, committed, "still committed"))
 }
 
@@ -41,17 +44,17 @@ fn keeps_committed(step: &NodeStep<'_>, oracle: &Oracle, after: Zxid) -> Result<
         return Ok(());
     };
     let accepted = step.zab.epochs().accepted;
-    let had = |txn: &&Committed| txn.epoch < accepted && before.log.holds(txn.zxid, txn.digest);
-    match oracle.after(after).iter().find(had) {
-        Some(Committed { zxid, epoch, .. }) => Err(format!(
+    let had = |txn: &&CommittedTxn| txn.epoch < accepted && before.log.holds_durably(txn.zxid, txn.digest);
+    match oracle.committed_after(after).iter().find(had) {
+        Some(CommittedTxn { zxid, epoch, .. }) => Err(format!(
             "it removed {zxid}, committed in epoch {epoch}, from its log for epoch {accepted}"
         )),
         None => Ok(()),
     }
 }
 
-fn held_by_quorum(step: &NodeStep<'_>, committed: &Committed, word: &str) -> Result<(), String> {
-    let Committed { zxid, digest, .. } = *committed;
+fn held_by_quorum(step: &NodeStep<'_>, committed: &CommittedTxn, word: &str) -> Result<(), String> {
+    let CommittedTxn { zxid, digest, .. } = *committed;
     let log = step.zab.log();
     let itself = log.durable() >= zxid
         && (zxid <= log.base() || log.get(zxid).is_some_and(|txn| txn.digest() == digest));
@@ -64,7 +67,7 @@ fn held_by_quorum(step: &NodeStep<'_>, committed: &Committed, word: &str) -> Res
         let seen = step
             .views
             .get(*node)
-            .is_some_and(|view| view.log.holds(zxid, digest));
+            .is_some_and(|view| view.log.holds_durably(zxid, digest));
         if *node == step.node {
             itself || (replaced && seen)
         } else {

@@ -33,7 +33,7 @@ impl Elections {
                 self.cast.entry((node, *round)).or_default().insert(vote.leader);
                 Ok(())
             }
-            Trace::Compared { offered, had, taken } => ordered(*offered, *had, *taken),
+            Trace::Compared { offered, had, taken } => check_order(*offered, *had, *taken),
             Trace::Elected {
                 round,
                 vote,
@@ -49,7 +49,7 @@ impl Elections {
                     if *joined {
                         Ok(())
                     } else {
-                        self.elected(*round, *vote, agree)
+                        self.check_elected(*round, *vote, agree)
                     }
                 })
             }
@@ -58,7 +58,7 @@ impl Elections {
         judged.map_err(|what| Breach::new(NAME, node, what))
     }
 
-    fn elected(&self, round: u64, vote: Vote, agree: &BTreeSet<NodeId>) -> Result<(), String> {
+    fn check_elected(&self, round: u64, vote: Vote, agree: &BTreeSet<NodeId>) -> Result<(), String> {
         for voter in agree {
             let cast = self.cast.get(&(*voter, round));
             if !cast.is_some_and(|cast| cast.contains(&vote.leader)) {
@@ -86,7 +86,7 @@ fn beats(one: Vote, other: Vote) -> bool {
     rank(one) > rank(other)
 }
 
-fn ordered(offered: Vote, had: Vote, taken: bool) -> Result<(), String> {
+fn check_order(offered: Vote, had: Vote, taken: bool) -> Result<(), String> {
     if taken == beats(offered, had) {
         return Ok(());
     }

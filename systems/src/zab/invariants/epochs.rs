@@ -88,14 +88,14 @@ impl EpochLeaders {
                     let digest = step.zab.log().get(*last).map(|txn| txn.digest());
                     self.initial.insert((*epoch, step.node), (*last, digest));
                 }
-                Trace::NewLeaderAckCounted { epoch, from } => self.adopted(step, *epoch, *from)?,
+                Trace::NewLeaderAckCounted { epoch, from } => self.check_adopted(step, *epoch, *from)?,
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn adopted(&self, step: &NodeStep<'_>, epoch: Epoch, from: NodeId) -> Result<(), String> {
+    fn check_adopted(&self, step: &NodeStep<'_>, epoch: Epoch, from: NodeId) -> Result<(), String> {
         let Some((last, digest)) = self.initial.get(&(epoch, step.node)) else {
             return Ok(());
         };
@@ -119,7 +119,7 @@ impl EpochLeaders {
             ));
         }
         let holds = match digest {
-            Some(digest) => view.log.holds(*last, *digest),
+            Some(digest) => view.log.holds_durably(*last, *digest),
             None => view.log.durable() >= *last,
         };
         if !holds {

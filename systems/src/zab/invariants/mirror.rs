@@ -25,7 +25,7 @@ impl Mirror {
     ///
     /// # Errors
     /// A gap.
-    pub(super) fn follow(&mut self, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), String> {
+    pub(super) fn follow_log(&mut self, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), String> {
         let log = zab.log();
         if self.shadow.as_ref().is_some_and(|(until, _)| durable >= *until) {
             self.shadow = None;
@@ -59,11 +59,11 @@ impl Mirror {
         let gone = self.txns.partition_point(|(zxid, _)| *zxid <= log.base());
         self.txns.drain(..gone);
         self.base = log.base();
-        self.take(log)
+        self.copy_new_entries(log)
     }
 
     /// Takes over what the log has beyond the end.
-    fn take(&mut self, log: &Log) -> Result<(), String> {
+    fn copy_new_entries(&mut self, log: &Log) -> Result<(), String> {
         let mut last = self.last();
         for txn in log.after(last) {
             let zxid = txn.zxid;
@@ -81,7 +81,7 @@ impl Mirror {
     }
 
     /// The transactions after this one, with their hashes, in order.
-    pub(super) fn after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, u64)> {
+    pub(super) fn txns_after(&self, zxid: Zxid) -> impl Iterator<Item = (Zxid, u64)> {
         let from = self.txns.partition_point(|(other, _)| *other <= zxid);
         self.txns.range(from..).copied()
     }
@@ -95,13 +95,13 @@ impl Mirror {
     }
 
     /// Whether the node holds this transaction, durably.
-    pub(super) fn holds(&self, zxid: Zxid, digest: u64) -> bool {
+    pub(super) fn holds_durably(&self, zxid: Zxid, digest: u64) -> bool {
         let place = self.txns.partition_point(|(other, _)| *other < zxid);
         let there = self.txns.get(place) == Some(&(zxid, digest));
         let held = self.durable >= zxid && (zxid <= self.base || there);
         held || self
             .shadow
             .as_ref()
-            .is_some_and(|(_, before)| before.holds(zxid, digest))
+            .is_some_and(|(_, before)| before.holds_durably(zxid, digest))
     }
 }

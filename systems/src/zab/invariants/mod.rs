@@ -5,7 +5,7 @@
 //!
 //! "One leader" is one of each established epoch, never one at a time; what is volatile is compared within one
 //! incarnation only; a state that a snapshot holds in part is compared once the log that makes it whole is applied.
-//! [`Recorded`] is the part that needs no more than traces, and so also judges runs of real processes.
+//! [`TraceJudge`] is the part that needs no more than traces, and so also judges runs of real processes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -24,7 +24,7 @@ mod recorded;
 mod sessions;
 mod states;
 
-pub use recorded::Recorded;
+pub use recorded::TraceJudge;
 
 use mirror::Mirror;
 
@@ -120,9 +120,9 @@ impl invariants::Invariants<Zab> for Invariants {
             view.running = false;
             view.written_epochs.clear();
         }
-        self.sessions.stopped(node);
-        self.reads.stopped(node);
-        self.states.stopped(node);
+        self.sessions.on_stopped(node);
+        self.reads.on_stopped(node);
+        self.states.on_stopped(node);
     }
 
     fn wiped(&mut self, node: NodeId) {
@@ -132,7 +132,7 @@ impl invariants::Invariants<Zab> for Invariants {
     fn full(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), Breach> {
         for (node, zab) in nodes {
             self.oracle
-                .full(zab)
+                .check_everything(zab)
                 .map_err(|what| Breach::new(oracle::NAME, *node, what))?;
         }
         Ok(())
@@ -149,7 +149,7 @@ impl Invariants {
             written_epochs: VecDeque::new(),
             running: true,
         });
-        view.log.follow(zab, traces, durable)?;
+        view.log.follow_log(zab, traces, durable)?;
         view.committed = zab.committed();
         view.epochs = zab.epochs();
         let written = (zab.epochs_at(), zab.epochs());

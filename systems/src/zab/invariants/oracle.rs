@@ -18,7 +18,7 @@ pub(super) const COMPLETENESS: (&str, &str) = ("Z-I5", "leader completeness");
 
 /// A transaction that is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Committed {
+pub(super) struct CommittedTxn {
     pub(super) zxid: Zxid,
     pub(super) digest: u64,
     /// The epoch of the leader that committed it first.
@@ -28,7 +28,7 @@ pub(super) struct Committed {
 /// The committed history.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Oracle {
-    txns: Vec<Committed>,
+    txns: Vec<CommittedTxn>,
     proposed: FxHashMap<Zxid, (NodeId, u64)>,
 }
 
@@ -43,13 +43,13 @@ impl Oracle {
     }
 
     /// The committed transactions after this one.
-    pub(super) fn after(&self, zxid: Zxid) -> &[Committed] {
+    pub(super) fn committed_after(&self, zxid: Zxid) -> &[CommittedTxn] {
         let from = self.txns.partition_point(|txn| txn.zxid <= zxid);
         &self.txns[from..]
     }
 
     /// Those that were not known when there were `known`.
-    pub(super) fn since(&self, known: usize) -> &[Committed] {
+    pub(super) fn committed_since(&self, known: usize) -> &[CommittedTxn] {
         &self.txns[known..]
     }
 
@@ -95,7 +95,7 @@ impl Oracle {
                 continue;
             };
             let log = step.zab.log();
-            for committed in self.after(log.base()) {
+            for committed in self.committed_after(log.base()) {
                 let there = log.get(committed.zxid).map(|txn| txn.digest());
                 if committed.epoch < *epoch && there != Some(committed.digest) {
                     return Err(format!(
@@ -118,7 +118,7 @@ impl Oracle {
                 Trace::SnapshotInstalled { last, .. } => from = *last,
                 Trace::Committed { zxid, epoch, counted } => {
                     // What was trimmed in the same step was there before it.
-                    let seen = step.before().map(|before| before.log.after(from));
+                    let seen = step.before().map(|before| before.log.txns_after(from));
                     let trimmed = seen.into_iter().flatten().filter(|(seen, _)| *seen <= log.base());
                     let there = log.after(from).map(|txn| (txn.zxid, txn.digest()));
                     for (next, digest) in trimmed.chain(there).take_while(|(next, _)| next <= zxid) {
@@ -149,7 +149,7 @@ impl Oracle {
                     "it committed another transaction as {zxid} than was proposed"
                 ));
             }
-            self.txns.push(Committed { zxid, digest, epoch });
+            self.txns.push(CommittedTxn { zxid, digest, epoch });
             return Ok(());
         }
         self.relied_on(zxid, digest)?;
@@ -172,7 +172,7 @@ impl Oracle {
     }
 
     /// Compares what a node knows to be committed with the committed history.
-    pub(super) fn full(&self, zab: &Zab) -> Result<(), String> {
+    pub(super) fn check_everything(&self, zab: &Zab) -> Result<(), String> {
         let log = zab.log();
         for txn in log
             .after(log.base())

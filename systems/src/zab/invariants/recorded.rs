@@ -12,7 +12,7 @@ use crate::zab::types::{Epochs, Trace, Zxid};
 
 /// Judges recorded traces.
 #[derive(Clone, Debug, Default)]
-pub struct Recorded {
+pub struct TraceJudge {
     epochs: epochs::EpochLeaders,
     states: states::States,
     sessions: sessions::SessionOrder,
@@ -22,12 +22,14 @@ pub struct Recorded {
     known: BTreeMap<NodeId, Epochs>,
 }
 
-impl Judge<Trace> for Recorded {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         self.epochs.check(node, trace)?;
         self.sessions.check(node, trace)?;
-        self.states.note(node, trace).map_err(breach(states::NAME))?;
+        self.states
+            .check_trace(node, trace)
+            .map_err(breach(states::NAME))?;
         match trace {
             Trace::Proposed { zxid, digest } => self
                 .proposed

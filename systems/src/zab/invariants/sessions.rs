@@ -24,14 +24,14 @@ pub(super) struct SessionOrder {
 }
 
 impl SessionOrder {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.open.retain(|(at, _), _| *at != node);
     }
 
     pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let judged = match trace {
             Trace::Recovered { .. } => {
-                self.stopped(node);
+                self.on_stopped(node);
                 Ok(())
             }
             Trace::Applied {
@@ -111,7 +111,7 @@ pub(super) struct Barriers {
 }
 
 impl Barriers {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.asked.retain(|(at, _), _| *at != node);
     }
 

@@ -18,7 +18,7 @@ pub(super) struct States {
 }
 
 impl States {
-    pub(super) fn stopped(&mut self, node: NodeId) {
+    pub(super) fn on_stopped(&mut self, node: NodeId) {
         self.applied.remove(&node);
     }
 
@@ -33,13 +33,13 @@ impl States {
                     "it applied {zxid} right after {before}, where {next} is committed"
                 ));
             }
-            self.note(node, trace)?;
+            self.check_trace(node, trace)?;
         }
         Ok(())
     }
 
     /// What traces alone decide.
-    pub(super) fn note(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
+    pub(super) fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
         let (what, zxid, hash, whole) = match trace {
             Trace::Applied {
                 zxid, hash, whole, ..

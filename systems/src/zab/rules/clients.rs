@@ -4,7 +4,7 @@ use super::super::types::Zxid;
 
 /// How far a write has got at the server whose client waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum WriteStage {
     /// It is committed.
     Committed,
     /// It is applied.
@@ -30,8 +30,8 @@ pub fn waits_for_own_write(open: bool) -> bool {
 }
 
 /// May a server answer a write? When it has applied it itself: the client's next read must see it.
-pub fn may_answer(stage: Stage) -> bool {
-    stage == Stage::Applied
+pub fn may_answer(stage: WriteStage) -> bool {
+    stage == WriteStage::Applied
 }
 
 /// Does the leader look whether a request was carried out before? Always, whoever passed it on.

@@ -17,9 +17,9 @@ pub mod discovery;
 pub mod election;
 pub mod synchronisation;
 
-use clients::Stage;
+use clients::WriteStage;
 use discovery::Progress;
-use synchronisation::{Behind, Moment, Place};
+use synchronisation::{LearnerLag, Moment, Place};
 
 rules! {
     election::beats = Beats(offered: Vote, had: Vote) -> bool;
@@ -37,7 +37,7 @@ rules! {
     discovery::must_abort = MustAbort(theirs: (Epoch, Zxid), mine: (Epoch, Zxid)) -> bool;
     discovery::may_serve = MayServe(progress: Progress) -> bool;
 
-    synchronisation::how = HowTo(behind: Behind) -> SyncMode;
+    synchronisation::how = HowTo(behind: LearnerLag) -> SyncMode;
     synchronisation::kept = Kept(last: Zxid, before: Zxid) -> Zxid;
     synchronisation::adopts_at = AdoptsAt(moment: Moment) -> bool;
     synchronisation::new_leader_gate = NewLeaderGate() -> Gate;
@@ -62,6 +62,6 @@ rules! {
     clients::sync_waits = SyncWaits() -> bool;
     clients::is_recent_enough = IsRecentEnough(applied: Zxid, seen: Zxid) -> bool;
     clients::waits_for_own_write = WaitsForOwnWrite(open: bool) -> bool;
-    clients::may_answer = MayAnswer(stage: Stage) -> bool;
+    clients::may_answer = MayAnswer(stage: WriteStage) -> bool;
     clients::remembers_sessions = RemembersSessions(forwarded: bool) -> bool;
 }

@@ -5,7 +5,7 @@ use crate::skeleton::rules::Gate;
 
 /// What a leader knows of a learner that is to be synchronised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Behind {
+pub struct LearnerLag {
     /// The last transaction in the learner's log.
     pub theirs: Zxid,
     /// The latest of the leader's that is not later; none if that is no longer in the leader's log.
@@ -38,7 +38,7 @@ pub enum Place {
 /// leader has earlier ones of the same epoch, the learner has those too, and drops what came after. A transaction of
 /// another epoch need not be in its log, even if it is earlier: then, and where the log does not reach, it gets the
 /// whole state (`LearnerHandler.syncFollower`: "we cannot send TRUNC that cross epoch boundary").
-pub fn how(behind: Behind) -> SyncMode {
+pub fn how(behind: LearnerLag) -> SyncMode {
     match behind.common {
         Some(common) if common == behind.theirs => SyncMode::Diff,
         Some(common) if common.epoch == behind.theirs.epoch && common >= behind.their_base => {

@@ -16,7 +16,7 @@ fn listing(bed: &Rounds, member: u16) -> u16 {
 }
 
 fn believing_dead(bed: &Rounds, member: u16) -> u16 {
-    bed.count(|node| node.health(NodeId(member)) == Health::Failed)
+    bed.count(|node| node.health_of(NodeId(member)) == Health::Failed)
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn one_silent_member_does_not_hide_the_next() {
     let mut bed = Rounds::new(5, "", 1);
     bed.down.extend(2..=5);
     let all_suspected =
-        |bed: &Rounds| (2..=5).all(|node| bed.node(1).health(NodeId(node)) == Health::Suspected);
+        |bed: &Rounds| (2..=5).all(|node| bed.node(1).health_of(NodeId(node)) == Health::Suspected);
     assert_eq!(bed.periods_until(50, all_suspected), Some(14));
 }
 
@@ -122,7 +122,7 @@ fn indirect_probes_bridge_a_broken_link() {
     for (helpers, suspects) in [(0, true), (3, false)] {
         let mut bed = Rounds::new(5, &format!("detector=swim indirect-probes={helpers}"), 1);
         bed.cut = |from, to| from + to == 3;
-        let suspected = bed.periods_until(50, |bed| bed.node(1).health(NodeId(2)) != Health::Alive);
+        let suspected = bed.periods_until(50, |bed| bed.node(1).health_of(NodeId(2)) != Health::Alive);
         assert_eq!(suspected.is_some(), suspects);
     }
 }

@@ -104,7 +104,7 @@ impl Rounds {
         while !out.is_empty() {
             for output in std::mem::take(&mut out) {
                 match output {
-                    Output::Write { lsn, .. } => driver.durable(lsn, clocks, &mut out),
+                    Output::Write { lsn, .. } => driver.on_durable(lsn, clocks, &mut out),
                     Output::Send { to, message } => self.post.push_back((node, to.0, message)),
                     Output::Reply { response, .. } => self.answer = Some(response.result),
                     _ => {}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_systems::api::{Reconfigure, Tag, Value};
-use perjury_systems::context::Written;
+use perjury_systems::context::LogWrite;
 use perjury_systems::nwr::types::{Record, Version};
 use perjury_systems::nwr::{Message, Nwr, View};
 use perjury_systems::{Driver, Durable, Event, Lsn, NodeId, Output};
@@ -56,7 +56,7 @@ impl Alone {
             match output {
                 Output::Write { lsn, what } => {
                     self.written = lsn;
-                    if let Written::Record(record) = what {
+                    if let LogWrite::Record(record) = what {
                         self.records.push((lsn, record));
                     }
                 }
@@ -81,7 +81,7 @@ impl Alone {
         while self.driver.durable_until() < self.written {
             let mut out = Vec::new();
             self.driver
-                .durable(self.written, (Duration::ZERO, Duration::ZERO), &mut out);
+                .on_durable(self.written, (Duration::ZERO, Duration::ZERO), &mut out);
             self.take(out);
         }
     }
@@ -89,7 +89,7 @@ impl Alone {
     /// What it hands over when its timers run out: to whom, under which ticket, which counter.
     fn hands_over(&mut self) -> Vec<(NodeId, u64, u64)> {
         let (late, mut out) = (Duration::from_secs(2), Vec::new());
-        self.driver.fire((late, late), &mut out);
+        self.driver.fire_due_timers((late, late), &mut out);
         self.take(out);
         let hints = self.sent.drain(..).filter_map(|(to, message)| match message {
             Message::Hint { ticket, cell, .. } => Some((to, ticket, cell.first()?.tag.counter)),
@@ -101,7 +101,7 @@ impl Alone {
     /// Its timers run out at that time.
     fn waits(&mut self, until: Duration) {
         let mut out = Vec::new();
-        self.driver.fire((until, until), &mut out);
+        self.driver.fire_due_timers((until, until), &mut out);
         self.take(out);
     }
 

@@ -15,7 +15,7 @@ fn led_by(node: u16, settings: &[(&str, &str)]) -> Log {
     let mut bed: Log = Bed::new(3, 1, settings, None);
     bed.fire(node, Timer::Election);
     bed.settle(&ALL);
-    assert!(bed.replica(node).leading().is_some());
+    assert!(bed.replica(node).leading_ballot().is_some());
     bed
 }
 
@@ -43,7 +43,7 @@ fn count(bed: &Log, wanted: impl Fn(&Message) -> bool) -> usize {
 #[test]
 fn a_stable_leader_asks_for_no_more_promises() {
     let mut bed = led_by(1, &[]);
-    let ballot = bed.replica(1).leading();
+    let ballot = bed.replica(1).leading_ballot();
     for value in 0..5 {
         let write = bed.write(1, "x", value);
         assert_eq!(
@@ -58,7 +58,7 @@ fn a_stable_leader_asks_for_no_more_promises() {
         bed.settle(&ALL);
         assert!(matches!(bed.answer(write), Some(Ok(_))));
     }
-    assert_eq!(bed.replica(1).leading(), ballot);
+    assert_eq!(bed.replica(1).leading_ballot(), ballot);
     assert_eq!(bed.replica(2).machine().hash(), bed.replica(1).machine().hash());
 }
 
@@ -136,7 +136,7 @@ fn a_deposed_leader_gets_nothing_accepted() {
     bed.settle(&[2, 3]);
     let late = bed.write(1, "x", 1);
     bed.settle(&ALL);
-    assert_eq!(bed.replica(1).leading(), None);
+    assert_eq!(bed.replica(1).leading_ballot(), None);
     assert!(!matches!(bed.answer(late), Some(Ok(_))));
     assert!(
         bed.traces
@@ -278,7 +278,7 @@ fn a_leader_asks_those_who_are_members_now_before_it_reads() {
     bed.deliver(1, 2);
     bed.deliver(2, 1);
     assert!(
-        bed.replica(1).leading().is_some(),
+        bed.replica(1).leading_ballot().is_some(),
         "by those who were members once"
     );
     let read = bed.read(1, "x");
@@ -535,7 +535,7 @@ fn a_leader_that_learns_how_it_came_back_goes_on() {
     bed.fire(3, Timer::Election);
     bed.deliver(3, 1);
     bed.deliver(1, 3);
-    assert!(bed.replica(3).leading().is_some());
+    assert!(bed.replica(3).leading_ballot().is_some());
     bed.packets.clear();
     let fetch = Message::Fetch {
         from: 1,
@@ -589,6 +589,6 @@ fn a_leader_hands_over_when_it_is_asked() {
     let mut bed = led_by(1, &[("reads", "lease")]);
     let id = bed.ask(1, Command::Transfer { to: Some(NodeId(3)) });
     bed.settle(&ALL);
-    assert!(bed.replica(3).leading().is_some());
+    assert!(bed.replica(3).leading_ballot().is_some());
     assert!(matches!(bed.answer(id), Some(Ok(_))));
 }

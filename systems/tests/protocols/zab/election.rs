@@ -84,7 +84,7 @@ fn a_minority_elects_nobody_and_a_leader_without_a_quorum_gives_up() {
     bed.run(300);
     bed.isolate(5);
     bed.run(1_000);
-    assert_eq!(bed.replica(5).established(), None);
+    assert_eq!(bed.replica(5).established_epoch(), None);
     assert_eq!(bed.leader(), Some(4));
     bed.heal();
     bed.run(1_500);

@@ -27,7 +27,7 @@ fn every_leader_has_an_epoch_of_its_own() {
     bed.run(300);
     for epoch in 1..5 {
         let leader = bed.leader().expect("a leader");
-        assert_eq!(bed.replica(leader).established(), Some(epoch));
+        assert_eq!(bed.replica(leader).established_epoch(), Some(epoch));
         bed.complete(leader, write("x", i64::from(epoch)));
         bed.crash(leader);
         bed.run(600);

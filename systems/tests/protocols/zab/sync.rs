@@ -1,6 +1,6 @@
 //! Every way to synchronise a learner.
 
-use perjury_systems::zab::rules::synchronisation::{Behind, how};
+use perjury_systems::zab::rules::synchronisation::{LearnerLag, how};
 use perjury_systems::zab::types::SyncMode;
 use perjury_systems::zab::{Trace, Zxid};
 
@@ -14,7 +14,7 @@ fn z(epoch: u32, counter: u32) -> Zxid {
 #[test]
 fn how_a_learner_is_synchronised_depends_on_what_both_have() {
     let behind = |theirs, common, their_base| {
-        how(Behind {
+        how(LearnerLag {
             theirs,
             common,
             their_base,

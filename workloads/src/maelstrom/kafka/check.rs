@@ -126,7 +126,10 @@ impl<'h> Log<'h> {
         log.polled = records.iter().map(|record| record.offset).collect();
         records.extend(log.acknowledgements());
         records.sort_by_key(|record| record.source.returned());
-        let sends: BTreeMap<_, _> = log.invoked(SEND).map(|send| (&send.argument, send)).collect();
+        let sends: BTreeMap<_, _> = log
+            .invocations_of(SEND)
+            .map(|send| (&send.argument, send))
+            .collect();
         let mut by_message = BTreeMap::new();
         for record in records {
             let send = sends.get(record.message);
@@ -164,20 +167,20 @@ impl<'h> Log<'h> {
         log
     }
 
-    fn invoked(&self, f: &'static str) -> impl Iterator<Item = &'h Operation> {
+    fn invocations_of(&self, f: &'static str) -> impl Iterator<Item = &'h Operation> {
         self.operations
             .iter()
             .copied()
             .filter(move |operation| operation.f.name() == f)
     }
 
-    fn succeeded(&self, f: &'static str) -> impl Iterator<Item = &'h Operation> {
-        self.invoked(f)
+    fn successes_of(&self, f: &'static str) -> impl Iterator<Item = &'h Operation> {
+        self.invocations_of(f)
             .filter(|operation| operation.completion.outcome == Outcome::Ok)
     }
 
     fn acknowledgements(&self) -> impl Iterator<Item = Record<'h>> {
-        self.succeeded(SEND)
+        self.successes_of(SEND)
             .filter_map(|source| match source.completion.value {
                 Value::Int(offset) => Some(Record {
                     offset,
@@ -190,7 +193,7 @@ impl<'h> Log<'h> {
 
     /// Each poll that was answered, with the offset that it asked for and the records that it got.
     fn polls(&self) -> impl Iterator<Item = (&'h Operation, i64, Vec<Record<'h>>)> {
-        self.succeeded(POLL).filter_map(|source| {
+        self.successes_of(POLL).filter_map(|source| {
             let (_, from) = requested_offsets(&source.argument).find(|(key, _)| *key == self.key)?;
             let records = polled_records(source, self.key).into_iter();
             Some((
@@ -265,7 +268,7 @@ impl<'h> Log<'h> {
 
     /// A consumer that resumes at the committed offset must not miss a message that nobody has processed.
     fn check_commits(&self, anomalies: &mut Anomalies) {
-        for listing in self.succeeded(COMMITTED) {
+        for listing in self.successes_of(COMMITTED) {
             let Value::Int(listed) = listing.completion.value else {
                 continue;
             };
@@ -276,7 +279,7 @@ impl<'h> Log<'h> {
             let covers = |commit: &Operation| {
                 commit.invoked.index < listing.returned() && commit.argument >= Value::Int(passed.offset)
             };
-            if !self.invoked(COMMIT).any(covers) {
+            if !self.invocations_of(COMMIT).any(covers) {
                 let reason = format!(
                     "{passed}, which nobody had committed when {} listed offset {listed} as committed",
                     node(listing)

@@ -17,7 +17,7 @@ use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, percent};
+use crate::common::{self, Values, chance_percent};
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::workload::{Call, Minimum, Workload};
@@ -136,7 +136,7 @@ impl Workload for Kafka {
             }
             _ => {
                 let mut offsets = vec![(key, position)];
-                if percent(rng, TWO_KEYS_PERCENT) {
+                if chance_percent(rng, TWO_KEYS_PERCENT) {
                     let (_, other, _) = self.keys.draw(rng);
                     offsets.push((other.clone(), self.position(client, &other)));
                     offsets.dedup();
@@ -179,7 +179,7 @@ impl Workload for Kafka {
         let exists = |key: &&Key| self.acknowledged.iter().any(|(written, _)| written == *key);
         let newest = self
             .keys
-            .used(FINAL_LOGS)
+            .used_keys(FINAL_LOGS)
             .iter()
             .filter(exists)
             .map(|key| (key.clone(), 0));

@@ -119,14 +119,14 @@ fn draw_steps(logs: &[[i64; OFFSETS]], rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut log = &logs[0];
     let mut message = 0;
     let step = |id| {
-        if id == 0 || percent(rng, 15) {
+        if id == 0 || chance_percent(rng, 15) {
             log = &logs[rng.random_range(0..logs.len())];
         }
         let offset = rng.random_range(0..OFFSETS);
-        if message < MESSAGES && percent(rng, 75) {
+        if message < MESSAGES && chance_percent(rng, 75) {
             message += 1;
             let stored = log.iter().position(|stored| *stored == message);
-            let outcome = if percent(rng, 30) {
+            let outcome = if chance_percent(rng, 30) {
                 Outcome::Info
             } else {
                 stored.map_or(Outcome::Fail, |_| Outcome::Ok)
@@ -138,9 +138,9 @@ fn draw_steps(logs: &[[i64; OFFSETS]], rng: &mut ChaCha8Rng) -> Vec<Step> {
                 offset: stored.unwrap_or(0),
             };
         }
-        let mut records = suffix(log, offset.saturating_sub(usize::from(percent(rng, 5))));
-        records.retain(|_| percent(rng, 85));
-        if percent(rng, 5) {
+        let mut records = suffix(log, offset.saturating_sub(usize::from(chance_percent(rng, 5))));
+        records.retain(|_| chance_percent(rng, 85));
+        if chance_percent(rng, 5) {
             records.reverse();
         }
         match rng.random_range(0..6) {

@@ -1,7 +1,7 @@
 //! Looking back: a proof that there is no legal order, from the few events before the one at which the depth-first
 //! search is stuck.
 
-use super::{Answer, Budget, Method, Op, Race, Raced, Rules, Spec, Step, race};
+use super::{Answer, Budget, Method, Op, Race, RaceResult, Rules, SearchEvent, Spec, race_methods};
 
 /// Events before the one that the depth-first search is stuck at, among which a proof is looked for first, and how
 /// many more are taken each time.
@@ -11,7 +11,7 @@ const WIDENING: usize = 4;
 impl<const N: usize> Race<'_, N> {
     /// Looks for a proof close to the event at which the depth-first search is stuck: in few of the events before it,
     /// and then in more.
-    pub(super) fn look_back<S: Spec + ?Sized>(&mut self, spec: &mut S, turn: u64) -> Option<Raced> {
+    pub(super) fn look_back<S: Spec + ?Sized>(&mut self, spec: &mut S, turn: u64) -> Option<RaceResult> {
         let stuck = self.search.furthest();
         let roots = spec.anything()?;
         let held = self.search.bytes() + self.meter.elsewhere;
@@ -20,13 +20,13 @@ impl<const N: usize> Race<'_, N> {
             let Budget { states, bytes, .. } = *self.budget;
             let budget = self.budget.clone().with_bytes(bytes.saturating_sub(held));
             let budget = budget.with_states(left.min(states.saturating_sub(self.meter.states())));
-            let Raced { answer, states, .. } = self.window(spec, &roots, stuck, events, &budget);
+            let RaceResult { answer, states, .. } = self.find_window(spec, &roots, stuck, events, &budget);
             self.meter.add(states);
             match answer {
                 Answer::Legal => {}
                 Answer::Illegal(_) => {
                     let op = self.plan.steps[stuck].op as usize;
-                    return Some(self.ended(Answer::Illegal(op), true, Method::Frontier, None));
+                    return Some(self.finish_with(Answer::Illegal(op), true, Method::Frontier, None));
                 }
                 Answer::Spent(_) | Answer::TooWide(_) => return None,
             }
@@ -38,16 +38,16 @@ impl<const N: usize> Race<'_, N> {
 
     /// Decides some events up to a completion on their own. They begin in any state, and what was in flight then may
     /// have taken effect or not; so if they have no legal order, the history has none.
-    fn window<S: Spec + ?Sized>(
+    fn find_window<S: Spec + ?Sized>(
         &self,
         spec: &mut S,
         roots: &[u32],
         completion: usize,
         events: usize,
         budget: &Budget,
-    ) -> Raced {
+    ) -> RaceResult {
         let at = |event: usize| {
-            let Step { op, completes, .. } = self.plan.steps[event];
+            let SearchEvent { op, completes, .. } = self.plan.steps[event];
             let Op {
                 invoked, returned, ..
             } = self.ops[op as usize];
@@ -61,7 +61,7 @@ impl<const N: usize> Race<'_, N> {
         };
         let ops = self.ops.iter().filter(inside).map(weak);
         let ops: Vec<Op> = ops.filter(|op| op.required || !spec.pure(op.class)).collect();
-        race(&ops, spec, roots, Rules::new(Method::Frontier), budget)
+        race_methods(&ops, spec, roots, Rules::new(Method::Frontier), budget)
     }
 }
 
@@ -81,14 +81,14 @@ mod tests {
             let roots = spec.anything().expect("the values are few");
             let initial = [spec.init()];
             let mut race = Race::<1>::new(&plan, &ops, &initial, Rules::new(Method::Search), &budget);
-            let expected = race.search.go(&mut spec, &mut race.meter, u64::MAX);
+            let expected = race.search.continue_search(&mut spec, &mut race.meter, u64::MAX);
             let stuck = race.search.furthest();
             assert_eq!(expected == Some(Answer::Legal), stuck == plan.steps.len());
             for (event, step) in plan.steps.iter().enumerate().take(stuck + 1) {
                 for length in [3, 10, 30, 90] {
                     if step.completes {
                         windows += 1;
-                        let raced = race.window(&mut spec, &roots, event, length, &budget);
+                        let raced = race.find_window(&mut spec, &roots, event, length, &budget);
                         let illegal = raced.answer != Answer::Legal;
                         assert!(
                             !illegal || event == stuck,

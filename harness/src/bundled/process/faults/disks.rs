@@ -6,7 +6,7 @@ use std::time::Instant;
 use perjury_nemesis::{Crash, DiskFault, Node};
 use perjury_runner::FaultEffect;
 
-use super::{Active, CRASH_LIMIT, RESTART_LIMIT, Stage, bite, list, stopped_bite};
+use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, bite, list, stopped_bite};
 use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
@@ -14,7 +14,7 @@ impl ProcessEnvironment {
     /// Breaks disks. Says what that did, unless it is not known yet.
     pub(super) fn break_disks(
         &mut self,
-        active: &mut Active,
+        active: &mut ActiveFault,
         id: u32,
         nodes: BTreeSet<Node>,
         defect: DiskFault,
@@ -29,7 +29,7 @@ impl ProcessEnvironment {
         };
         let full = defect == DiskFault::Full;
         for &node in &nodes {
-            self.nodes.ail(node, DiskCondition { slow_ms, full });
+            self.nodes.set_disk_fault(node, DiskCondition { slow_ms, full });
         }
         let told = format!("{word} the disks of {}", list(&nodes));
         active.hit = nodes;
@@ -42,7 +42,7 @@ impl ProcessEnvironment {
             return;
         };
         let hit = active.hit.clone();
-        active.stage = Stage::Reading {
+        active.stage = FaultStage::Reading {
             waiting: hit.clone(),
             deadline: now + RESTART_LIMIT,
         };
@@ -55,10 +55,10 @@ impl ProcessEnvironment {
             });
             if let Err(error) = damaged.and_then(|()| self.start_node(node)) {
                 if let Some(active) = self.faults.active.get_mut(&id) {
-                    active.stage = Stage::Injected;
+                    active.stage = FaultStage::Injected;
                 }
                 let problem = format!("cannot damage the log of {node}: {error}");
-                self.faults.injected(id, Err(problem));
+                self.faults.report_injected(id, Err(problem));
                 return;
             }
         }
@@ -71,11 +71,13 @@ impl ProcessEnvironment {
     pub(super) fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault, now: Instant) {
         for &node in &nodes {
             match defect {
-                DiskFault::Slow { .. } | DiskFault::Full => self.nodes.ail(node, DiskCondition::default()),
+                DiskFault::Slow { .. } | DiskFault::Full => {
+                    self.nodes.set_disk_fault(node, DiskCondition::default())
+                }
                 DiskFault::FlippedBit => {
                     if let Err(error) = self.nodes.flip_back(node) {
                         let problem = format!("cannot repair the log of {node}: {error}");
-                        self.faults.healed(id, Err(problem));
+                        self.faults.report_healed(id, Err(problem));
                         return;
                     }
                 }
@@ -87,7 +89,7 @@ impl ProcessEnvironment {
         match defect {
             DiskFault::Slow { .. } => {
                 let result = stopped_bite(active);
-                self.faults.healed(id, Ok(result));
+                self.faults.report_healed(id, Ok(result));
             }
             DiskFault::Full => {
                 // One that had nothing to write may be about to stop all the same.
@@ -97,7 +99,7 @@ impl ProcessEnvironment {
                     .into_iter()
                     .filter(|up| nodes.contains(up))
                     .collect();
-                active.stage = Stage::Stopping {
+                active.stage = FaultStage::Stopping {
                     waiting: waiting.clone(),
                     deadline: now + CRASH_LIMIT,
                 };
@@ -112,7 +114,7 @@ impl ProcessEnvironment {
 }
 
 /// What a broken disk did.
-pub(super) fn bite_of(active: &Active, defect: DiskFault) -> FaultEffect {
+pub(super) fn bite_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
     let who = list(&active.felt);
     let evidence = match defect {
         DiskFault::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),

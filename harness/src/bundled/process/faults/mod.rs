@@ -5,7 +5,7 @@ mod disks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{ClockFault, Crash, Link, Node, Resolved, kinds};
+use perjury_nemesis::{ClockFault, Crash, Link, Node, ResolvedFault, kinds};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ProcessEnvironment;
@@ -25,7 +25,7 @@ const RESTART_LIMIT: Duration = Duration::from_secs(20);
 /// The faults that are active, and what is being done about them.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    active: BTreeMap<u32, Active>,
+    active: BTreeMap<u32, ActiveFault>,
     done: Vec<Input>,
     /// While every node is to serve again.
     repair: Option<Repair>,
@@ -33,10 +33,10 @@ pub(super) struct Faults {
 
 /// A fault between its injection and the end of its healing.
 #[derive(Debug)]
-struct Active {
-    fault: Resolved,
+struct ActiveFault {
+    fault: ResolvedFault,
     since: Instant,
-    stage: Stage,
+    stage: FaultStage,
     lost_records: u64,
     torn_bytes: u64,
     /// The nodes that it really hit.
@@ -51,7 +51,7 @@ struct Active {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Stage {
+enum FaultStage {
     /// Waiting until these are down; then it is injected.
     Killing {
         waiting: BTreeSet<Node>,
@@ -80,7 +80,7 @@ enum Stage {
 
 impl Faults {
     /// What came to its end since the last call.
-    pub fn done(&mut self) -> std::vec::Drain<'_, Input> {
+    pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
     }
 
@@ -88,18 +88,18 @@ impl Faults {
     pub fn next(&self) -> Option<Instant> {
         let repair = self.repair.as_ref().filter(|_| self.active.is_empty());
         let active = self.active.values().filter_map(|active| match &active.stage {
-            Stage::Killing { deadline, .. }
-            | Stage::Reading { deadline, .. }
-            | Stage::Stopping { deadline, .. }
-            | Stage::Restarting { deadline, .. } => Some(*deadline),
-            Stage::Changing { .. } => active.change.as_ref().map(Change::next),
-            Stage::Injected => None,
+            FaultStage::Killing { deadline, .. }
+            | FaultStage::Reading { deadline, .. }
+            | FaultStage::Stopping { deadline, .. }
+            | FaultStage::Restarting { deadline, .. } => Some(*deadline),
+            FaultStage::Changing { .. } => active.change.as_ref().map(Change::next),
+            FaultStage::Injected => None,
         });
         active.chain(repair.map(Repair::next)).min()
     }
 
     /// Every node is to serve from now on, or need not any more.
-    pub fn recovers(&mut self, recovers: bool, now: Instant) {
+    pub fn set_recovering(&mut self, recovers: bool, now: Instant) {
         self.repair = recovers.then(|| Repair::new(now));
     }
 
@@ -110,15 +110,15 @@ impl Faults {
             .get_mut(&fault)
             .and_then(|active| active.change.as_mut())
         {
-            change.answered(end, now);
+            change.on_answered(end, now);
         }
     }
 
-    fn injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
+    fn report_injected(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.done.push(Input::Injected { id, result });
     }
 
-    fn healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
+    fn report_healed(&mut self, id: u32, result: Result<FaultEffect, String>) {
         self.active.remove(&id);
         self.done.push(Input::Healed { id, result });
     }
@@ -141,11 +141,11 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
 
 impl ProcessEnvironment {
     /// Carries a fault out; that it is done, or why not, is among [`Faults::done`] then or later.
-    pub(super) fn inject(&mut self, id: u32, fault: Resolved, now: Instant) {
-        let mut active = Active {
+    pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault, now: Instant) {
+        let mut active = ActiveFault {
             fault: fault.clone(),
             since: now,
-            stage: Stage::Injected,
+            stage: FaultStage::Injected,
             lost_records: 0,
             torn_bytes: 0,
             hit: BTreeSet::new(),
@@ -156,13 +156,13 @@ impl ProcessEnvironment {
         };
         let mut result = None;
         match fault {
-            Resolved::Cut { links } => {
+            ResolvedFault::Cut { links } => {
                 result = Some(self.mistreat(id, &links, LinkFault::Cut, "cut"));
             }
-            Resolved::Packets { links, packets } => {
+            ResolvedFault::Packets { links, packets } => {
                 result = Some(self.mistreat(id, &links, LinkFault::Packets(packets), "mistreated"));
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 active.hit = nodes
                     .into_iter()
                     .filter(|node| self.nodes.pause(*node, id))
@@ -172,32 +172,34 @@ impl ProcessEnvironment {
                     format!("froze {}", list(&active.hit)),
                 ));
             }
-            Resolved::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, bend } => {
                 for node in &nodes {
                     self.watch.forget_clock(*node);
                 }
                 active.hit = nodes
                     .into_iter()
-                    .filter(|node| self.nodes.bend(*node, id, Some(bend)))
+                    .filter(|node| self.nodes.set_clock_fault(*node, id, Some(bend)))
                     .collect();
                 result = Some(bite(false, format!("bent the clocks of {}", list(&active.hit))));
             }
-            Resolved::Disk { nodes, defect } => result = self.break_disks(&mut active, id, nodes, defect),
-            Resolved::Kill { nodes, crash } => self.begin_kill(&mut active, id, nodes, crash),
-            Resolved::Leave { nodes } => {
+            ResolvedFault::Disk { nodes, defect } => {
+                result = self.break_disks(&mut active, id, nodes, defect)
+            }
+            ResolvedFault::Kill { nodes, crash } => self.begin_kill(&mut active, id, nodes, crash),
+            ResolvedFault::Leave { nodes } => {
                 active.change = Some(Change::new(id, &nodes, true, now));
                 active.hit = nodes;
-                active.stage = Stage::Changing { healing: false };
+                active.stage = FaultStage::Changing { healing: false };
             }
         }
         self.faults.active.insert(id, active);
         match result {
-            Some(bite) => self.faults.injected(id, Ok(bite)),
+            Some(bite) => self.faults.report_injected(id, Ok(bite)),
             None => self.tick(now),
         }
     }
 
-    fn begin_kill(&mut self, active: &mut Active, id: u32, nodes: BTreeSet<Node>, crash: Crash) {
+    fn begin_kill(&mut self, active: &mut ActiveFault, id: u32, nodes: BTreeSet<Node>, crash: Crash) {
         active.hit = nodes
             .into_iter()
             .filter(|node| self.nodes.mark_down(*node, id))
@@ -209,7 +211,7 @@ impl ProcessEnvironment {
                 Crash::TornWrite => self.nodes.crash(node, Command::Crash(Tail::Torn)),
             }
         }
-        active.stage = Stage::Killing {
+        active.stage = FaultStage::Killing {
             waiting: active.hit.clone(),
             deadline: active.since + CRASH_LIMIT,
         };
@@ -217,7 +219,7 @@ impl ProcessEnvironment {
 
     fn mistreat(&self, id: u32, links: &BTreeSet<Link>, how: LinkFault, word: &str) -> FaultEffect {
         for &link in links {
-            self.links.mistreat(id, link, how);
+            self.links.impair_link(id, link, how);
         }
         bite(false, format!("{word} {} links", links.len()))
     }
@@ -225,49 +227,50 @@ impl ProcessEnvironment {
     /// Mends a fault; that it is done, or why not, is among [`Faults::done`] then or later.
     pub(super) fn heal(&mut self, id: u32, now: Instant) {
         let Some(active) = self.faults.active.get_mut(&id) else {
-            self.faults.healed(id, Err("there is no such fault".to_owned()));
+            self.faults
+                .report_healed(id, Err("there is no such fault".to_owned()));
             return;
         };
-        if active.stage != Stage::Injected {
+        if active.stage != FaultStage::Injected {
             active.heal = true;
             return;
         }
         let (since, hit) = (active.since, active.hit.clone());
         match active.fault.clone() {
-            Resolved::Cut { links } | Resolved::Packets { links, .. } => {
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
                 let hits: Vec<(Link, Hits)> = links
                     .into_iter()
                     .map(|link| (link, self.links.heal(id, link)))
                     .collect();
-                self.faults.healed(id, Ok(packets_bite(&hits)));
+                self.faults.report_healed(id, Ok(packets_bite(&hits)));
             }
-            Resolved::Pause { nodes } => {
+            ResolvedFault::Pause { nodes } => {
                 let stuck: BTreeSet<Node> = nodes
                     .into_iter()
                     .filter(|node| !self.nodes.resume(*node, id))
                     .collect();
                 if stuck.is_empty() {
-                    let result = bite(!hit.is_empty(), self.silence(&hit, since, now));
-                    self.faults.healed(id, Ok(result));
+                    let result = bite(!hit.is_empty(), self.report_silence(&hit, since, now));
+                    self.faults.report_healed(id, Ok(result));
                 } else {
                     self.faults
-                        .healed(id, Err(format!("cannot let {} go on", list(&stuck))));
+                        .report_healed(id, Err(format!("cannot let {} go on", list(&stuck))));
                 }
             }
-            Resolved::Clock { nodes, bend } => {
+            ResolvedFault::Clock { nodes, bend } => {
                 for &node in &nodes {
                     // A node that is down reads a right clock when it starts.
-                    self.nodes.bend(node, id, None);
+                    self.nodes.set_clock_fault(node, id, None);
                 }
                 let result = self.clock_bite(&hit, bend);
-                self.faults.healed(id, Ok(result));
+                self.faults.report_healed(id, Ok(result));
             }
-            Resolved::Kill { nodes, .. } => self.restart(id, nodes, now),
-            Resolved::Disk { nodes, defect } => self.mend_disks(id, nodes, defect, now),
-            Resolved::Leave { nodes } => {
+            ResolvedFault::Kill { nodes, .. } => self.restart(id, nodes, now),
+            ResolvedFault::Disk { nodes, defect } => self.mend_disks(id, nodes, defect, now),
+            ResolvedFault::Leave { nodes } => {
                 if let Some(active) = self.faults.active.get_mut(&id) {
                     active.change = Some(Change::new(id, &nodes, false, now));
-                    active.stage = Stage::Changing { healing: true };
+                    active.stage = FaultStage::Changing { healing: true };
                 }
                 self.tick(now);
             }
@@ -283,15 +286,15 @@ impl ProcessEnvironment {
             }
             if let Err(error) = self.start_node(node) {
                 self.faults
-                    .healed(id, Err(format!("cannot start {node} again: {error}")));
+                    .report_healed(id, Err(format!("cannot start {node} again: {error}")));
                 return;
             }
-            if self.nodes.http(node).is_none() {
+            if self.nodes.http_address(node).is_none() {
                 waiting.insert(node);
             }
         }
         if let Some(active) = self.faults.active.get_mut(&id) {
-            active.stage = Stage::Restarting {
+            active.stage = FaultStage::Restarting {
                 waiting,
                 deadline: now + RESTART_LIMIT,
             };
@@ -300,11 +303,11 @@ impl ProcessEnvironment {
     }
 
     /// Says how long frozen nodes were silent.
-    fn silence(&self, hit: &BTreeSet<Node>, since: Instant, now: Instant) -> String {
+    fn report_silence(&self, hit: &BTreeSet<Node>, since: Instant, now: Instant) -> String {
         let silent = |node: &Node| {
             let last = self
                 .watch
-                .answered(*node)
+                .last_answer(*node)
                 .map_or(since, |answered| answered.max(since));
             format!("{node} was silent for {:.1} s", (now - last).as_secs_f64())
         };
@@ -332,7 +335,7 @@ impl ProcessEnvironment {
     /// Takes in what a node said, for the faults that wait for it.
     pub(super) fn fault_heard(&mut self, node: Node, heard: &Heard) {
         for active in self.faults.active.values_mut() {
-            if let (Stage::Reading { waiting, .. }, Heard::Exited { asked: true, .. }) =
+            if let (FaultStage::Reading { waiting, .. }, Heard::Exited { asked: true, .. }) =
                 (&active.stage, heard)
                 && waiting.contains(&node)
             {
@@ -340,7 +343,7 @@ impl ProcessEnvironment {
             }
             match (&mut active.stage, heard) {
                 (
-                    Stage::Killing { .. },
+                    FaultStage::Killing { .. },
                     Heard::Crashing {
                         lost_records,
                         torn_bytes,
@@ -350,14 +353,17 @@ impl ProcessEnvironment {
                     active.torn_bytes += torn_bytes;
                 }
                 // A node that dies again while it starts was started: what it died of is reported as its death.
-                (Stage::Killing { waiting, .. } | Stage::Stopping { waiting, .. }, Heard::Exited { .. })
+                (
+                    FaultStage::Killing { waiting, .. } | FaultStage::Stopping { waiting, .. },
+                    Heard::Exited { .. },
+                )
                 | (
-                    Stage::Reading { waiting, .. } | Stage::Restarting { waiting, .. },
+                    FaultStage::Reading { waiting, .. } | FaultStage::Restarting { waiting, .. },
                     Heard::Ready | Heard::Exited { .. },
                 ) => {
                     waiting.remove(&node);
                 }
-                (Stage::Injected, Heard::Slowed | Heard::Exited { asked: true, .. })
+                (FaultStage::Injected, Heard::Slowed | Heard::Exited { asked: true, .. })
                     if active.hit.contains(&node) && active.fault.kind() == kinds::DISK =>
                 {
                     active.felt.insert(node);
@@ -369,11 +375,11 @@ impl ProcessEnvironment {
 
     /// Does what it is time to do.
     pub(super) fn tick(&mut self, now: Instant) {
-        self.watch.look(now, &self.nodes, &mut self.connections);
+        self.watch.poll_if_due(now, &self.nodes, &mut self.connections);
         let ids: Vec<u32> = self.faults.active.keys().copied().collect();
         for id in ids {
             self.tick_fault(id, now);
-            let stands = |active: &&mut Active| active.heal && active.stage == Stage::Injected;
+            let stands = |active: &&mut ActiveFault| active.heal && active.stage == FaultStage::Injected;
             if let Some(active) = self.faults.active.get_mut(&id).filter(stands) {
                 active.heal = false;
                 self.heal(id, now);
@@ -391,7 +397,7 @@ impl ProcessEnvironment {
             return;
         };
         match &mut active.stage {
-            Stage::Killing { waiting, deadline } | Stage::Stopping { waiting, deadline }
+            FaultStage::Killing { waiting, deadline } | FaultStage::Stopping { waiting, deadline }
                 if !waiting.is_empty() =>
             {
                 if now >= *deadline {
@@ -402,28 +408,28 @@ impl ProcessEnvironment {
                     }
                 }
             }
-            Stage::Killing { .. } if matches!(active.fault, Resolved::Disk { .. }) => {
+            FaultStage::Killing { .. } if matches!(active.fault, ResolvedFault::Disk { .. }) => {
                 self.damage_logs(id, now)
             }
-            Stage::Killing { .. } => {
+            FaultStage::Killing { .. } => {
                 let result = stopped_bite(active);
-                active.stage = Stage::Injected;
-                self.faults.injected(id, Ok(result));
+                active.stage = FaultStage::Injected;
+                self.faults.report_injected(id, Ok(result));
             }
-            Stage::Stopping { .. } => {
+            FaultStage::Stopping { .. } => {
                 let nodes = active.hit.clone();
                 self.restart(id, nodes, now);
             }
-            Stage::Reading { waiting, deadline } => {
+            FaultStage::Reading { waiting, deadline } => {
                 if waiting.is_empty() {
                     let result = stopped_bite(active);
-                    active.stage = Stage::Injected;
-                    self.faults.injected(id, Ok(result));
+                    active.stage = FaultStage::Injected;
+                    self.faults.report_injected(id, Ok(result));
                 } else if now >= *deadline {
                     let late = list(waiting);
                     let limit = RESTART_LIMIT.as_secs();
-                    active.stage = Stage::Injected;
-                    self.faults.injected(
+                    active.stage = FaultStage::Injected;
+                    self.faults.report_injected(
                         id,
                         Err(format!(
                             "{late} neither started nor reported a damaged log within {limit} s"
@@ -431,14 +437,14 @@ impl ProcessEnvironment {
                     );
                 }
             }
-            Stage::Restarting { waiting, deadline } => {
+            FaultStage::Restarting { waiting, deadline } => {
                 if waiting.is_empty() {
                     let result = stopped_bite(active);
-                    self.faults.healed(id, Ok(result));
+                    self.faults.report_healed(id, Ok(result));
                 } else if now >= *deadline {
                     let late = list(waiting);
                     let limit = RESTART_LIMIT.as_secs();
-                    self.faults.healed(
+                    self.faults.report_healed(
                         id,
                         Err(format!(
                             "{late} started again but does not listen after {limit} s"
@@ -446,7 +452,7 @@ impl ProcessEnvironment {
                     );
                 }
             }
-            Stage::Changing { healing } => {
+            FaultStage::Changing { healing } => {
                 let healing = *healing;
                 let Some(change) = &mut active.change else { return };
                 let progress = change.go_on(now, &self.nodes, &self.watch, &mut self.connections);
@@ -456,14 +462,14 @@ impl ProcessEnvironment {
                     Progress::Failed(why) => Err(why),
                 };
                 active.change = None;
-                active.stage = Stage::Injected;
+                active.stage = FaultStage::Injected;
                 if healing {
-                    self.faults.healed(id, result);
+                    self.faults.report_healed(id, result);
                 } else {
-                    self.faults.injected(id, result);
+                    self.faults.report_injected(id, result);
                 }
             }
-            Stage::Injected => {}
+            FaultStage::Injected => {}
         }
     }
 }
@@ -504,10 +510,10 @@ fn packets_bite(hits: &[(Link, Hits)]) -> FaultEffect {
 }
 
 /// What a fault did that kills nodes or breaks their disks.
-fn stopped_bite(active: &Active) -> FaultEffect {
+fn stopped_bite(active: &ActiveFault) -> FaultEffect {
     let crash = match &active.fault {
-        Resolved::Kill { crash, .. } => crash,
-        Resolved::Disk { defect, .. } => return disks::bite_of(active, *defect),
+        ResolvedFault::Kill { crash, .. } => crash,
+        ResolvedFault::Disk { defect, .. } => return disks::bite_of(active, *defect),
         _ => return FaultEffect::default(),
     };
     let who = list(&active.hit);

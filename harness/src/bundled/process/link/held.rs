@@ -30,7 +30,7 @@ impl HoldSchedule {
         Arc::new(HoldSchedule { arrivals, now })
     }
 
-    /// It is later.
+    /// Advances the clock that held messages wait for.
     pub fn set_now(&self, now: Instant) {
         *self.now.lock().unwrap_or_else(PoisonError::into_inner) = now;
     }
@@ -38,7 +38,7 @@ impl HoldSchedule {
 
 /// One link's end of it.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct HeldMessages {
     holding: Arc<HoldSchedule>,
     link: Link,
     /// How many messages of each kind were sent.
@@ -47,9 +47,9 @@ pub(super) struct Held {
     frames: BTreeMap<Nth, Vec<u8>>,
 }
 
-impl Held {
+impl HeldMessages {
     pub fn new(holding: &Arc<HoldSchedule>, link: Link) -> Self {
-        Held {
+        HeldMessages {
             holding: Arc::clone(holding),
             link,
             sent: BTreeMap::new(),
@@ -58,7 +58,7 @@ impl Held {
     }
 
     /// Takes in a frame. Says what time it is and when it arrives.
-    pub fn take(&mut self, frame: &[u8]) -> (Instant, &[Instant]) {
+    pub fn hold_frame(&mut self, frame: &[u8]) -> (Instant, &[Instant]) {
         // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.
         let kind = frame
             .get(FRAME_HEADER_BYTES)
@@ -76,7 +76,7 @@ impl Held {
     }
 
     /// The frame of a message, if it was sent.
-    pub fn frame(&self, nth: Nth) -> Option<&[u8]> {
+    pub fn find_frame(&self, nth: Nth) -> Option<&[u8]> {
         self.frames.get(&nth).map(Vec::as_slice)
     }
 }

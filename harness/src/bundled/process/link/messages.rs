@@ -26,7 +26,7 @@ impl Log {
     pub fn new(kinds: &[&str]) -> Self {
         let mut messages = Messages::new(MOST);
         for kind in kinds {
-            messages.kind(kind);
+            messages.intern_kind(kind);
         }
         Log {
             epoch: Instant::now(),
@@ -49,7 +49,7 @@ impl Log {
         // Postcard numbers the variants of an enumeration; all systems have fewer than the 128 that fit a byte.
         let kind = match frame.get(FRAME_HEADER_BYTES) {
             Some(&number) if usize::from(number) < self.kinds => number,
-            _ => messages.kind(UNKNOWN),
+            _ => messages.intern_kind(UNKNOWN),
         };
         messages.push(Message {
             at: self.nanos(at),
@@ -63,7 +63,7 @@ impl Log {
 
     pub fn take(&self, begin: Instant) -> Messages {
         let mut messages = std::mem::take(&mut *self.messages());
-        messages.since(self.nanos(begin));
+        messages.rebase_times(self.nanos(begin));
         messages
     }
 }

@@ -24,7 +24,7 @@ use perjury_nemesis::{Link, Node};
 use perjury_runner::Messages;
 
 use crate::bundled::environment::LinkTraffic;
-use held::Held;
+use held::HeldMessages;
 use messages::Log;
 use state::{Control, LinkState};
 
@@ -71,8 +71,8 @@ impl Links {
             let state = Arc::new(LinkState::new(listener.local_addr()?));
             let rng = perjury_nemesis::stream(seed, &format!("network/{from}-{to}"));
             let log = log.clone().map(|log| (log, link));
-            let held = holding.map(|holding| Held::new(holding, link));
-            proxies.push(proxy::Proxy::new(Arc::clone(&state), listener, rng, log).holding(held));
+            let held = holding.map(|holding| HeldMessages::new(holding, link));
+            proxies.push(proxy::Proxy::new(Arc::clone(&state), listener, rng, log).with_held_messages(held));
             links.insert(link, state);
         }
         let for_thread = Arc::clone(&control);
@@ -89,7 +89,7 @@ impl Links {
     }
 
     /// Where node `from` reaches the others.
-    pub fn addresses(&self, from: Node) -> BTreeMap<Node, SocketAddr> {
+    pub fn peer_addresses(&self, from: Node) -> BTreeMap<Node, SocketAddr> {
         self.links
             .iter()
             .filter(|(link, _)| link.from == from)
@@ -98,7 +98,7 @@ impl Links {
     }
 
     /// Node `to` listens here from now on; none if it is down.
-    pub fn target(&self, to: Node, address: Option<SocketAddr>) {
+    pub fn set_target(&self, to: Node, address: Option<SocketAddr>) {
         for (_, state) in self.links.iter().filter(|(link, _)| link.to == to) {
             state.set_target(address);
         }
@@ -123,7 +123,7 @@ impl Links {
 
     /// Mistreats packets of a link until [`Links::heal`]; takes hold with the next packet. A link that does not
     /// exist has no packets to mistreat.
-    pub fn mistreat(&self, id: u32, link: Link, how: LinkFault) {
+    pub fn impair_link(&self, id: u32, link: Link, how: LinkFault) {
         if let Some(state) = self.links.get(&link) {
             state.faults.add(id, how);
         }
@@ -137,8 +137,8 @@ impl Links {
             .unwrap_or_default()
     }
 
-    /// The messages that passed since `begin`, if they were to be taken down; those before are taken as of then.
-    pub fn messages(&self, begin: Instant) -> Option<Messages> {
+    /// The recorded messages, if any, timed from `begin`; earlier ones count as 0.
+    pub fn recorded_messages(&self, begin: Instant) -> Option<Messages> {
         self.log.as_ref().map(|log| log.take(begin))
     }
 

@@ -16,10 +16,10 @@ use perjury_runner::Fate as Became;
 use rand_chacha::ChaCha8Rng;
 
 use super::frames;
-use super::held::Held;
+use super::held::HeldMessages;
 use super::messages::Log;
 use super::state::{Control, LinkState};
-use crate::net::fate::{Fate, fate};
+use crate::net::fate::{Fate, draw_fate};
 
 /// The token of the control node's waker.
 pub(super) const WAKER: Token = Token(usize::MAX);
@@ -42,18 +42,18 @@ pub(super) struct Proxy {
     listener: TcpListener,
     rng: ChaCha8Rng,
     ups: Vec<Option<Up>>,
-    down: Option<Down>,
+    down: Option<Downstream>,
     target: Option<SocketAddr>,
     retargeted: u64,
     try_again: Option<Instant>,
-    delayed: BinaryHeap<Reverse<Delayed>>,
+    delayed: BinaryHeap<Reverse<DelayedFrame>>,
     /// No packet that keeps its place may leave before this.
     not_before: Option<Instant>,
     serial: u64,
     /// Where messages are taken down, and as whose.
     log: Option<(Arc<Log>, Link)>,
     /// What is held back, if everything is.
-    held: Option<Held>,
+    held: Option<HeldMessages>,
 }
 
 /// A connection from the sender, with the beginning of a frame whose rest has not come.
@@ -63,7 +63,7 @@ struct Up {
 }
 
 /// The connection to the receiver, with what waits to be written.
-struct Down {
+struct Downstream {
     stream: TcpStream,
     connected: bool,
     waiting: Vec<u8>,
@@ -71,7 +71,7 @@ struct Down {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Delayed {
+struct DelayedFrame {
     due: Instant,
     serial: u64,
     frame: Vec<u8>,
@@ -98,7 +98,7 @@ impl Server {
     pub fn serve(mut self, control: &Control) {
         let mut events = Events::with_capacity(256);
         let mut scratch = vec![0; 64 << 10];
-        while !control.stopped() {
+        while !control.is_stopped() {
             let next = self.proxies.iter().filter_map(Proxy::next_due).min();
             let wait = next.map(|due| due.saturating_duration_since(Instant::now()));
             if let Err(error) = self.poll.poll(&mut events, wait)
@@ -153,7 +153,7 @@ impl Proxy {
     }
 
     /// Holds everything back until it is let through, if there is something to hold it.
-    pub fn holding(mut self, held: Option<Held>) -> Self {
+    pub fn with_held_messages(mut self, held: Option<HeldMessages>) -> Self {
         self.held = held;
         self
     }
@@ -164,7 +164,7 @@ impl Proxy {
 
     /// Takes notice of a receiver that is gone, or at another address.
     fn retarget(&mut self, registry: &Registry, index: usize) {
-        let retargeted = self.state.retargeted();
+        let retargeted = self.state.target_generation();
         if retargeted != self.retargeted {
             self.retargeted = retargeted;
             self.target = self.state.target();
@@ -279,15 +279,15 @@ impl Proxy {
             rest = after;
             arrived += 1;
             if self.held.is_some() {
-                self.hold(frame);
+                self.hold_frame(frame);
             } else if faults.is_empty() && self.delayed.is_empty() {
-                let taken = self.forward(registry, index, frame);
+                let taken = self.forward_frame(registry, index, frame);
                 if self.log.is_some() {
                     let now = Instant::now();
-                    self.note(frame, now, taken.then_some(now), Became::Delivered);
+                    self.record_message(frame, now, taken.then_some(now), Became::Delivered);
                 }
             } else {
-                let fate = fate(&faults, &mut self.rng);
+                let fate = draw_fate(&faults, &mut self.rng);
                 self.meet(registry, index, frame, fate);
             }
         }
@@ -297,13 +297,13 @@ impl Proxy {
     }
 
     /// Holds a frame back until it is let through, if it ever is.
-    fn hold(&mut self, frame: &[u8]) {
+    fn hold_frame(&mut self, frame: &[u8]) {
         let Some(held) = &mut self.held else { return };
-        let (now, arrivals) = held.take(frame);
+        let (now, arrivals) = held.hold_frame(frame);
         let arrivals = arrivals.to_vec();
         if arrivals.is_empty() {
             self.state.dropped.fetch_add(1, Ordering::Relaxed);
-            self.note(frame, now, None, Became::Dropped);
+            self.record_message(frame, now, None, Became::Dropped);
         }
         for (copy, arrives) in arrivals.into_iter().enumerate() {
             let became = if copy > 0 {
@@ -311,16 +311,16 @@ impl Proxy {
             } else {
                 Became::Delivered
             };
-            self.note(frame, now, Some(arrives), became);
+            self.record_message(frame, now, Some(arrives), became);
         }
     }
 
     /// Lets go of what is to be let through.
     fn let_through(&mut self, registry: &Registry, index: usize) {
         for message in self.state.take_let_through() {
-            let frame = self.held.as_ref().and_then(|held| held.frame(message));
+            let frame = self.held.as_ref().and_then(|held| held.find_frame(message));
             if let Some(frame) = frame.map(<[u8]>::to_vec) {
-                self.forward(registry, index, &frame);
+                self.forward_frame(registry, index, &frame);
             }
         }
         self.write_down();
@@ -329,7 +329,7 @@ impl Proxy {
     fn meet(&mut self, registry: &Registry, index: usize, frame: &[u8], fate: Fate) {
         if fate.dropped {
             self.state.dropped.fetch_add(1, Ordering::Relaxed);
-            self.note(frame, Instant::now(), None, Became::Dropped);
+            self.record_message(frame, Instant::now(), None, Became::Dropped);
             return;
         }
         for copy in 0..fate.copies {
@@ -348,13 +348,13 @@ impl Proxy {
                 false => Became::Delivered,
             };
             if due <= now {
-                let taken = self.forward(registry, index, frame);
-                self.note(frame, now, taken.then_some(now), became);
+                let taken = self.forward_frame(registry, index, frame);
+                self.record_message(frame, now, taken.then_some(now), became);
                 continue;
             }
-            self.note(frame, now, Some(due), became);
+            self.record_message(frame, now, Some(due), became);
             self.serial += 1;
-            self.delayed.push(Reverse(Delayed {
+            self.delayed.push(Reverse(DelayedFrame {
                 due,
                 serial: self.serial,
                 frame: frame.to_vec(),
@@ -367,7 +367,7 @@ impl Proxy {
         let mut any = false;
         while self.delayed.peek().is_some_and(|Reverse(first)| first.due <= now) {
             if let Some(Reverse(first)) = self.delayed.pop() {
-                self.forward(registry, index, &first.frame);
+                self.forward_frame(registry, index, &first.frame);
                 any = true;
             }
         }
@@ -380,7 +380,7 @@ impl Proxy {
     }
 
     /// Takes a message down, if that is wanted. One that nobody took never arrived.
-    fn note(&self, frame: &[u8], at: Instant, arrived: Option<Instant>, became: Became) {
+    fn record_message(&self, frame: &[u8], at: Instant, arrived: Option<Instant>, became: Became) {
         if let Some((log, link)) = &self.log {
             let became = if arrived.is_some() {
                 became
@@ -392,7 +392,7 @@ impl Proxy {
     }
 
     /// Adds a frame to what waits for the receiver; without a receiver it is lost. Says whether there is one.
-    fn forward(&mut self, registry: &Registry, index: usize, frame: &[u8]) -> bool {
+    fn forward_frame(&mut self, registry: &Registry, index: usize, frame: &[u8]) -> bool {
         if self.down.is_none() && self.try_again.is_none_or(|at| Instant::now() >= at) {
             self.connect(registry, index);
         }
@@ -416,7 +416,7 @@ impl Proxy {
             .register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)
             .is_ok()
         {
-            self.down = Some(Down {
+            self.down = Some(Downstream {
                 stream,
                 connected: false,
                 waiting: Vec::new(),

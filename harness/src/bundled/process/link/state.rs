@@ -55,7 +55,7 @@ impl LinkState {
         *self.target.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn retargeted(&self) -> u64 {
+    pub fn target_generation(&self) -> u64 {
         self.retargeted.load(Ordering::Acquire)
     }
 }
@@ -85,7 +85,7 @@ impl Control {
         self.wake();
     }
 
-    pub fn stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Acquire)
     }
 }

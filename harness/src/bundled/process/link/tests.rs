@@ -47,14 +47,14 @@ fn receive(mut stream: TcpStream, out: &mpsc::Sender<u32>) {
 fn wire() -> Wire {
     let links = Links::start(&[Node(1), Node(2)], 7, None, None).expect("links");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    links.target(Node(2), listener.local_addr().ok());
+    links.set_target(Node(2), listener.local_addr().ok());
     let (out, received) = mpsc::channel();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             receive(stream, &out);
         }
     });
-    let sender = TcpStream::connect(links.addresses(Node(1))[&Node(2)]).expect("a connection");
+    let sender = TcpStream::connect(links.peer_addresses(Node(1))[&Node(2)]).expect("a connection");
     Wire {
         links,
         sender,
@@ -126,7 +126,7 @@ fn a_cut_drops_and_counts_every_packet_and_the_connection_survives_it() {
     let mut wire = wire();
     wire.send(0..10);
     assert_eq!(wire.receive(10).len(), 10);
-    wire.links.mistreat(1, LINK, LinkFault::Cut);
+    wire.links.impair_link(1, LINK, LinkFault::Cut);
     wire.send(10..110);
     wire.wait_until_arrived(110);
     assert_eq!(
@@ -143,8 +143,8 @@ fn a_cut_drops_and_counts_every_packet_and_the_connection_survives_it() {
 #[test]
 fn of_two_cuts_the_second_holds_when_the_first_is_healed() {
     let mut wire = wire();
-    wire.links.mistreat(1, LINK, LinkFault::Cut);
-    wire.links.mistreat(2, LINK, LinkFault::Cut);
+    wire.links.impair_link(1, LINK, LinkFault::Cut);
+    wire.links.impair_link(2, LINK, LinkFault::Cut);
     wire.send(0..10);
     wire.wait_until_arrived(10);
     assert_eq!(wire.links.heal(1, LINK).dropped, 10);
@@ -163,7 +163,7 @@ fn what_is_lost_and_doubled_is_exactly_what_was_counted() {
         duplicate_percent: 20,
         ..Packets::default()
     };
-    wire.links.mistreat(1, LINK, LinkFault::Packets(packets));
+    wire.links.impair_link(1, LINK, LinkFault::Packets(packets));
     wire.send(0..2000);
     wire.wait_until_arrived(2000);
     let hits = wire.links.heal(1, LINK);
@@ -183,7 +183,7 @@ fn delay_keeps_the_order_and_reordering_does_not() {
             reorder_percent,
             ..Packets::default()
         };
-        wire.links.mistreat(1, LINK, LinkFault::Packets(packets));
+        wire.links.impair_link(1, LINK, LinkFault::Packets(packets));
         wire.send(0..500);
         let received = wire.receive(500);
         assert_eq!(received.is_sorted(), sorted);
@@ -198,11 +198,11 @@ fn packets_for_a_node_that_is_down_are_lost_and_later_ones_reach_it_at_its_new_a
     let mut wire = wire();
     wire.send(0..1);
     assert_eq!(wire.receive(1), [0]);
-    wire.links.target(Node(2), None);
+    wire.links.set_target(Node(2), None);
     wire.send(1..10);
     wire.wait_until_arrived(10);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    wire.links.target(Node(2), listener.local_addr().ok());
+    wire.links.set_target(Node(2), listener.local_addr().ok());
     let (stream, _) = listener.accept().expect("the proxy connects");
     let (out, received) = mpsc::channel();
     std::thread::spawn(move || receive(stream, &out));

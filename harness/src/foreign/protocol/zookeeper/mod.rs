@@ -23,7 +23,7 @@ mod wire;
 use std::time::{Duration, Instant};
 
 use super::{Connection, Destination, Exchange, Reply, Settings};
-use session::{Lost, Session};
+use session::{NoAnswer, Session};
 use wire::{Answer, Code, Command};
 
 /// One client, with its session.
@@ -41,11 +41,11 @@ pub fn open(_settings: &Settings) -> Result<Box<dyn Connection>, String> {
 enum Stop {
     /// The server refused a command, and so did nothing of it.
     Refused(Code),
-    Lost(Lost),
+    Lost(NoAnswer),
 }
 
-impl From<Lost> for Stop {
-    fn from(lost: Lost) -> Self {
+impl From<NoAnswer> for Stop {
+    fn from(lost: NoAnswer) -> Self {
         Stop::Lost(lost)
     }
 }
@@ -67,7 +67,7 @@ impl Connection for ZooKeeper {
             match self.carry_out(server, line, deadline) {
                 Ok(answer) => reply = answer,
                 Err(Stop::Refused(code)) if !changed => return Exchange::NotDone(code.to_string()),
-                Err(Stop::Lost(Lost { sent: false, why })) if !changed => return Exchange::NotDone(why),
+                Err(Stop::Lost(NoAnswer { sent: false, why })) if !changed => return Exchange::NotDone(why),
                 Err(Stop::Refused(code)) => return Exchange::Unknown(code.to_string()),
                 Err(Stop::Lost(lost)) => return Exchange::Unknown(lost.why),
             }
@@ -158,7 +158,7 @@ impl ZooKeeper {
             data: data.as_bytes(),
             version: *version,
         };
-        let mut ask = |command: &Command<'_>| match self.0.ask(server, command, deadline)? {
+        let mut ask = |command: &Command<'_>| match self.0.send_command(server, command, deadline)? {
             Ok(answer) => Ok(answer),
             Err(code) => Err(Stop::Refused(code)),
         };

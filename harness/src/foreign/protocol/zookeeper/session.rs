@@ -16,10 +16,10 @@ const LONGEST: usize = 64 << 20;
 #[derive(Default)]
 pub struct Session {
     identity: Identity,
-    open: Option<Open>,
+    open: Option<OpenSession>,
 }
 
-struct Open {
+struct OpenSession {
     server: String,
     stream: TcpStream,
     number: i32,
@@ -27,7 +27,7 @@ struct Open {
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub struct Lost {
+pub struct NoAnswer {
     /// Whether the command may have reached the server.
     pub sent: bool,
     pub why: String,
@@ -35,14 +35,14 @@ pub struct Lost {
 
 impl Session {
     /// Sends a command to a server, once, and waits for the answer.
-    pub fn ask(
+    pub fn send_command(
         &mut self,
         server: &str,
         command: &Command<'_>,
         deadline: Instant,
-    ) -> Result<Result<Answer, Code>, Lost> {
+    ) -> Result<Result<Answer, Code>, NoAnswer> {
         let lost = |sent| {
-            move |error: std::io::Error| Lost {
+            move |error: std::io::Error| NoAnswer {
                 sent,
                 why: match error.kind() {
                     ErrorKind::WouldBlock | ErrorKind::TimedOut => "timeout".to_owned(),
@@ -60,12 +60,12 @@ impl Session {
             None => self.connect(server, deadline).map_err(lost(false))?,
         };
         open.number = open.number.wrapping_add(1) & i32::MAX;
-        let request = wire::request(open.number, command);
+        let request = wire::encode_request(open.number, command);
         set_limits(&open.stream, deadline).map_err(lost(false))?;
         open.stream.write_all(&request).map_err(lost(true))?;
         loop {
             let message = receive(&mut open.stream, deadline).map_err(lost(true))?;
-            let Some(response) = wire::response(&message, command) else {
+            let Some(response) = wire::parse_response(&message, command) else {
                 return Err(lost(true)(ErrorKind::InvalidData.into()));
             };
             // Others are notices that nobody asked for.
@@ -74,7 +74,7 @@ impl Session {
             }
             self.identity.seen = self.identity.seen.max(response.seen);
             return match response.answer {
-                Err(code) if !code.refuses() => Err(Lost {
+                Err(code) if !code.refuses() => Err(NoAnswer {
                     sent: true,
                     why: code.to_string(),
                 }),
@@ -87,7 +87,7 @@ impl Session {
     }
 
     /// Takes the session to a server, or begins another if it is over.
-    fn connect(&mut self, server: &str, deadline: Instant) -> std::io::Result<Open> {
+    fn connect(&mut self, server: &str, deadline: Instant) -> std::io::Result<OpenSession> {
         loop {
             let address = server
                 .to_socket_addrs()?
@@ -96,13 +96,13 @@ impl Session {
             let mut stream = TcpStream::connect_timeout(&address, left(deadline)?)?;
             stream.set_nodelay(true)?;
             set_limits(&stream, deadline)?;
-            stream.write_all(&wire::hello(&self.identity, SESSION_TIMEOUT_MS))?;
+            stream.write_all(&wire::encode_hello(&self.identity, SESSION_TIMEOUT_MS))?;
             let message = receive(&mut stream, deadline)?;
-            match wire::welcome(&message).ok_or(ErrorKind::InvalidData)? {
+            match wire::parse_welcome(&message).ok_or(ErrorKind::InvalidData)? {
                 Some((session, password)) => {
                     self.identity.session = session;
                     self.identity.password = password;
-                    return Ok(Open {
+                    return Ok(OpenSession {
                         server: server.to_owned(),
                         stream,
                         number: 0,
@@ -118,7 +118,7 @@ impl Session {
     }
 }
 
-impl Open {
+impl OpenSession {
     /// Whether the server has not closed it: a command that is sent after that would be of unknown outcome for nothing.
     fn lives(&self) -> bool {
         let looked = self

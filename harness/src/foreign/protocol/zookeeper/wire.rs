@@ -94,7 +94,7 @@ pub struct Identity {
 const PASSWORD_BYTES: usize = 16;
 
 /// The first message of a connection.
-pub fn hello(identity: &Identity, session_timeout_ms: i32) -> Vec<u8> {
+pub fn encode_hello(identity: &Identity, session_timeout_ms: i32) -> Vec<u8> {
     let mut out = Message::new();
     out.int(0);
     out.long(identity.seen);
@@ -109,8 +109,8 @@ pub fn hello(identity: &Identity, session_timeout_ms: i32) -> Vec<u8> {
     out.finish()
 }
 
-/// The answer to [`hello`]: the session and its password; none if the session that was asked for is over.
-pub fn welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
+/// The answer to [`encode_hello`]: the session and its password; none if the session that was asked for is over.
+pub fn parse_welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
     let mut from = Reader(message);
     let _version = from.int()?;
     let timeout_ms = from.int()?;
@@ -120,7 +120,7 @@ pub fn welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
 }
 
 /// A numbered command.
-pub fn request(number: i32, command: &Command<'_>) -> Vec<u8> {
+pub fn encode_request(number: i32, command: &Command<'_>) -> Vec<u8> {
     let mut out = Message::new();
     out.int(number);
     match *command {
@@ -176,7 +176,7 @@ pub struct Response {
 }
 
 /// Takes apart the answer to a command; none if it is not one.
-pub fn response(message: &[u8], command: &Command<'_>) -> Option<Response> {
+pub fn parse_response(message: &[u8], command: &Command<'_>) -> Option<Response> {
     let mut from = Reader(message);
     let number = from.int()?;
     let seen = from.long()?;
@@ -184,10 +184,10 @@ pub fn response(message: &[u8], command: &Command<'_>) -> Option<Response> {
     let answer = match command {
         _ if code != 0 => Err(Code(code)),
         Command::Create { .. } | Command::Delete { .. } | Command::Sync { .. } => Ok(Answer::Nothing),
-        Command::Set { .. } => Ok(Answer::Version(from.version()?)),
+        Command::Set { .. } => Ok(Answer::Version(from.parse_version()?)),
         Command::Get { .. } => {
             let data = from.bytes()?.to_vec();
-            Ok(Answer::Data(data, from.version()?))
+            Ok(Answer::Data(data, from.parse_version()?))
         }
         Command::List { .. } => {
             let count = from.int()?;
@@ -250,7 +250,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The version in a node's statistics: four long numbers stand before it.
-    fn version(&mut self) -> Option<i32> {
+    fn parse_version(&mut self) -> Option<i32> {
         for _ in 0..4 {
             self.long()?;
         }
@@ -266,7 +266,7 @@ mod tests {
     fn messages_are_those_that_zookeeper_takes_and_gives() {
         let get = Command::Get { path: "/k0" };
         assert_eq!(
-            request(7, &get),
+            encode_request(7, &get),
             [
                 &[0, 0, 0, 16, 0, 0, 0, 7, 0, 0, 0, 4, 0, 0, 0, 3][..],
                 b"/k0",
@@ -274,7 +274,7 @@ mod tests {
             ]
             .concat()
         );
-        let hello = hello(&Identity::default(), 4_000);
+        let hello = encode_hello(&Identity::default(), 4_000);
         assert_eq!(hello.len(), 4 + 45);
         let mut stat = vec![0; 68];
         stat[35] = 9;
@@ -285,9 +285,13 @@ mod tests {
             seen: 256,
             answer: Ok(Answer::Data(b"41".to_vec(), 9)),
         };
-        assert_eq!(response(&message, &get), Some(expected));
+        assert_eq!(parse_response(&message, &get), Some(expected));
         for end in 0..message.len() - 32 {
-            assert_eq!(response(&message[..end], &get), None, "cut after {end} bytes");
+            assert_eq!(
+                parse_response(&message[..end], &get),
+                None,
+                "cut after {end} bytes"
+            );
         }
     }
 
@@ -295,7 +299,7 @@ mod tests {
     fn a_list_of_impossible_length_is_no_answer() {
         let header = [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0];
         let message = [&header[..], &[127, 255, 255, 255]].concat();
-        assert_eq!(response(&message, &Command::List { path: "/" }), None);
+        assert_eq!(parse_response(&message, &Command::List { path: "/" }), None);
     }
 
     #[test]

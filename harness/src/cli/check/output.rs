@@ -6,16 +6,21 @@ use std::time::Duration;
 
 use perjury_checker::{Finding, History, Verdict};
 
-use super::Judged;
+use super::FileResult;
 use super::args::CheckArgs;
 use crate::cli::Trouble;
 
 /// Prints what a file or a run came to.
-pub fn tell(out: &mut impl Write, file: &Path, judged: &Judged, args: &CheckArgs) -> Result<(), Trouble> {
+pub fn print_judgement(
+    out: &mut impl Write,
+    file: &Path,
+    judged: &FileResult,
+    args: &CheckArgs,
+) -> Result<(), Trouble> {
     let read_as = judged.read_as.to_string();
     for (place, finding) in judged.findings.iter().enumerate() {
         if args.json {
-            writeln!(out, "{}", json(finding, file, judged, args)?)?;
+            writeln!(out, "{}", render_json(finding, file, judged, args)?)?;
         } else {
             if place > 0 {
                 writeln!(out)?;
@@ -44,10 +49,10 @@ pub fn tell(out: &mut impl Write, file: &Path, judged: &Judged, args: &CheckArgs
 }
 
 /// A finding with how the history was read and, of several files, which it was.
-fn json(
+fn render_json(
     finding: &Finding,
     file: &Path,
-    judged: &Judged,
+    judged: &FileResult,
     args: &CheckArgs,
 ) -> Result<serde_json::Value, Trouble> {
     let encode = |error: serde_json::Error| Trouble::Harness(error.to_string());

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use perjury_nemesis::{Fault, Node, Plan, Resolved, Step, StepKind, Target};
-use perjury_runner::{Phase, Scripted};
+use perjury_nemesis::{Fault, Node, Plan, PlanStep, ResolvedFault, StepKind, Target};
+use perjury_runner::{Phase, ScriptedOperation};
 use perjury_workloads::Call;
 
 use super::Shrinker;
 use super::ddmin::ddmin;
 use crate::run::{Outcome, RunOptions, Violation, run};
-use crate::script::{Asked, Delivery, Firing, Script, ScriptedFault};
+use crate::script::{Delivery, OperatorRequest, Script, ScriptedFault, TimerFiring};
 use crate::setup::Setup;
 use crate::world::{Strike, Weather};
 
@@ -37,7 +37,7 @@ impl Shrinker<'_> {
         if self.setup.script.is_none() && !self.write_out() {
             return;
         }
-        self.sweep();
+        self.remove_ineffective();
         self.bring_the_end_forward();
         loop {
             let before = self.setup.clone();
@@ -75,7 +75,7 @@ impl Shrinker<'_> {
         };
         for (at_its_node, late) in [(true, true), (true, false), (false, true), (false, false)] {
             if let Some(written) = write_out(&self.setup, &outcome, at_its_node, late)
-                && self.take(written)
+                && self.try_candidate(written)
             {
                 return true;
             }
@@ -84,14 +84,14 @@ impl Shrinker<'_> {
     }
 
     /// Takes out what had no effect.
-    fn sweep(&mut self) {
+    fn remove_ineffective(&mut self) {
         let Some(script) = &self.setup.script else { return };
         let played = &self.outcome.played;
         let mut candidate = self.setup.clone();
         let keep = |played: &[bool], place: usize| played.get(place).copied().unwrap_or(true);
         if let Some(new) = &mut candidate.script {
-            new.deliveries = kept(&script.deliveries, |place| keep(&played.deliveries, place));
-            new.timers = kept(&script.timers, |place| keep(&played.timers, place));
+            new.deliveries = filter_by_index(&script.deliveries, |place| keep(&played.deliveries, place));
+            new.timers = filter_by_index(&script.timers, |place| keep(&played.timers, place));
             let ended = self.outcome.virtual_ns + 1;
             new.ends_ns = new.ends_ns.min(ended);
             let ends_ns = new.ends_ns;
@@ -104,9 +104,9 @@ impl Shrinker<'_> {
                 .retain(|step| step.at_ms * MILLISECOND <= ends_ns);
             candidate.options.time_limit_ms = ends_ns / MILLISECOND + 1_000;
             let struck: BTreeSet<usize> = self.outcome.struck.iter().map(|(place, ..)| *place).collect();
-            candidate.triggers = kept(&candidate.triggers, |place| struck.contains(&place));
+            candidate.triggers = filter_by_index(&candidate.triggers, |place| struck.contains(&place));
         }
-        self.take(candidate);
+        self.try_candidate(candidate);
     }
 
     /// Nothing after the operations that prove it matters.
@@ -127,13 +127,13 @@ impl Shrinker<'_> {
                 script.ends_ns = script.ends_ns.min(middle);
             }
             let half = ends.len() / 2;
-            if self.take(candidate) {
+            if self.try_candidate(candidate) {
                 ends.truncate(half);
             } else {
                 ends.drain(..=half);
             }
         }
-        self.sweep();
+        self.remove_ineffective();
     }
 
     /// Takes nodes out of the game, one after the other.
@@ -150,29 +150,29 @@ impl Shrinker<'_> {
             script.operations.retain(|operation| operation.node != node);
             script.requests.retain(|asked| asked.node != node);
             script.mishaps.retain(|mishap| mishap.node != node);
-            if self.take(candidate) {
-                self.sweep();
+            if self.try_candidate(candidate) {
+                self.remove_ineffective();
             }
         }
     }
 
     fn remove_items(&mut self) {
-        ddmin(items(&self.setup).len(), &mut |range| {
+        ddmin(removable_items(&self.setup).len(), &mut |range| {
             // Making a candidate takes as long as the run is: trying all in vain would take its square.
             if self.spent() {
                 return None;
             }
-            let gone = items(&self.setup)[range].iter().copied().collect();
+            let gone = removable_items(&self.setup)[range].iter().copied().collect();
             let candidate = without(&self.setup, &gone);
             // A single thing is worth other noise; it is cheap by now.
             let taken = if gone.len() == 1 {
                 self.accept(candidate)
             } else {
-                self.take(candidate)
+                self.try_candidate(candidate)
             };
             taken.then(|| {
-                self.sweep();
-                items(&self.setup).len()
+                self.remove_ineffective();
+                removable_items(&self.setup).len()
             })
         });
     }
@@ -207,7 +207,7 @@ impl Shrinker<'_> {
     fn press_time(&mut self) {
         for gap_ns in GAPS {
             // All of it, or as much of it as can be.
-            let moments = moments(&self.setup).len();
+            let moments = event_times(&self.setup).len();
             let mut pressed = vec![false; moments];
             ddmin(moments, &mut |range| {
                 if self.spent() {
@@ -216,24 +216,24 @@ impl Shrinker<'_> {
                 let mut all = pressed.clone();
                 all[range].fill(true);
                 let mut candidate = self.setup.clone();
-                press(&mut candidate, &all, gap_ns);
-                if self.take(candidate) {
+                compress_gaps(&mut candidate, &all, gap_ns);
+                if self.try_candidate(candidate) {
                     pressed = vec![false; moments];
                 }
                 None
             });
         }
-        self.sweep();
+        self.remove_ineffective();
     }
 }
 
-fn kept<T: Clone>(things: &[T], keep: impl Fn(usize) -> bool) -> Vec<T> {
+fn filter_by_index<T: Clone>(things: &[T], keep: impl Fn(usize) -> bool) -> Vec<T> {
     let places = things.iter().enumerate().filter(|(place, _)| keep(*place));
     places.map(|(_, thing)| thing.clone()).collect()
 }
 
 /// Everything that can be taken out, in the order of time.
-fn items(setup: &Setup) -> Vec<Item> {
+fn removable_items(setup: &Setup) -> Vec<Item> {
     let Some(script) = &setup.script else {
         return Vec::new();
     };
@@ -277,17 +277,18 @@ fn items(setup: &Setup) -> Vec<Item> {
 fn without(setup: &Setup, gone: &BTreeSet<Item>) -> Setup {
     let mut setup = setup.clone();
     if let Some(script) = &mut setup.script {
-        script.timers = kept(&script.timers, |place| !gone.contains(&Item::Timer(place)));
-        script.deliveries = kept(&script.deliveries, |place| !gone.contains(&Item::Delivery(place)));
-        script.operations = kept(&script.operations, |place| {
+        script.timers = filter_by_index(&script.timers, |place| !gone.contains(&Item::Timer(place)));
+        script.deliveries =
+            filter_by_index(&script.deliveries, |place| !gone.contains(&Item::Delivery(place)));
+        script.operations = filter_by_index(&script.operations, |place| {
             !gone.contains(&Item::Operation(place))
         });
-        script.mishaps = kept(&script.mishaps, |place| {
+        script.mishaps = filter_by_index(&script.mishaps, |place| {
             !gone.contains(&Item::ScriptedFault(place))
         });
-        script.requests = kept(&script.requests, |place| !gone.contains(&Item::Request(place)));
+        script.requests = filter_by_index(&script.requests, |place| !gone.contains(&Item::Request(place)));
     }
-    setup.triggers = kept(&setup.triggers, |place| !gone.contains(&Item::Trigger(place)));
+    setup.triggers = filter_by_index(&setup.triggers, |place| !gone.contains(&Item::Trigger(place)));
     setup
         .plan
         .steps
@@ -296,7 +297,7 @@ fn without(setup: &Setup, gone: &BTreeSet<Item>) -> Setup {
 }
 
 /// The moments at which anything happens, in nanoseconds.
-fn moments(setup: &Setup) -> Vec<u64> {
+fn event_times(setup: &Setup) -> Vec<u64> {
     let mut moments: Vec<u64> = Vec::new();
     if let Some(script) = &setup.script {
         moments.extend(script.timers.iter().map(|one| one.at_ns));
@@ -316,8 +317,8 @@ fn moments(setup: &Setup) -> Vec<u64> {
 }
 
 /// Shortens the times before the moments that are chosen to `gap_ns`, if they are longer.
-fn press(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
-    let before = moments(setup);
+fn compress_gaps(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
+    let before = event_times(setup);
     let mut now = 0;
     let mut last = 0;
     let after: Vec<u64> = before
@@ -382,7 +383,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
         timers: recording
             .timers
             .iter()
-            .map(|(at, node)| Firing {
+            .map(|(at, node)| TimerFiring {
                 at_ns: *at,
                 node: *node,
             })
@@ -404,7 +405,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
             .operations
             .iter()
             .filter_map(|operation| {
-                Some(Scripted {
+                Some(ScriptedOperation {
                     at_ns: operation.invoked.time,
                     client: operation.process as usize % setup.options.concurrency,
                     node: nodes(operation.node.as_deref()?)?,
@@ -418,7 +419,7 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
             .collect(),
         requests: asked
             .iter()
-            .map(|(at, node, command)| Asked {
+            .map(|(at, node, command)| OperatorRequest {
                 at_ns: *at,
                 node: *node,
                 command: command.clone(),
@@ -472,12 +473,12 @@ fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
         let record = records.find(|record| record.id == id && record.error.is_none())?;
         let nodes = |nodes: &BTreeSet<Node>| Target::Nodes(nodes.clone());
         match &record.fault {
-            Resolved::Pause { nodes: who } => Some(Fault::Pause { target: nodes(who) }),
-            Resolved::Clock { nodes: who, bend } => Some(Fault::Clock {
+            ResolvedFault::Pause { nodes: who } => Some(Fault::Pause { target: nodes(who) }),
+            ResolvedFault::Clock { nodes: who, bend } => Some(Fault::Clock {
                 target: nodes(who),
                 bend: *bend,
             }),
-            Resolved::Disk { nodes: who, defect } => Some(Fault::Disk {
+            ResolvedFault::Disk { nodes: who, defect } => Some(Fault::Disk {
                 target: nodes(who),
                 defect: *defect,
             }),
@@ -486,7 +487,7 @@ fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
     };
     let steps = setup.plan.steps.iter().filter_map(|step| {
         let fault = resolved(step.id)?;
-        Some(Step {
+        Some(PlanStep {
             at_ms: step.at_ms + offset_ms,
             id: step.id,
             what: match step.what {

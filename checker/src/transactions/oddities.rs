@@ -7,8 +7,8 @@ use super::analysis::Analysis;
 use super::evidence::{Evidence, Teller};
 use super::graph::Order;
 use super::levels::Anomaly;
-use super::reads::{Oddity, holds};
-use super::record::{NONE, Step};
+use super::reads::{Oddity, contains_value};
+use super::record::{MicroOp, NONE};
 
 /// A single read in words, or what it takes to see what is wrong with it.
 pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
@@ -24,23 +24,23 @@ pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
     let conclusion = match anomaly {
         Anomaly::Internal => contradiction(&mut teller, key, reader),
         Anomaly::LostUpdate => lost_update(&mut teller, key, [reader, other]),
-        Anomaly::CyclicVersions if lists => disorder(&mut teller, key, value, reader, other),
-        Anomaly::CyclicVersions => circle(&mut teller, key, &analysis.circles[value as usize]),
+        Anomaly::CyclicVersions if lists => describe_disorder(&mut teller, key, value, reader, other),
+        Anomaly::CyclicVersions => describe_circle(&mut teller, key, &analysis.circles[value as usize]),
         Anomaly::IncompatibleOrder => {
-            let [one, other] = [reader, other].map(|number| saw(&mut teller, key, NONE, number));
+            let [one, other] = [reader, other].map(|number| describe_read(&mut teller, key, NONE, number));
             format!("{one}, and {other}: no list begins with both")
         }
         _ => {
-            let saw = saw(&mut teller, key, value, reader);
+            let saw = describe_read(&mut teller, key, value, reader);
             match anomaly {
                 Anomaly::GarbageRead => format!("{saw}, but nobody ever wrote {}", teller.value(key, value)),
                 Anomaly::DuplicateElements => format!("{saw}, where {} is twice", teller.value(key, value)),
                 Anomaly::FutureRead => {
-                    let wrote = teller.wrote(reader, key, value);
+                    let wrote = teller.describe_write(reader, key, value);
                     format!("{saw} before it {wrote} itself")
                 }
                 _ => {
-                    let wrote = teller.wrote(other, key, value);
+                    let wrote = teller.describe_write(other, key, value);
                     let other = teller.name(other);
                     match anomaly {
                         Anomaly::AbortedRead => format!("{saw}, although {other}, which {wrote}, had failed"),
@@ -59,41 +59,40 @@ pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
 }
 
 /// `T1 read x = [1, 2]`: the last read that shows a value, or any.
-fn saw(teller: &mut Teller, key: u32, value: u32, number: u32) -> String {
+fn describe_read(teller: &mut Teller, key: u32, value: u32, number: u32) -> String {
     if number == NONE {
         return format!("somebody read {}", teller.key(key));
     }
     let transactions = teller.analysis.transactions;
-    let shows = |step: &&Step| {
-        matches!(**step, Step::Read { key: k, chain, len }
-            if k == key && (value == NONE || holds(transactions, key, chain, len, value)))
+    let shows = |step: &&MicroOp| {
+        matches!(**step, MicroOp::Read { key: k, chain, len }
+            if k == key && (value == NONE || contains_value(transactions, key, chain, len, value)))
     };
     let name = teller.name(number);
     match transactions.steps(number).iter().rev().find(shows) {
-        Some(&step) => format!("{name} {}", did(teller, number, step)),
+        Some(&step) => format!("{name} {}", describe_step(teller, number, step)),
         None => format!("{name} read {}", teller.key(key)),
     }
 }
 
 /// `read x = 1`, or `wrote 1 to x`.
-fn did(teller: &mut Teller, number: u32, step: Step) -> String {
+fn describe_step(teller: &mut Teller, number: u32, step: MicroOp) -> String {
     match step {
-        Step::Read { key, chain, len } => teller.read(number, key, chain, len),
-        Step::Write { key, value } => teller.wrote(number, key, value),
+        MicroOp::Read { key, chain, len } => teller.read(number, key, chain, len),
+        MicroOp::Write { key, value } => teller.describe_write(number, key, value),
     }
 }
 
 /// What a transaction did with a key, step by step.
-fn steps_with(teller: &Teller, number: u32, key: u32) -> Vec<Step> {
-    let about =
-        |step: &&Step| matches!(**step, Step::Read { key: k, .. } | Step::Write { key: k, .. } if k == key);
+fn steps_with(teller: &Teller, number: u32, key: u32) -> Vec<MicroOp> {
+    let about = |step: &&MicroOp| matches!(**step, MicroOp::Read { key: k, .. } | MicroOp::Write { key: k, .. } if k == key);
     let steps = teller.analysis.transactions.steps(number);
     steps.iter().filter(about).copied().collect()
 }
 
 fn contradiction(teller: &mut Teller, key: u32, reader: u32) -> String {
     for step in steps_with(teller, reader, key) {
-        did(teller, reader, step);
+        describe_step(teller, reader, step);
     }
     let (name, key) = (teller.name(reader), teller.key(key));
     format!("what {name} read of {key} contradicts what it had read or written of it before")
@@ -103,12 +102,12 @@ fn lost_update(teller: &mut Teller, key: u32, both: [u32; 2]) -> String {
     let [one, other] = both.map(|number| {
         let name = teller.name(number);
         let steps = steps_with(teller, number, key);
-        let read = steps.iter().find(|step| matches!(step, Step::Read { .. }));
-        let write = steps.iter().find(|step| matches!(step, Step::Write { .. }));
+        let read = steps.iter().find(|step| matches!(step, MicroOp::Read { .. }));
+        let write = steps.iter().find(|step| matches!(step, MicroOp::Write { .. }));
         let told: Vec<String> = read
             .into_iter()
             .chain(write)
-            .map(|&step| did(teller, number, step))
+            .map(|&step| describe_step(teller, number, step))
             .collect();
         format!("{name} {}", told.join(" and "))
     });
@@ -116,27 +115,27 @@ fn lost_update(teller: &mut Teller, key: u32, both: [u32; 2]) -> String {
 }
 
 /// A transaction's own elements in an order that it did not append them in, or only the later of them.
-fn disorder(teller: &mut Teller, key: u32, value: u32, writer: u32, reader: u32) -> String {
+fn describe_disorder(teller: &mut Teller, key: u32, value: u32, writer: u32, reader: u32) -> String {
     let steps = steps_with(teller, writer, key);
     let writes = steps.iter().filter_map(|step| match *step {
-        Step::Write { value, .. } => Some(value),
-        Step::Read { .. } => None,
+        MicroOp::Write { value, .. } => Some(value),
+        MicroOp::Read { .. } => None,
     });
     let before = writes.take_while(|&write| write != value).last().unwrap_or(value);
     let name = teller.name(writer);
-    let first = teller.wrote(writer, key, before);
-    let second = teller.wrote(writer, key, value);
-    let saw = saw(teller, key, value, reader);
+    let first = teller.describe_write(writer, key, before);
+    let second = teller.describe_write(writer, key, value);
+    let saw = describe_read(teller, key, value, reader);
     format!("{name} {first} before it {second}, but {saw}")
 }
 
 /// Versions of a register that would have to replace each other in a circle.
-fn circle(teller: &mut Teller, key: u32, versions: &[u32]) -> String {
+fn describe_circle(teller: &mut Teller, key: u32, versions: &[u32]) -> String {
     let next = versions.iter().cycle().skip(1);
     let reasons: Vec<String> = versions
         .iter()
         .zip(next)
-        .map(|(&one, &other)| succession(teller, key, one, other))
+        .map(|(&one, &other)| describe_succession(teller, key, one, other))
         .collect();
     format!(
         "{}: {} cannot have had these values in any order",
@@ -147,12 +146,12 @@ fn circle(teller: &mut Teller, key: u32, versions: &[u32]) -> String {
 
 /// Why one version was there before another: a transaction had found it and left the other, or had ended before somebody found
 /// the other.
-fn succession(teller: &mut Teller, key: u32, one: u32, other: u32) -> String {
+fn describe_succession(teller: &mut Teller, key: u32, one: u32, other: u32) -> String {
     let transactions = teller.analysis.transactions;
     let frame = |number: u32| &transactions.frames[number as usize];
-    let touches = |step: &Step, version: u32| match *step {
-        Step::Read { key: k, len, .. } => (k, len) == (key, version),
-        Step::Write { key: k, value } => (k, value + 1) == (key, version),
+    let touches = |step: &MicroOp, version: u32| match *step {
+        MicroOp::Read { key: k, len, .. } => (k, len) == (key, version),
+        MicroOp::Write { key: k, value } => (k, value + 1) == (key, version),
     };
     let with = |version: u32| -> Vec<(u32, usize)> {
         let numbers = 0..transactions.len() as u32;
@@ -184,8 +183,8 @@ fn succession(teller: &mut Teller, key: u32, one: u32, other: u32) -> String {
         return format!("{} changed", teller.key(key));
     };
     let step = |at: (u32, usize)| transactions.steps(at.0)[at.1];
-    let (name, had) = (teller.name(first.0), did(teller, first.0, step(first)));
-    let found = did(teller, then.0, step(then));
+    let (name, had) = (teller.name(first.0), describe_step(teller, first.0, step(first)));
+    let found = describe_step(teller, then.0, step(then));
     if first.0 == then.0 {
         return format!("{name} {had} and {found}");
     }

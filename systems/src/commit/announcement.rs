@@ -17,7 +17,7 @@ pub(super) fn back_off(last: Duration, settings: &Settings) -> Duration {
 
 /// A decision that some participant may not know.
 #[derive(Clone, Debug)]
-pub(super) struct Telling {
+pub(super) struct Announcement {
     commit: bool,
     participants: usize,
     left: BTreeMap<NodeId, Vec<MicroOp>>,
@@ -28,7 +28,7 @@ pub(super) struct Telling {
 }
 
 /// Says an outcome.
-pub(super) fn outcome(tx: Tx, commit: bool, parts: &[MicroOp]) -> Message {
+pub(super) fn send_outcome(tx: Tx, commit: bool, parts: &[MicroOp]) -> Message {
     if commit {
         Message::Commit { tx }
     } else {
@@ -50,7 +50,7 @@ impl Commit {
     }
 
     pub(super) fn keep_telling(&mut self, tx: Tx, commit: bool, branches: &Steps, at: Duration) {
-        let telling = Telling {
+        let telling = Announcement {
             commit,
             participants: branches.len(),
             left: branches.iter().cloned().collect(),
@@ -64,8 +64,8 @@ impl Commit {
     pub(super) fn tell(&self, tx: Tx, commit: bool, branches: &Steps, gate: Gate, cx: &mut Cx) {
         for (node, parts) in branches {
             match gate {
-                Gate::Durable => cx.send(*node, outcome(tx, commit, parts)),
-                Gate::Open => cx.send_now(*node, outcome(tx, commit, parts)),
+                Gate::Durable => cx.send(*node, send_outcome(tx, commit, parts)),
+                Gate::Open => cx.send_now(*node, send_outcome(tx, commit, parts)),
             }
         }
     }
@@ -75,7 +75,7 @@ impl Commit {
             return self.step_compensated(from, tx, cx);
         }
         if self.has_broker() && self.me != self.coordinator {
-            return self.published(tx, cx);
+            return self.on_published(tx, cx);
         }
         let Some(telling) = self.telling.get_mut(&tx) else {
             return;
@@ -98,7 +98,7 @@ impl Commit {
         let retry = self.settings.retry;
         let pause = back_off(retry * (self.telling.len() / 32) as u32, &self.settings);
         self.retell_at = (!self.telling.is_empty()).then_some(cx.now + pause);
-        let late = |(tx, telling): (&Tx, &Telling)| (telling.at <= cx.now).then_some(*tx);
+        let late = |(tx, telling): (&Tx, &Announcement)| (telling.at <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.telling.iter().filter_map(late).collect();
         for tx in late {
             if !self.rules.tells_again() {
@@ -110,7 +110,7 @@ impl Commit {
                 telling.pause = back_off(telling.pause, &self.settings);
                 telling.at = cx.now + telling.pause;
                 for (node, parts) in &telling.left {
-                    cx.send(*node, outcome(tx, telling.commit, parts));
+                    cx.send(*node, send_outcome(tx, telling.commit, parts));
                 }
             }
         }

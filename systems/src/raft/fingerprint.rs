@@ -58,8 +58,8 @@ impl Raft {
     fn write_role(&self, durable: Lsn, out: &mut dyn fmt::Write) -> fmt::Result {
         let leader = match &self.state {
             State::Follower => return out.write_str("follower"),
-            State::PreCandidate(tally) => return write!(out, "asks {}", tally.told(durable)),
-            State::Candidate(tally) => return write!(out, "campaigns {}", tally.told(durable)),
+            State::PreCandidate(tally) => return write!(out, "asks {}", tally.fingerprint(durable)),
+            State::Candidate(tally) => return write!(out, "campaigns {}", tally.fingerprint(durable)),
             State::Leader(leader) => leader,
         };
         write!(

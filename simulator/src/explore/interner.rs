@@ -7,14 +7,14 @@ use rustc_hash::{FxHashMap, FxHasher};
 
 /// Numbers of things that are told apart by what they write, or by how they hash: by 128 bits.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct TextInterner {
     numbers: FxHashMap<u128, u32>,
     text: String,
 }
 
-impl Written {
+impl TextInterner {
     /// The number of what is written, or the one that it gets now.
-    pub(super) fn number(&mut self, next: u32, write: impl FnOnce(&mut String) -> fmt::Result) -> u32 {
+    pub(super) fn intern(&mut self, next: u32, write: impl FnOnce(&mut String) -> fmt::Result) -> u32 {
         self.text.clear();
         let written = write(&mut self.text);
         debug_assert!(written.is_ok(), "a string refuses nothing");

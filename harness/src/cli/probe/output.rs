@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use perjury_checker::cap::{Guarantee, Phase, Probed, Served, Stretch};
 
-use super::super::table::{markdown, markdown_head};
-use super::Row;
+use super::super::table::{markdown_head, markdown_row};
+use super::ProbeRow;
 
 /// Session guarantees with their abbreviations.
 const GUARANTEES: [(Guarantee, &str); 5] = [
@@ -17,7 +17,7 @@ const GUARANTEES: [(Guarantee, &str); 5] = [
     (Guarantee::ConsistentPrefix, "prefix"),
 ];
 
-impl Row {
+impl ProbeRow {
     /// The system, with what is special about it.
     fn name(&self) -> String {
         let settings = self
@@ -39,7 +39,7 @@ impl Row {
 }
 
 /// `1.2 ms`.
-fn time(ns: u64) -> String {
+fn format_time(ns: u64) -> String {
     let rounded = match ns {
         0..10_000_000 => Duration::from_micros(ns.div_ceil(10_000) * 10),
         10_000_000..1_000_000_000 => Duration::from_millis(ns / 1_000_000),
@@ -62,19 +62,19 @@ fn percent(served: &Served) -> String {
 fn median(served: &Served) -> String {
     match served.answered {
         0 => "–".to_owned(),
-        _ => time(served.median_ns),
+        _ => format_time(served.median_ns),
     }
 }
 
 fn stale(stretch: &Stretch) -> String {
     match stretch.stale {
         0 => "0".to_owned(),
-        some => format!("{some}, by up to {}", time(stretch.behind_ns)),
+        some => format!("{some}, by up to {}", format_time(stretch.behind_ns)),
     }
 }
 
 /// The session guarantees that no session saw broken.
-fn sessions(probed: &Probed) -> String {
+fn describe_sessions(probed: &Probed) -> String {
     let holds = |guarantee| {
         probed
             .sessions
@@ -90,16 +90,16 @@ fn sessions(probed: &Probed) -> String {
     }
 }
 
-fn agreed(probed: &Probed) -> String {
+fn describe_agreement(probed: &Probed) -> String {
     match probed.fate.agreed_after_ns {
         None => "never".to_owned(),
         Some(0) => "at once".to_owned(),
-        Some(after) => time(after),
+        Some(after) => format_time(after),
     }
 }
 
 /// One line of a table for each.
-pub fn table(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
+pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<()> {
     let heads = [
         "system",
         "is",
@@ -126,7 +126,7 @@ pub fn table(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
         });
         let stale = match stale {
             0 => "0".to_owned(),
-            some => format!("{some}, by up to {}", time(behind)),
+            some => format!("{some}, by up to {}", format_time(behind)),
         };
         let healthy = during(Phase::Healthy).next();
         let cells = [
@@ -136,19 +136,19 @@ pub fn table(out: &mut impl Write, rows: &[Row]) -> std::io::Result<()> {
             served(cut.next()),
             stale,
             format!("{}, {}", probed.fate.lost, probed.fate.discarded),
-            agreed(probed),
-            sessions(probed),
+            describe_agreement(probed),
+            describe_sessions(probed),
             healthy.map_or(String::new(), |one| {
                 format!("{}, {}", median(&one.reads), median(&one.writes))
             }),
         ];
-        writeln!(out, "{}", markdown(&cells))?;
+        writeln!(out, "{}", markdown_row(&cells))?;
     }
     Ok(())
 }
 
 /// Everything about one system.
-pub fn one(out: &mut impl Write, row: &Row) -> std::io::Result<()> {
+pub fn render_details(out: &mut impl Write, row: &ProbeRow) -> std::io::Result<()> {
     let probed = &row.probed;
     writeln!(out, "{}: {}", row.name(), probed.kind)?;
     writeln!(out, "{}", probed.sentence)?;
@@ -244,7 +244,7 @@ fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
     writeln!(
         out,
         "eventually consistent (all agree after the partition): {}",
-        agreed(probed)
+        describe_agreement(probed)
     )
 }
 
@@ -271,7 +271,7 @@ fn write_sessions(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> 
 }
 
 /// The same for a program.
-pub fn json(row: &Row, seed: u64) -> serde_json::Value {
+pub fn render_json(row: &ProbeRow, seed: u64) -> serde_json::Value {
     serde_json::json!({
         "name": row.name(),
         "system": row.system,

@@ -9,7 +9,7 @@ use perjury_checker::{Event as Recorded, EventKind, Function, History, HistoryBu
 use perjury_nemesis::stream;
 use perjury_runner::Answer;
 use perjury_systems::api::{Command, Reconfigure, Request, Response};
-use perjury_systems::context::{Output, Written};
+use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{
@@ -19,7 +19,7 @@ use perjury_workloads::Call;
 
 use super::Directive;
 use crate::calls;
-use crate::datum::variant;
+use crate::datum::variant_name;
 use crate::run::Violation;
 use crate::systems::Simulated;
 use crate::world::Invariants;
@@ -40,7 +40,7 @@ struct Machine<R: Replica> {
     driver: Option<Driver<R>>,
     boots: u64,
     durable: Durable<R::Record>,
-    unsynced: Vec<(Lsn, Written<R>)>,
+    unsynced: Vec<(Lsn, LogWrite<R>)>,
     /// Whether everything written is durable at once.
     prompt: bool,
     counts: MutantCounts,
@@ -60,7 +60,7 @@ struct PendingRequest {
 }
 
 /// The cluster, and what its clients saw.
-pub(super) struct Stage<R: Simulated> {
+pub(super) struct DirectedCluster<R: Simulated> {
     cluster: Cluster,
     machines: BTreeMap<NodeId, Machine<R>>,
     /// On the way, oldest first.
@@ -78,7 +78,7 @@ pub(super) struct Stage<R: Simulated> {
     told: Vec<String>,
 }
 
-impl<R: Simulated> Stage<R> {
+impl<R: Simulated> DirectedCluster<R> {
     /// All nodes run. `cluster` has passed [`Replica::validate`].
     pub(super) fn new(cluster: Cluster) -> Self {
         let machine = || Machine {
@@ -89,7 +89,7 @@ impl<R: Simulated> Stage<R> {
             prompt: true,
             counts: MutantCounts::default(),
         };
-        let mut stage = Stage {
+        let mut stage = DirectedCluster {
             machines: cluster.nodes.iter().map(|node| (*node, machine())).collect(),
             watch: R::invariants(&cluster),
             cluster,
@@ -115,7 +115,7 @@ impl<R: Simulated> Stage<R> {
     ///
     /// # Errors
     /// Why it cannot be taken.
-    pub(super) fn take(&mut self, step: &Directive) -> Result<(), String> {
+    pub(super) fn take_step(&mut self, step: &Directive) -> Result<(), String> {
         match step {
             Directive::Timer(node, name) => {
                 let timer =
@@ -137,11 +137,11 @@ impl<R: Simulated> Stage<R> {
                 self.fire(*node, heartbeat);
                 let mut all = others.clone();
                 all.push(*node);
-                self.settle(&all);
+                self.deliver_all(&all);
             }
             Directive::Deliver(from, to, count) => self.deliver(*from, *to, *count),
             Directive::Hold(from, to) => {
-                let taken = self.off(*from, *to, None);
+                let taken = self.take_messages(*from, *to, None);
                 self.held.extend(taken);
             }
             Directive::Release(from, to) => {
@@ -152,7 +152,7 @@ impl<R: Simulated> Stage<R> {
                 self.hand(released);
             }
             Directive::Lose(None) => self.net.clear(),
-            Directive::Lose(Some((from, to))) => drop(self.off(*from, *to, None)),
+            Directive::Lose(Some((from, to))) => drop(self.take_messages(*from, *to, None)),
             Directive::Write(node, key, value) => {
                 self.call(*node, Function::Write, key, Value::Int(*value))?;
             }
@@ -182,7 +182,7 @@ impl<R: Simulated> Stage<R> {
                 }
             }
             Directive::Serve(nodes) => {
-                if !self.serves(nodes)? {
+                if !self.can_serve(nodes)? {
                     self.unserved.get_or_insert_with(|| nodes.clone());
                 }
             }
@@ -202,8 +202,8 @@ impl<R: Simulated> Stage<R> {
             self.start(*node);
             self.sync(*node);
         }
-        self.settle(&nodes);
-        let served = self.serves(&nodes);
+        self.deliver_all(&nodes);
+        let served = self.can_serve(&nodes);
         if served == Ok(false) {
             self.unserved.get_or_insert(nodes.clone());
         }
@@ -220,8 +220,8 @@ impl<R: Simulated> Stage<R> {
             let Ok(id) = self.call(node, Function::Read, key, Value::Nil) else {
                 return;
             };
-            self.settle(nodes);
-            self.round(nodes);
+            self.deliver_all(nodes);
+            self.run_round(nodes);
             if self.answered.contains(&id) {
                 return;
             }
@@ -346,7 +346,7 @@ impl<R: Simulated> Stage<R> {
         for (lsn, what) in machine.unsynced.drain(..) {
             harden(&mut machine.durable, lsn, what);
         }
-        self.drive(node, |driver, clocks, out| driver.durable(until, clocks, out));
+        self.drive(node, |driver, clocks, out| driver.on_durable(until, clocks, out));
     }
 
     fn carry_out(&mut self, node: NodeId, out: Vec<Output<R>>) {
@@ -384,7 +384,7 @@ impl<R: Simulated> Stage<R> {
     }
 
     /// Takes messages off the net, the oldest first.
-    fn off(&mut self, from: NodeId, to: NodeId, count: Option<usize>) -> Vec<Packet<R>> {
+    fn take_messages(&mut self, from: NodeId, to: NodeId, count: Option<usize>) -> Vec<Packet<R>> {
         let mut left = count.unwrap_or(usize::MAX);
         let (taken, rest) = std::mem::take(&mut self.net).into_iter().partition(|packet| {
             let takes = (packet.from, packet.to) == (from, to) && left > 0;
@@ -396,13 +396,16 @@ impl<R: Simulated> Stage<R> {
     }
 
     fn deliver(&mut self, from: NodeId, to: NodeId, count: Option<usize>) {
-        let packets = self.off(from, to, count);
+        let packets = self.take_messages(from, to, count);
         self.hand(packets);
     }
 
     fn hand(&mut self, packets: Vec<Packet<R>>) {
         for Packet { from, to, message } in packets {
-            self.tell(to, format!("receives from {from}: {}", brief(&message)));
+            self.tell(
+                to,
+                format!("receives from {from}: {}", describe_message(&message)),
+            );
             self.drive(to, |driver, clocks, out| {
                 driver.step(Event::Message { from, message }, clocks, out);
             });
@@ -410,7 +413,7 @@ impl<R: Simulated> Stage<R> {
     }
 
     /// Delivers among these nodes until nothing is on the way between them; the rest is lost.
-    fn settle(&mut self, nodes: &[NodeId]) {
+    fn deliver_all(&mut self, nodes: &[NodeId]) {
         for _ in 0..RESTLESS {
             self.net
                 .retain(|packet| nodes.contains(&packet.from) && nodes.contains(&packet.to));
@@ -423,16 +426,16 @@ impl<R: Simulated> Stage<R> {
     }
 
     /// Time passes at everybody, and everybody's timers that are due run out.
-    fn round(&mut self, nodes: &[NodeId]) {
+    fn run_round(&mut self, nodes: &[NodeId]) {
         self.now += ROUND;
         for node in nodes {
-            self.drive(*node, Driver::fire);
-            self.settle(nodes);
+            self.drive(*node, Driver::fire_due_timers);
+            self.deliver_all(nodes);
         }
     }
 
     /// Whether these nodes, of which everybody is healthy, carry out a write.
-    fn serves(&mut self, nodes: &[NodeId]) -> Result<bool, String> {
+    fn can_serve(&mut self, nodes: &[NodeId]) -> Result<bool, String> {
         for _ in 0..ROUNDS {
             if let Some(leader) = nodes.iter().copied().find(|node| self.may_serve(*node)) {
                 let id = self.call(
@@ -441,13 +444,13 @@ impl<R: Simulated> Stage<R> {
                     "serves",
                     Value::Int(self.requests as i64),
                 )?;
-                self.settle(nodes);
-                self.round(nodes);
+                self.deliver_all(nodes);
+                self.run_round(nodes);
                 if self.answered.contains(&id) {
                     return Ok(true);
                 }
             }
-            self.round(nodes);
+            self.run_round(nodes);
         }
         Ok(false)
     }
@@ -458,7 +461,7 @@ impl<R: Simulated> Stage<R> {
             self.keys.push(Arc::clone(&key));
         }
         let call = Call { f, key, value };
-        let request = calls::request(&call, None, 0)?;
+        let request = calls::build_request(&call, None, 0)?;
         Ok(self.ask(node, request, Some(call)))
     }
 
@@ -570,20 +573,20 @@ impl<R: Replica> Machine<R> {
     }
 }
 
-fn harden<R: Replica>(durable: &mut Durable<R::Record>, lsn: Lsn, what: Written<R>) {
+fn harden<R: Replica>(durable: &mut Durable<R::Record>, lsn: Lsn, what: LogWrite<R>) {
     durable.end = lsn;
     match what {
-        Written::Record(record) => durable.records.push((lsn, record)),
-        Written::Snapshot(bytes) => durable.snapshot = Some((lsn, bytes)),
+        LogWrite::Record(record) => durable.records.push((lsn, record)),
+        LogWrite::Snapshot(bytes) => durable.snapshot = Some((lsn, bytes)),
     }
 }
 
 /// A message in one line that is not too long.
-fn brief(message: &(impl Debug + serde::Serialize)) -> String {
+fn describe_message(message: &(impl Debug + serde::Serialize)) -> String {
     const LONGEST: usize = 200;
     let text = format!("{message:?}");
     match text.char_indices().nth(LONGEST) {
-        Some(_) => variant(message).to_owned(),
+        Some(_) => variant_name(message).to_owned(),
         None => text,
     }
 }

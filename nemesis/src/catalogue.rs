@@ -413,7 +413,7 @@ impl FromStr for Nemesis {
             let entry = MENU
                 .iter()
                 .find(|entry| entry.name == name)
-                .ok_or_else(|| unknown(name))?;
+                .ok_or_else(|| unknown_nemesis(name))?;
             if !entries.contains(&entry) {
                 entries.push(entry);
             }
@@ -431,10 +431,10 @@ impl FromStr for Nemesis {
     }
 }
 
-fn unknown(name: &str) -> NemesisError {
+fn unknown_nemesis(name: &str) -> NemesisError {
     let closest = MENU
         .iter()
-        .map(|entry| (distance(name, entry.name), entry.name))
+        .map(|entry| (edit_distance(name, entry.name), entry.name))
         .min();
     let hint = match closest {
         Some((steps, closest)) if steps <= 1 + name.chars().count() / 3 => {
@@ -449,7 +449,7 @@ fn unknown(name: &str) -> NemesisError {
 }
 
 /// Levenshtein's distance.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (line, from) in a.chars().enumerate() {

@@ -3,15 +3,15 @@
 use std::io::Write;
 use std::time::Instant;
 
-use perjury_generals::planted::{PLANTED, Planted};
+use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_generals::{Campaign, Messages, Tally};
-use perjury_nemesis::menu::TRAITORS;
+use perjury_nemesis::catalogue::TRAITORS;
 use perjury_runner::exit;
 
 use super::{AGREEMENTS, Protocol, run_once};
 use crate::cli::args::{HuntArgs, MatrixArgs, TestArgs};
-use crate::cli::interrupt::{Armed, interrupted};
-use crate::cli::table::{markdown, markdown_head, write_page};
+use crate::cli::interrupt::{InterruptGuard, is_interrupted};
+use crate::cli::table::{markdown_head, markdown_row, write_page};
 use crate::cli::{Outcome, Trouble, parse, repeat};
 
 /// Agreements of a hunt, where no limit is given.
@@ -27,7 +27,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     };
     let otherwise = args.limit.map_or(HUNTED, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
-    let mut test: TestArgs = parse::options("")?;
+    let mut test: TestArgs = parse::parse_options("")?;
     test.system = protocol.name.to_owned();
     test.nemesis = vec![nemesis];
     test.nodes = drawn.nodes;
@@ -57,14 +57,14 @@ const HEADS: [&str; 7] = [
 ];
 
 /// Tries the correct protocol and each of its planted bugs, and prints a table.
-pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
-    let wanted = |planted: &&Planted| {
+pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
+    let wanted = |planted: &&PlantedBug| {
         let name = planted.info.name;
         planted.messages == protocol.messages
             && (planted.info.core || !args.core)
             && (args.only.is_empty() || args.only.iter().any(|part| name.contains(part.as_str())))
     };
-    let planted: Vec<&Planted> = PLANTED.iter().filter(wanted).collect();
+    let planted: Vec<&PlantedBug> = PLANTED.iter().filter(wanted).collect();
     if planted.is_empty() {
         return Err(Trouble::Usage(format!(
             "{} has no such planted bug; see `perjury list mutants`",
@@ -77,7 +77,7 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
         planted.len(),
         args.campaigns
     );
-    let _armed = Armed::new(|| say!("interrupted: the table ends here"))?;
+    let _armed = InterruptGuard::new(|| say!("interrupted: the table ends here"))?;
     let mut out = std::io::stdout().lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
@@ -85,8 +85,8 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
     let correct = args.only.is_empty().then_some(None);
     let (mut rows, mut accused, mut missed) = (Vec::new(), false, 0);
     for subject in correct.into_iter().chain(planted.into_iter().map(Some)) {
-        let row = Row::of(args, protocol, subject, first);
-        if interrupted() {
+        let row = GeneralsRow::of(args, protocol, subject, first);
+        if is_interrupted() {
             break;
         }
         accused |= subject.is_none() && row.found > 0;
@@ -94,7 +94,7 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
         if args.json {
             writeln!(out, "{}", row.json())?;
         } else {
-            writeln!(out, "{}", markdown(&row.cells()))?;
+            writeln!(out, "{}", markdown_row(&row.cells()))?;
         }
         out.flush()?;
         rows.push(row.cells());
@@ -104,7 +104,7 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
     write_page(args.page.as_deref(), &HEADS, rows, note)?;
     Ok(if accused {
         exit::VIOLATION
-    } else if interrupted() {
+    } else if is_interrupted() {
         exit::INTERRUPTED
     } else if missed > 0 {
         exit::UNKNOWN
@@ -114,9 +114,9 @@ pub fn matrix(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome {
 }
 
 /// What the campaigns with one planted bug came to, or those of the correct protocol.
-struct Row {
+struct GeneralsRow {
     protocol: &'static str,
-    planted: Option<&'static Planted>,
+    planted: Option<&'static PlantedBug>,
     generals: (u16, usize),
     campaigns: u32,
     found: u32,
@@ -129,14 +129,14 @@ struct Row {
     exhaustive: (u64, u64),
 }
 
-impl Row {
-    fn of(args: &MatrixArgs, protocol: &Protocol, planted: Option<&'static Planted>, first: u64) -> Self {
+impl GeneralsRow {
+    fn of(args: &MatrixArgs, protocol: &Protocol, planted: Option<&'static PlantedBug>, first: u64) -> Self {
         let usual = match protocol.messages {
             Messages::Oral => (7, 2),
             Messages::Signed => (5, 2),
         };
         let generals = planted.map_or(usual, |planted| (planted.generals, planted.traitors));
-        let mut row = Row {
+        let mut row = GeneralsRow {
             protocol: protocol.name,
             planted,
             generals,
@@ -159,7 +159,7 @@ impl Row {
                 mistake: planted.map(|planted| planted.mistake),
                 seed: first.wrapping_add(u64::from(campaign)),
             };
-            row.add(&campaign.run(&interrupted));
+            row.add(&campaign.run(&is_interrupted));
         }
         row
     }

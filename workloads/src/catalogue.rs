@@ -169,7 +169,7 @@ pub fn build(name: &str, options: &Options) -> Result<Box<dyn Workload>, Unknown
 }
 
 /// Whether a workload can judge a system that promises so much of its registers.
-pub fn judges(name: &str, promise: Promise) -> bool {
+pub fn can_judge(name: &str, promise: Promise) -> bool {
     promise != Promise::Sequential || matches!(name, "register" | "probe")
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum Straight<'h> {
 }
 
 /// A key, what was found out about it, and how many of its operations constrain the register.
-pub(crate) struct Judged<'h> {
+pub(crate) struct PassResult<'h> {
     pub key: Option<&'h Key>,
     pub straight: Straight<'h>,
     pub operations: u64,
@@ -54,7 +54,7 @@ const OPERATIONS_PER_THREAD: usize = 50_000;
 const TRIAL: usize = 512;
 
 /// Judges all keys, in the order of their names; none if this fits no key.
-pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<Judged<'h>>> {
+pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<PassResult<'h>>> {
     let all = &history.operations[..];
     let initial = match cell.init() {
         Value::Nil => None,
@@ -74,7 +74,7 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     if parts == 1 && trial.keys.len() <= FEW_KEYS {
         for Tally { table, .. } in &mut trial.keys {
             // As many as so far, in the same measure.
-            table.expect(table.used * all.len() / tried.max(1));
+            table.reserve(table.used * all.len() / tried.max(1));
         }
         trial.take(&all[tried..]);
         tallies.extend(trial.keys.into_iter().map(|tally| vec![tally]));
@@ -84,7 +84,7 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
             let mut pass = Pass::new(cell, initial);
             pass.deals = true;
             let mine = &all[bound(part)..bound(part + 1)];
-            pass.expect(&trial.keys, tried, mine.len());
+            pass.reserve(&trial.keys, tried, mine.len());
             pass.take(mine);
             pass.keys
         });
@@ -102,8 +102,8 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     let judged = in_parallel(threads, tallies.len(), |place| {
         // Taken out, so that what it holds is free again as soon as the key is judged.
         let parts = std::mem::take(&mut *tallies[place].lock().ok()?);
-        let mine = Tally::settled(parts)?;
-        Some(Judged {
+        let mine = Tally::join_passes(parts)?;
+        Some(PassResult {
             key: mine.key,
             straight: mine.judge(all, initial),
             operations: mine.operations,
@@ -115,7 +115,7 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
 /// An operation of a key in sixteen bytes: what it read or wrote, when it was invoked, and when it completed, with in
 /// the highest bit whether it wrote.
 #[derive(Clone, Copy)]
-struct Packed {
+struct PackedOperation {
     value: i64,
     invoked: u32,
     end: u32,
@@ -123,9 +123,9 @@ struct Packed {
 
 const WRITES: u32 = 1 << 31;
 
-impl Packed {
+impl PackedOperation {
     fn new(value: i64, invoked: u32, returned: u32, writes: bool) -> Self {
-        Packed {
+        PackedOperation {
             value,
             invoked,
             end: returned | if writes { WRITES } else { 0 },
@@ -149,7 +149,7 @@ struct Tally<'h> {
     key: Option<&'h Key>,
     table: Table,
     /// Operations that were dealt out and are not in the table yet.
-    dealt: Vec<Packed>,
+    dealt: Vec<PackedOperation>,
     /// The reads of the initial value.
     initial: Slot,
     operations: u64,
@@ -201,7 +201,7 @@ impl<'h> Pass<'h> {
 
     /// Makes room for what so many operations will deal out, if they are like those that were tried: to each key
     /// about as many, but not many more than its share of those.
-    fn expect(&mut self, tried: &[Tally<'h>], trials: usize, operations: usize) {
+    fn reserve(&mut self, tried: &[Tally<'h>], trials: usize, operations: usize) {
         let most = operations / tried.len().max(1) * 9 / 8;
         for tally in tried {
             let place = self.place(tally.key);
@@ -234,7 +234,7 @@ impl<'h> Pass<'h> {
             let tally = &mut self.keys[place];
             let other = operations
                 .iter()
-                .position(|operation| !tally.takes(operation, key, meaning, deals));
+                .position(|operation| !tally.try_add(operation, key, meaning, deals));
             operations = &operations[other.unwrap_or(operations.len())..];
         }
     }
@@ -246,7 +246,7 @@ const SILENT: u32 =
 const WRITE: u32 = 3;
 
 /// The position of an event, if it is small enough.
-fn position(index: u64) -> Option<u32> {
+fn packed_position(index: u64) -> Option<u32> {
     match u32::try_from(index) {
         Ok(index) if index < NEVER - 1 => Some(index + 1),
         _ if index == u64::MAX => Some(NEVER),
@@ -255,19 +255,19 @@ fn position(index: u64) -> Option<u32> {
 }
 
 /// A zone in one number, ordered by its lower end: that, the upper end, and whether it is a forward zone.
-fn zone(f: u32, s: u32) -> u64 {
+fn pack_zone(f: u32, s: u32) -> u64 {
     u64::from(f.min(s)) << 32 | u64::from(f.max(s)) << 1 | u64::from(f < s)
 }
 
 /// The lower end of a zone, the upper end, and whether it is a forward zone.
-fn ends(zone: u64) -> (u32, u32, bool) {
+fn unpack_zone(zone: u64) -> (u32, u32, bool) {
     ((zone >> 32) as u32, zone as u32 >> 1, zone & 1 == 1)
 }
 
 impl<'h> Tally<'h> {
     /// What several passes kept of the same key, one after the other, and all that they dealt out in the table.
-    fn settled(mut parts: Vec<Self>) -> Option<Self> {
-        let dealt: Vec<Vec<Packed>> = parts
+    fn join_passes(mut parts: Vec<Self>) -> Option<Self> {
+        let dealt: Vec<Vec<PackedOperation>> = parts
             .iter_mut()
             .map(|part| std::mem::take(&mut part.dealt))
             .collect();
@@ -278,8 +278,8 @@ impl<'h> Tally<'h> {
             whole
         })?;
         if !whole.general {
-            let writes = |packed: &&Packed| packed.writes();
-            whole.table.expect(dealt.iter().flatten().filter(writes).count());
+            let writes = |packed: &&PackedOperation| packed.writes();
+            whole.table.reserve(dealt.iter().flatten().filter(writes).count());
             for packed in dealt.into_iter().flatten() {
                 whole.add(
                     packed.value,
@@ -293,7 +293,7 @@ impl<'h> Tally<'h> {
     }
 
     /// Takes an operation, if it is on this key. What it is is as good as random; so there are few branches.
-    fn takes(
+    fn try_add(
         &mut self,
         operation: &Operation,
         key: Option<&'h Key>,
@@ -317,16 +317,18 @@ impl<'h> Tally<'h> {
         if SILENT >> (u32::from(writes) * WRITE + completion.outcome as u32) & 1 == 1 {
             return true;
         }
-        let (Some(invoked), Some(returned)) =
-            (position(operation.invoked.index), position(operation.returned()))
-        else {
+        let (Some(invoked), Some(returned)) = (
+            packed_position(operation.invoked.index),
+            packed_position(operation.returned()),
+        ) else {
             self.general = true;
             return true;
         };
         match *select_unpredictable(writes, &operation.argument, &completion.value) {
             Value::Int(value) if initial != Some(value) => {
                 if deals {
-                    self.dealt.push(Packed::new(value, invoked, returned, writes));
+                    self.dealt
+                        .push(PackedOperation::new(value, invoked, returned, writes));
                 } else {
                     self.add(value, invoked, returned, writes);
                 }
@@ -359,7 +361,7 @@ impl<'h> Tally<'h> {
             unwritten |= !slot.is_empty() & !slot.written;
             breaks |= slot.broken;
             // Neither those that are empty, nor those of which only a write is known that never completed.
-            zones[count] = zone(slot.first, slot.last);
+            zones[count] = pack_zone(slot.first, slot.last);
             count += usize::from(slot.first < NEVER);
         }
         if unwritten {
@@ -374,22 +376,22 @@ impl<'h> Tally<'h> {
             Vec::new()
         };
         if !self.initial.is_empty() {
-            zones.push(zone(0, self.initial.last));
+            zones.push(pack_zone(0, self.initial.last));
         }
         sort(&mut zones);
-        if broken.is_empty() && !conflict(&zones) {
+        if broken.is_empty() && !has_conflict(&zones) {
             return Straight::Legal;
         }
-        match conflicts(&zones) {
+        match find_conflicts(&zones) {
             Some(lower_ends) if broken.len() <= MOST_CONFLICTS => {
-                Straight::Illegal(self.suspects(all, initial, broken, &lower_ends))
+                Straight::Illegal(self.find_suspects(all, initial, broken, &lower_ends))
             }
             _ => Straight::General,
         }
     }
 
     /// The operations on broken values, and on those whose zones begin at these places.
-    fn suspects(
+    fn find_suspects(
         &self,
         all: &'h [Operation],
         initial: Option<i64>,
@@ -466,10 +468,10 @@ fn sort(zones: &mut Vec<u64>) {
 }
 
 /// Whether two forward zones overlap, or a backward one lies inside a forward one.
-fn conflict(zones: &[u64]) -> bool {
+fn has_conflict(zones: &[u64]) -> bool {
     let (mut end, mut clash) = (0, false);
     for &zone in zones {
-        let (lower, upper, forward) = ends(zone);
+        let (lower, upper, forward) = unpack_zone(zone);
         clash |= if forward { lower } else { upper } < end;
         end = if forward { upper } else { 0 }.max(end);
     }
@@ -477,11 +479,11 @@ fn conflict(zones: &[u64]) -> bool {
 }
 
 /// The lower ends of all zones that are in conflict, rising; none if these are many.
-fn conflicts(zones: &[u64]) -> Option<Vec<u32>> {
+fn find_conflicts(zones: &[u64]) -> Option<Vec<u32>> {
     let mut open: Vec<(u32, u32)> = Vec::new();
     let mut found = Vec::new();
     for &zone in zones {
-        let (lower, upper, forward) = ends(zone);
+        let (lower, upper, forward) = unpack_zone(zone);
         open.retain(|(_, end)| *end > lower);
         for &(start, end) in &open {
             if forward || upper < end {
@@ -510,10 +512,14 @@ mod tests {
         let mut zones: Vec<u64> = (0..10_000)
             .map(|_| {
                 random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                zone((random >> 33) as u32, (random >> 20) as u32 & (NEVER - 1))
+                pack_zone((random >> 33) as u32, (random >> 20) as u32 & (NEVER - 1))
             })
             .collect();
         sort(&mut zones);
-        assert!(zones.windows(2).all(|pair| ends(pair[0]).0 <= ends(pair[1]).0));
+        assert!(
+            zones
+                .windows(2)
+                .all(|pair| unpack_zone(pair[0]).0 <= unpack_zone(pair[1]).0)
+        );
     }
 }
