@@ -3,7 +3,7 @@
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
 //! This crate decides what is to be broken and when; it breaks nothing itself. A [`Plan`] is a list of
-//! [`Step`]s in time; whoever runs it resolves the targets that are only known then (the leader) with a
+//! [`PlanStep`]s in time; whoever runs it resolves the targets that are only known then (the leader) with a
 //! [`Situation`], carries the faults out, and says whether they bit.
 //!
 //! ```

@@ -295,7 +295,9 @@ fn a_long_sentence_is_said_once() {
         let text = console::render_summary(&evidence, None, false);
         assert_eq!(text.matches(&finding.sentence).count(), 1, "{text}");
         let last = finding.witnesses[0].story.last().expect("a story");
-        assert_eq!(text.matches(last).count(), 1, "{text}");
+        let end = last.rsplit("process").next().expect("its end");
+        let end = end.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit());
+        assert_eq!(text.matches(end).count(), 1, "{text}");
     }
 }
 

@@ -85,7 +85,7 @@ impl Messages {
         place as u8
     }
 
-    /// Takes a message; gives its number, by which [`Messages::lose`] knows it.
+    /// Takes a message; gives its number, by which [`Messages::mark_lost`] knows it.
     pub fn push(&mut self, message: Message) -> u64 {
         let kind = usize::from(message.kind);
         if self.counts.len() <= kind {

@@ -209,7 +209,7 @@ fn a_replica_that_depends_on_more_than_its_inputs_is_found_out_with_the_event() 
             .descriptions
             .0
             .iter()
-            .any(|line| line.contains("beat (1")),
+            .any(|line| line.contains("beat 1")),
         "{difference}"
     );
 }

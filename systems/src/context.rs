@@ -15,7 +15,7 @@ use crate::replica::{Lsn, NodeId, Replica, RequestId};
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Output<R: Replica> {
-    /// Write this at the end of the log; report it by [`crate::driver::Driver::durable`] once it is fsynced.
+    /// Write this at the end of the log; report it by [`crate::driver::Driver::on_durable`] once it is fsynced.
     Write {
         lsn: Lsn,
         /// A record or a snapshot.

@@ -459,16 +459,16 @@ mod tests {
     fn no_planted_bug_got_lost() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
-            ("raft", 83),
+            ("raft", 84),
             ("basic-paxos", 22),
-            ("paxos", 22),
-            ("zab", 40),
-            ("nwr", 49),
+            ("paxos", 23),
+            ("zab", 41),
+            ("nwr", 50),
             ("2pc", 13),
             ("3pc", 5),
             ("tcc", 8),
             ("saga", 8),
-            ("gossip", 25),
+            ("gossip", 26),
             ("outbox", 8),
             ("mq", 2),
             ("pbft", 12),

@@ -94,7 +94,7 @@ impl Sessions {
         self.clients.get(&client).map(|kept| kept.known.sequence)
     }
 
-    /// What to do with a request whose client's `last` applied sequence is as told by [`Sessions::last`].
+    /// What to do with a request whose client's `last` applied sequence is as told by [`Sessions::last_sequence`].
     ///
     /// A request behind the last one was superseded by its own client; whether it was applied is no longer known,
     /// so the answer must not claim that it was not.

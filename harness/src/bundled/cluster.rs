@@ -31,7 +31,7 @@ impl RunningCluster {
         self.environment.addresses()
     }
 
-    /// A handle that ends [`RunningCluster::keep`].
+    /// A handle that ends [`RunningCluster::run_until_interrupted`].
     pub fn interrupter(&self) -> Interrupter {
         self.environment.interrupter()
     }

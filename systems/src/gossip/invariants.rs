@@ -196,6 +196,41 @@ impl Judge<Trace> for Facts {
 /// What a client wrote: the position of the record, the key, the version, and whether it removes the key.
 type Written = (Lsn, Arc<str>, Tag, bool);
 
+/// The versions in a node's log: G-I1 across restarts, where anti-entropy would soon hide a loss.
+#[derive(Clone, Debug, Default)]
+struct LoggedVersions {
+    unsynced: VecDeque<(Lsn, Arc<str>, Tag)>,
+    durable: BTreeMap<Arc<str>, Tag>,
+}
+
+impl LoggedVersions {
+    fn check(&mut self, replica: &Gossip, trace: &Trace, durable: Lsn) -> Result<(), String> {
+        let synced = self.unsynced.partition_point(|(at, ..)| *at <= durable);
+        self.durable
+            .extend(self.unsynced.drain(..synced).map(|(_, key, tag)| (key, tag)));
+        match trace {
+            Trace::Held { at, key, tag, .. } => self.unsynced.push_back((*at, Arc::clone(key), *tag)),
+            Trace::Forgot { key, .. } => {
+                self.durable.remove(key);
+                self.unsynced.retain(|(_, other, _)| other != key);
+            }
+            Trace::Recovered { .. } => {
+                self.unsynced.clear();
+                for (key, tag) in &self.durable {
+                    if replica.entry(key).is_none_or(|entry| entry.tag < *tag) {
+                        return Err(format!(
+                            "it started without {} of {key}, which was durable",
+                            describe_tag(*tag)
+                        ));
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
 /// Watches a cluster.
 #[derive(Clone, Debug)]
 pub struct Invariants {
@@ -209,6 +244,7 @@ pub struct Invariants {
     /// The highest admission number that each node gave itself.
     admissions: BTreeMap<NodeId, u32>,
     facts: Facts,
+    logs: BTreeMap<NodeId, LoggedVersions>,
     /// What clients wrote and is not known to be durable, in order.
     written: BTreeMap<NodeId, VecDeque<Written>>,
     /// The newest version of each key that was durable at the node where it was written, and whether it removes the key.
@@ -225,6 +261,7 @@ impl Invariants {
             admissions: BTreeMap::new(),
             nodes: cluster.nodes.len(),
             facts: Facts::new(cluster),
+            logs: BTreeMap::new(),
             written: BTreeMap::new(),
             durable: BTreeMap::new(),
         }
@@ -335,6 +372,8 @@ impl invariants::Invariants<Gossip> for Invariants {
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.check_step(node, replica, trace)?;
+            let logged = self.logs.entry(node).or_default().check(replica, trace, durable);
+            logged.map_err(|what| Breach::new(MONOTONE, node, what))?;
         }
         let written = self.written.entry(node).or_default();
         while written.front().is_some_and(|(at, ..)| *at <= durable) {
@@ -365,6 +404,7 @@ impl invariants::Invariants<Gossip> for Invariants {
 
     // Others may not have heard of what it wrote.
     fn wiped(&mut self, node: NodeId) {
+        self.logs.remove(&node);
         self.durable.retain(|_, (tag, _)| tag.node != node);
     }
 

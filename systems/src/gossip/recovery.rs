@@ -85,7 +85,7 @@ impl Gossip {
             }
         }
         for (lsn, record) in durable.records {
-            if covered.is_some_and(|covered| lsn <= covered) {
+            if covered.is_some_and(|covered| !self.rules.replays(lsn.0, covered.0)) {
                 continue;
             }
             self.records += 1;

@@ -87,7 +87,7 @@ impl Log {
         self.stale.get(&entry.at.index).unwrap_or(entry)
     }
 
-    /// Up to `limit` entries from a place on, as [`Log::cached`] has them.
+    /// Up to `limit` entries from a place on, as [`Log::cached_entry`] has them.
     pub fn entries(&self, from: Index, limit: usize) -> Vec<Entry> {
         let Some(offset) = from.checked_sub(self.base.index + 1) else {
             return Vec::new();

@@ -233,7 +233,7 @@ impl<Tag> Connections<Tag> {
         }
     }
 
-    /// When [`Connections::expire`] has something to do, at the earliest.
+    /// When [`Connections::expire_requests`] has something to do, at the earliest.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.earliest
     }

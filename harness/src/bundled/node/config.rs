@@ -155,7 +155,7 @@ pub enum Report {
     Slowed,
     /// It has taken its turn.
     Turned {
-        /// A hash of all that followed from it and of the state that it is in ([`perjury_simulator::lockstep::effect`]).
+        /// A hash of all that followed from it and of the state that it is in ([`perjury_simulator::lockstep::effect_hash`]).
         effect: u64,
         /// How many messages have left since it started.
         sent: u64,

@@ -32,7 +32,7 @@ pub(super) enum Purpose {
 }
 
 impl ForeignCluster {
-    /// Asks; the answer comes as [`Happened::Answered`] under this number.
+    /// Asks; the answer comes as [`LoopEvent::Answered`] under this number.
     pub(super) fn ask_question(&mut self, place: usize, purpose: Purpose, request: Request) -> u64 {
         let id = self.number(purpose);
         let request = Request {

@@ -141,7 +141,7 @@ impl ActiveFault {
 }
 
 impl ForeignCluster {
-    /// Carries a fault out; that it is done, or why not, is among [`Faults::done`] then or later.
+    /// Carries a fault out; that it is done, or why not, is among [`Faults::take_finished`] then or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         let now = Instant::now();
         let active = ActiveFault {
@@ -288,7 +288,7 @@ impl ForeignCluster {
             .try_for_each(|link| self.net.mistreat(id, *link, how))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`Faults::done`] then or later.
+    /// Mends a fault; that it is done, or why not, is among [`Faults::take_finished`] then or later.
     pub(super) fn heal(&mut self, id: u32) {
         let awaits_reports = self.faults.awaits_reports(id);
         let Some(active) = self.faults.active.get_mut(&id) else {

@@ -33,6 +33,11 @@ crate::skeleton::rules::planted_bugs! { "gossip":
         test: "view" under "none" with "bit-flips-ppm=10000",
         finding: "a value that nobody wrote (G-I2)",
         mistake: Accepts(|_| true);
+    G40 more Medium "replay-begins-late": "begins to replay its log one record too late",
+        source: "an index that is off by one",
+        test: "register" under "kill" with "snapshot-every=20",
+        finding: "a version fell while its node was down (G-I1)",
+        mistake: Replays(|record, snapshot| record > snapshot + 1);
     K02 more Easy "minority-accepts-conditional-writes": "answers a compare-and-set from its own state",
         source: "Gilbert and Lynch, 2002",
         test: "view" under "partition",

@@ -38,3 +38,8 @@ pub fn accepts(intact: bool) -> bool {
 pub fn compares_locally() -> bool {
     false
 }
+
+/// Is a record replayed at a start? Every one behind the snapshot.
+pub fn replays(record: u64, snapshot: u64) -> bool {
+    record > snapshot
+}

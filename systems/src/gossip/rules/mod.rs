@@ -18,6 +18,7 @@ rules! {
     entries::counter = Counter(clock: u64, held: Option<u64>) -> u64;
     entries::remembers_removals = RemembersRemovals() -> bool;
     entries::keeps_removal = KeepsRemoval(age: Duration, retention: Duration) -> bool;
+    entries::replays = Replays(record: u64, snapshot: u64) -> bool;
     entries::accepts = Accepts(intact: bool) -> bool;
     entries::compares_locally = ComparesLocally() -> bool;
 

@@ -140,7 +140,7 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
 }
 
 impl ProcessEnvironment {
-    /// Carries a fault out; that it is done, or why not, is among [`Faults::done`] then or later.
+    /// Carries a fault out; that it is done, or why not, is among [`Faults::take_finished`] then or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault, now: Instant) {
         let mut active = ActiveFault {
             fault: fault.clone(),
@@ -224,7 +224,7 @@ impl ProcessEnvironment {
         bite(false, format!("{word} {} links", links.len()))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`Faults::done`] then or later.
+    /// Mends a fault; that it is done, or why not, is among [`Faults::take_finished`] then or later.
     pub(super) fn heal(&mut self, id: u32, now: Instant) {
         let Some(active) = self.faults.active.get_mut(&id) else {
             self.faults
