@@ -21,7 +21,7 @@ pub struct Budget {
     memory: Option<Memory>,
 }
 
-/// What the whole process may hold.
+/// The memory limit of the whole process.
 #[derive(Clone)]
 struct Memory {
     limit: u64,
@@ -137,7 +137,7 @@ impl fmt::Debug for Budget {
     }
 }
 
-/// Which limit was reached.
+/// The limit that was reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spent {
     /// The limit on configurations.

@@ -16,7 +16,7 @@ use crate::words;
 /// The key under which a node lists the members.
 pub const MEMBERS_KEY: &str = "_members";
 
-/// What a failure detector promises.
+/// The promises of a failure detector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Detector {
     /// The members are the nodes from 1 to this.
@@ -38,7 +38,7 @@ pub struct Outage {
     pub effect: Effect,
 }
 
-/// What an outage breaks.
+/// The effect of an outage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// These nodes did not run.

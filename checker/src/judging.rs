@@ -32,7 +32,7 @@ use crate::models::{ModelName, ModelOptions, NilRead, Unrecognised, recognise};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// What a user settled; the rest is told from the history.
+/// The user's choices for a check; the rest is told from the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Question {
     /// The model.

@@ -1,4 +1,4 @@
-//! What a history proves.
+//! Checkers that decide what a history proves.
 //!
 //! A [`History`] is the only evidence: the operations that clients invoked and how each completed. A checker
 //! decides what it proves and answers with a [`Finding`]: `valid`, `invalid` with a witness, or `unknown` with

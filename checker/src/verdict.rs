@@ -1,4 +1,4 @@
-//! What a checker answers.
+//! Verdicts, findings and witnesses.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, Key, Operation, Value};
 use crate::words;
 
-/// What was decided. Merging verdicts takes the greatest: `invalid` over `unknown` over `valid`.
+/// The decision about a property. Merging verdicts takes the greatest: `invalid` over `unknown` over `valid`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {

@@ -15,7 +15,7 @@ use crate::words;
 /// Bytes that are held for each operation, at most.
 const BYTES_PER_OPERATION: u64 = 512;
 
-/// What tells one version.
+/// The operations that report one version.
 #[derive(Default)]
 struct Cluster<'h> {
     writer: Option<&'h Operation>,

@@ -45,7 +45,7 @@ pub struct Agreement {
     pub seed: u64,
 }
 
-/// What the protocol promises (Lamport, Shostak and Pease call the first two IC1 and IC2).
+/// A promise of the protocol (Lamport, Shostak and Pease call the first two IC1 and IC2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Condition {
@@ -102,7 +102,7 @@ pub struct ReportedMessage {
     pub lie: bool,
 }
 
-/// What came of an agreement.
+/// The outcome of an agreement.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// What each loyal lieutenant decided; none for one who waits for ever.
@@ -115,7 +115,7 @@ pub struct Outcome {
     pub messages: u64,
 }
 
-/// What traitors said, so that it can be said again.
+/// The traitors' messages, kept for a replay.
 #[derive(Clone, Debug)]
 pub enum Speech {
     /// Oral messages.

@@ -12,7 +12,7 @@ use crate::rounds::Slot;
 use crate::rules::{Mistake, Rules, too_few};
 use crate::traitors::Strategy;
 
-/// What to try.
+/// The parameters of a campaign.
 #[derive(Clone, Debug)]
 pub struct Campaign {
     /// How the generals speak.
@@ -50,7 +50,7 @@ pub struct Counterexample {
     pub outcome: Outcome,
 }
 
-/// What a campaign came to.
+/// The results of a campaign.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     /// Agreements that were tried.

@@ -1,4 +1,4 @@
-//! What generals agree on.
+//! The orders that generals agree on.
 
 use std::fmt;
 

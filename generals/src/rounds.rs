@@ -13,7 +13,7 @@ use crate::order::Order;
 
 /// One general's part in a protocol of synchronous rounds, counted from 1.
 pub trait General {
-    /// What generals say to each other.
+    /// A message between generals.
     type Message: Clone + Debug + PartialEq;
 
     /// What it says in this round, from what it heard in the rounds before.
@@ -26,7 +26,7 @@ pub trait General {
     fn decide(&self) -> Option<Order>;
 }
 
-/// What one general says to another in one round.
+/// A sender, a receiver and a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot {
     /// The round, from 1.
@@ -37,7 +37,7 @@ pub struct Slot {
     pub to: Node,
 }
 
-/// Whoever decides what the traitors really say.
+/// A strategy that decides what the traitors really say.
 pub trait Traitors<M> {
     /// What is said instead of what the protocol has the traitor say to this general. In the round after the last one,
     /// in which loyal generals are silent, it is asked too.
@@ -55,7 +55,7 @@ pub struct DeliveredMessage<M> {
     pub lie: bool,
 }
 
-/// What came of the rounds.
+/// The result of the rounds.
 #[derive(Clone, Debug)]
 pub struct Talk<M> {
     /// Everything that was said, in the order in which it was heard.

@@ -14,7 +14,7 @@ use crate::order::Order;
 use crate::rounds::General;
 use crate::rules::{Mistake, Rules};
 
-/// What everybody can verify and only its owner can make. It stands for a real one: traitors are handed [`Seal`]s of
+/// A signature, which everybody can verify and only its owner can make. It stands for a real one: traitors are handed [`Seal`]s of
 /// traitors only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {

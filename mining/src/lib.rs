@@ -1,4 +1,4 @@
-//! What proof of work buys: how probable it is that a payment is undone after so many confirmations.
+//! The security of proof of work: how probable it is that a payment is undone after so many confirmations.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!

@@ -18,7 +18,7 @@ const GIVES_UP: u32 = 81;
 /// So many blocks end any race: near one half of the power nobody would ever give up.
 const LONGEST: u32 = 100_000;
 
-/// What the network does to the blocks of honest miners. The attacker's own way is never long.
+/// The network between the honest miners. The attacker's own way is never long.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Network {
     /// How long a block takes from one honest miner to the others, in mean intervals between two blocks.

@@ -330,7 +330,7 @@ const ALL_PARTS: &[Part] = &[
     Part::Membership,
 ];
 
-/// What `--nemesis` chose: one name, or several with commas between them.
+/// The choice made with `--nemesis`: one name, or several with commas between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Nemesis {
     entries: Vec<&'static Entry>,

@@ -85,7 +85,7 @@ pub struct Link {
 #[serde(transparent)]
 pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
 
-/// Whom a fault hits. What depends on the run (the leader) is resolved when the fault is injected.
+/// The target of a fault. What depends on the run (the leader) is resolved when the fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
@@ -105,7 +105,7 @@ pub enum Target {
     },
 }
 
-/// Something that breaks.
+/// A fault, as it is planned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
@@ -141,7 +141,7 @@ pub enum Fault {
     Leave { target: Target },
 }
 
-/// Who is cut off from whom.
+/// The shape of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shape {
@@ -162,7 +162,7 @@ pub enum Shape {
     },
 }
 
-/// What a killed node's disk keeps of what was written but not yet fsynced.
+/// The part of a killed node's unsynced writes that its disk keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Crash {
@@ -174,7 +174,7 @@ pub enum Crash {
     TornWrite,
 }
 
-/// What is wrong with a disk.
+/// The fault of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum DiskFault {

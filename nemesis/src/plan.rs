@@ -92,7 +92,7 @@ impl TryFrom<RawStep> for PlanStep {
     }
 }
 
-/// What is wrong with a plan, where, and how to mend it.
+/// A mistake in a plan, with its place and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {
     /// The step, counted from 1; none if it is the plan as a whole.

@@ -23,7 +23,7 @@ use crate::plan::{Plan, PlanStep, StepKind};
 /// The shortest main phase in which a fault fits.
 pub const MIN_TIME_LIMIT_MS: u64 = 500;
 
-/// What a plan is made for.
+/// The parameters of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// How many nodes the cluster has.

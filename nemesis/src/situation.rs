@@ -1,11 +1,11 @@
-//! Whom a fault really hits: what is known of the cluster when it is injected.
+//! Resolves the targets of faults, by what is known of the cluster when they are injected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fault::{Fault, Link, Node, ResolvedFault, Shape, Target};
 use crate::shapes;
 
-/// What is broken at the moment, and who leads.
+/// The current faults, and the current leader.
 ///
 /// Overlapping faults are well defined because of what is refused here: a node that is killed, frozen, out of the
 /// cluster or stopped by its disk is not hit by a second fault of that sort (nor is one that died by itself), and a

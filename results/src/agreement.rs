@@ -34,7 +34,7 @@ pub struct AgreementRecord {
     pub tried: TriedRecord,
 }
 
-/// What a campaign of agreements tried.
+/// The extent of a campaign of agreements.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriedRecord {
     /// Agreements.

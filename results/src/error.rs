@@ -1,4 +1,4 @@
-//! What can go wrong with a store: always the path, what was tried, and what would mend it.
+//! The errors of a store: always the path, what was tried, and what would mend it.
 
 use std::fmt;
 use std::io;

@@ -1,4 +1,4 @@
-//! What a CI system that understands Markdown shows beside a run: GitHub's job summary.
+//! Markdown for a CI system to show beside a run: GitHub's job summary.
 
 use std::fmt::Write;
 

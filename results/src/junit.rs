@@ -77,7 +77,7 @@ pub fn render(evidence: &Evidence) -> String {
     report.to_string().unwrap_or_default()
 }
 
-/// What the cases of a run have in common.
+/// The parts that all test cases of a run share.
 struct Cases {
     class: String,
     run: String,

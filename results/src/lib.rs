@@ -1,4 +1,4 @@
-//! What a run leaves behind.
+//! The stored results of a run.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!

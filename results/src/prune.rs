@@ -11,7 +11,7 @@ use crate::folder::{RunFolder, RunState};
 use crate::layout::RunLock;
 use crate::store::Store;
 
-/// Which runs go. A run that is going on never does.
+/// The choice of runs to delete. A run that is going on never does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Prune {
     /// Keep this many of the newest.

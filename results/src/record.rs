@@ -1,4 +1,4 @@
-//! What a run's folder says of the run: `test.json` and `verdict.json`, versioned.
+//! The records in a run's folder: `test.json` and `verdict.json`, versioned.
 
 use std::collections::BTreeMap;
 
@@ -280,7 +280,7 @@ impl RunOutcome {
     }
 }
 
-/// What a run came to: `verdict.json`.
+/// The verdict of a run: `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerdictRecord {
     /// The schema of this record: [`SCHEMA`].

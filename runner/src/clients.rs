@@ -83,7 +83,7 @@ pub(crate) struct OpenOperation {
     pause_ms: u64,
 }
 
-/// What a client does about an answer.
+/// A client's reaction to an answer.
 #[derive(Debug)]
 pub(crate) enum NextAction {
     /// The operation has come to its end.

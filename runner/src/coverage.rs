@@ -21,7 +21,7 @@ struct FaultsInForce {
     since_index: u64,
 }
 
-/// What is counted of one function.
+/// The counts of one function.
 #[derive(Clone, Debug)]
 struct FunctionTally {
     name: String,

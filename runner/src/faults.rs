@@ -34,7 +34,7 @@ struct Course {
     tries: u32,
 }
 
-/// What a heal came to.
+/// The result of a heal.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum HealResult {
     /// As it should, or it was not waited for.
@@ -45,7 +45,7 @@ pub(crate) enum HealResult {
     Failed(String),
 }
 
-/// What the parts of the runner share when an action is due.
+/// The parts of the runner that a fault's action needs.
 pub(crate) struct FaultContext<'a> {
     pub(crate) now_ns: u64,
     pub(crate) recorder: &'a mut Recorder,

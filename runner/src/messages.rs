@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
-/// What became of a message.
+/// The fate of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {

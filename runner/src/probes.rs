@@ -12,7 +12,7 @@ use crate::step::Answer;
 /// The key that probes read. No workload uses it, and probes are not part of the history.
 pub const PROBE_KEY: &str = "probe";
 
-/// What is known of one node.
+/// The state of one node's probe.
 #[derive(Clone, Debug, Default)]
 struct Probe {
     attempt: Option<u64>,

@@ -27,7 +27,7 @@ pub struct Attempt {
     pub timeout_ms: u64,
 }
 
-/// What came of an attempt.
+/// The answer to an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// It happened.
@@ -64,7 +64,7 @@ pub enum Answer {
     },
 }
 
-/// What the environment sees of the cluster from outside; sent when it changes.
+/// The cluster as the environment sees it from outside; sent when it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     /// The leader of the highest term that a node claims to lead, with the term.
@@ -84,7 +84,7 @@ pub struct FaultEffect {
     pub evidence: String,
 }
 
-/// What the runner is told.
+/// An input of the runner.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Input {
@@ -125,7 +125,7 @@ pub enum Input {
     Interrupt,
 }
 
-/// What the runner wants done. The environment carries actions out in order.
+/// An action that the runner wants carried out. The environment carries actions out in order.
 #[derive(Clone, Debug)]
 pub enum Action {
     /// Send a request; answer with [`Input::Answer`], whatever happens.
@@ -211,7 +211,7 @@ pub enum Phase {
     Done,
 }
 
-/// What became of a fault.
+/// The record of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRecord {
     /// The id in the plan.

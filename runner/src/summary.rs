@@ -1,4 +1,4 @@
-//! What a test came to: three things that are told apart and never mixed.
+//! The summary of a test: three things that are told apart and never mixed.
 
 use std::fmt;
 
@@ -181,7 +181,7 @@ impl FinishedTest {
     }
 }
 
-/// What a test came to.
+/// The summary of a test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Findings and failures merged: `invalid` if any proves a violation, else `unknown` if any finding is or

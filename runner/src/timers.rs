@@ -1,9 +1,9 @@
-//! What the runner waits for.
+//! The runner's timers.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// What is due.
+/// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     /// A client's operation (by its place in the history) is to be tried again.

@@ -1,4 +1,4 @@
-//! What a system may spend: a protocol can be correct and still need ten ballots for a decision, or repair what is whole.
+//! Budgets for a system's costs: a protocol can be correct and still need ten ballots for a decision, or repair what is whole.
 //!
 //! One run says little, since some are all faults. So what an operation costs is taken of many runs, and the median of them
 //! is held against a budget, which is several times what the correct system needs.
@@ -50,7 +50,7 @@ impl Cost {
     }
 }
 
-/// What the runs of a campaign cost.
+/// The costs of a campaign's runs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Costs {
     budgets: &'static [Budget],

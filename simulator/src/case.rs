@@ -27,7 +27,7 @@ pub struct Case {
     pub story: Vec<String>,
 }
 
-/// What a run came to.
+/// The recorded outcome of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExpectedOutcome {

@@ -42,7 +42,7 @@ pub struct Matrix {
     pub jobs: usize,
 }
 
-/// What a hunt took, up to some moment.
+/// The cost of a hunt, up to some moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HuntCost {
     /// Runs.
@@ -95,7 +95,7 @@ pub struct Attempt {
     pub unwatched: HuntResult,
 }
 
-/// What a directed schedule that is about a mutant came to.
+/// The result of a directed schedule for a mutant.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScheduleResult {
     /// The schedule's name.

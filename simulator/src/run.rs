@@ -24,7 +24,7 @@ use crate::world::{
     Invariants, Line, MILLISECOND, MessageLog, Recording, ScriptEffects, Transcript, Unwatched,
 };
 
-/// What is wanted of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
+/// The checks and records of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
 /// breach ends the run) and `branch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunOptions {
@@ -64,7 +64,7 @@ impl Default for RunOptions {
     }
 }
 
-/// What convicts a system.
+/// The kind of evidence against a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
@@ -170,10 +170,10 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What the operator asked of a node, and when, in nanoseconds.
+/// An operator's request to a node, with its time in nanoseconds.
 pub type Asked = (u64, Node, Command);
 
-/// What a run came to.
+/// The outcome of a run.
 #[derive(Debug)]
 pub struct Outcome {
     /// Everything that the test left behind.

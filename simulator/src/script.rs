@@ -9,7 +9,7 @@ use perjury_runner::ScriptedOperation;
 use perjury_systems::api::Command;
 use serde::{Deserialize, Serialize};
 
-/// What happens in a run, besides its faults. Times are in nanoseconds since the start. The main phase begins as soon as
+/// The events of a run, besides its faults. Times are in nanoseconds since the start. The main phase begins as soon as
 /// all nodes run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -62,7 +62,7 @@ pub struct Delivery {
     pub nth: u32,
 }
 
-/// Something befalls a machine.
+/// A fault of a machine in a script.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScriptedFault {
@@ -74,7 +74,7 @@ pub struct ScriptedFault {
     pub what: ScriptedFaultKind,
 }
 
-/// What can befall a machine at a time of its own.
+/// The kinds of faults that a script times itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum ScriptedFaultKind {

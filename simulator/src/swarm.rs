@@ -22,7 +22,7 @@ use crate::systems::{self, Draws};
 use crate::world::{Weather, chance_percent, draw_below, pick};
 use moments::draw_triggers;
 
-/// What a campaign leaves to chance.
+/// The distribution of a campaign's runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Swarm {
     /// What is fixed, and what everything is that is not drawn.
@@ -35,7 +35,7 @@ pub struct Swarm {
     pub hint: Option<Hint>,
 }
 
-/// What unmasks a planted bug, by its own description.
+/// The test that unmasks a planted bug, by its own description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hint {
     /// The nemesis, as the command line takes it.

@@ -44,7 +44,7 @@ pub fn predicted_visibility(
     Ok(after_ns.iter().map(point).collect())
 }
 
-/// What the delays of a write and a read are drawn from.
+/// The distribution of the delays of a write and a read.
 struct Trial {
     nodes: u64,
     replicas: usize,

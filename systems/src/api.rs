@@ -1,4 +1,4 @@
-//! What clients ask and what they are told: one vocabulary for all systems.
+//! Requests and responses: one vocabulary for all systems.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ impl MicroOp {
     }
 }
 
-/// What a client wants done.
+/// A client's command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Command {
@@ -161,7 +161,7 @@ impl Request {
     }
 }
 
-/// What a client may ask of one request, where the system leaves it a choice; it is the cluster's choice otherwise.
+/// A client's options for one request, where the system leaves a choice; it is the cluster's choice otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestOptions {
     /// How many replicas have to store a write.
@@ -172,7 +172,7 @@ pub struct RequestOptions {
     pub seen: Option<u64>,
 }
 
-/// What a client is told.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
     /// The node that answered.
@@ -198,7 +198,7 @@ pub struct Tag {
     pub life: u32,
 }
 
-/// Which replicas took part in an operation that succeeded.
+/// The replicas that took part in a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     /// The epoch of the ring under which it was carried out.

@@ -30,7 +30,7 @@ pub enum Atomicity {
 /// After how many transactions the copy is renewed.
 const RENEWED: u8 = 5;
 
-/// What a mistaken state machine keeps beside the state. It is no part of snapshots, so whoever starts from one lacks it.
+/// The extra state of a mistaken state machine. It is no part of snapshots, so whoever starts from one lacks it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Aside {
     left: Vec<MicroOp>,

@@ -1,4 +1,4 @@
-//! What a step may use, and where what it wants done is collected: gating on durability, and timers.
+//! The context of a step, with its inputs and its collected outputs: gating on durability, and timers.
 //!
 //! Every environment drives replicas through this one type, so that the rule *transmit when durable ≥ after* is
 //! written once.
@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::api::Response;
 use crate::replica::{Lsn, NodeId, Replica, RequestId};
 
-/// Something to carry out, in order.
+/// An output of a step, to be carried out in order.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Output<R: Replica> {
@@ -31,7 +31,7 @@ pub enum Output<R: Replica> {
     Trace(R::Trace),
 }
 
-/// What a log holds.
+/// A write to the log.
 #[derive(Clone, Debug)]
 pub enum LogWrite<R: Replica> {
     /// A record.
@@ -40,7 +40,7 @@ pub enum LogWrite<R: Replica> {
     Snapshot(Vec<u8>),
 }
 
-/// What a step may use, and where what it wants done is collected. One concrete type in every environment.
+/// The context of a step, with its inputs and its collected outputs. One concrete type in every environment.
 #[derive(Clone, Debug)]
 pub struct Context<R: Replica> {
     /// This node's own monotonic clock, read once a step. Its zero is arbitrary and differs after a restart.

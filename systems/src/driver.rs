@@ -1,4 +1,4 @@
-//! What stands between a replica and its environment.
+//! The driver between a replica and its environment.
 //!
 //! Every environment drives replicas through this one type. It does no I/O: it turns events into [`Output`]s that can
 //! be carried out at once.

@@ -1,4 +1,4 @@
-//! What does not change any more, with its hash: nodes share it and compare it often.
+//! An immutable value with its hash: nodes share it and compare it often.
 
 use std::fmt;
 use std::hash::Hash;

@@ -1,4 +1,4 @@
-//! What watches a cluster for what cannot happen, and what it finds.
+//! The traits of invariants, and their breaches.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::{Lsn, NodeId, Replica};
 
-/// Something that cannot happen, happened.
+/// The breach of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Breach {
     /// The invariant's id: `R-I1`.

@@ -34,7 +34,7 @@ pub struct Store {
     hash: u64,
 }
 
-/// What is held under a key, with hashes of it that are brought up to date rather than computed anew.
+/// A key's value, with hashes that are brought up to date rather than computed anew.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct StoredValue {
     is: Versioned,

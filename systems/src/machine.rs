@@ -27,7 +27,7 @@ impl Place for u64 {
     }
 }
 
-/// What a protocol decides about applying. The defaults are right; only planted mistakes differ from them.
+/// A protocol's decisions about applying. The defaults are right; only planted mistakes differ from them.
 pub(crate) trait Conduct {
     /// Was a request applied before, if its client's last applied sequence is `last`? (Raft thesis §6.3)
     fn was_applied(&self, last: Option<u64>, sequence: u64) -> bool {
@@ -54,7 +54,7 @@ pub(crate) trait Conduct {
     fn answers_duplicate(&self) {}
 }
 
-/// What applying a request did.
+/// The result of applying a request.
 pub(crate) struct ApplyResult {
     pub(crate) outcome: Result<Reply, Failure>,
     /// The session whose request took effect.

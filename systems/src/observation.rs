@@ -1,4 +1,4 @@
-//! What a report draws of a node's steps, in terms that do not depend on the system.
+//! A node's steps as a report draws them, in terms that do not depend on the system.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
-/// What a failure detector says of a member, from best to worst.
+/// A failure detector's opinion of a member, from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Health {
     /// Nothing speaks against it.

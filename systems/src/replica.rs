@@ -48,7 +48,7 @@ pub struct Lsn(pub u64);
 #[serde(transparent)]
 pub struct RequestId(pub u64);
 
-/// What every node knows of the cluster when it starts.
+/// The configuration that every node starts with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
     /// All nodes that there may be.
@@ -64,7 +64,7 @@ pub struct Cluster {
     pub traitors: BTreeMap<NodeId, Lie>,
 }
 
-/// What was durable when a node last stopped.
+/// The durable state of a node when it last stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Durable<Record> {
     /// The newest durable snapshot with its position.
@@ -85,7 +85,7 @@ impl<Record> Default for Durable<Record> {
     }
 }
 
-/// What a replica is told.
+/// An input of a replica.
 #[derive(Clone, Debug)]
 pub enum Event<R: Replica> {
     /// A message from another node.
@@ -108,7 +108,7 @@ pub enum Event<R: Replica> {
     Durable(Lsn),
 }
 
-/// What a node is at the moment, in words that all systems share.
+/// A node's current role, in words that all systems share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -124,7 +124,7 @@ pub enum Role {
     Outsider,
 }
 
-/// What a status page, a client library or a nemesis may see of a node. Never used by the protocol.
+/// A node's public state, for status pages, clients and the nemesis. Never used by the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The node.
@@ -212,7 +212,7 @@ pub enum Difficulty {
     Hard,
 }
 
-/// What a system promises of the values that it keeps, under its settings.
+/// A system's consistency promise, under its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
@@ -228,13 +228,13 @@ pub enum Promise {
 
 /// One node of a replicated system.
 pub trait Replica: Clone + Debug + Sized + 'static {
-    /// What nodes say to each other.
+    /// A message between nodes.
     type Message: Serialize + DeserializeOwned + Clone + Debug + Send + 'static;
-    /// What the write-ahead log holds.
+    /// A record of the write-ahead log.
     type Record: Serialize + DeserializeOwned + Clone + Debug + Send + 'static;
     /// The timers of a node.
     type Timer: Copy + Ord + Debug + Send + 'static;
-    /// What is worth recording of a step.
+    /// A step that a node records.
     type Trace: Serialize + DeserializeOwned + Clone + Debug + Send + 'static;
 
     /// The system's name: `raft`.

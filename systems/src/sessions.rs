@@ -15,7 +15,7 @@ use crate::digest::digest;
 /// An answer as the table keeps it.
 pub type Outcome = Result<Reply, Failure>;
 
-/// What the table knows of a client.
+/// The state of a client's session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SessionState {
     /// The highest sequence that was applied.
@@ -26,7 +26,7 @@ pub struct SessionState {
     pub answer: Option<Outcome>,
 }
 
-/// What to do with a request.
+/// The decision about a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// It is new: apply it, then [`Sessions::record`] the answer.
@@ -35,7 +35,7 @@ pub enum Admission {
     Answered(Outcome),
 }
 
-/// What is kept of a client.
+/// A client's entry in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SessionEntry {
     known: SessionState,

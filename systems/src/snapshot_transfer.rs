@@ -36,7 +36,7 @@ pub(crate) struct IncomingSnapshot<L> {
     bytes: Vec<u8>,
 }
 
-/// What came of a chunk.
+/// The result of receiving a chunk.
 pub(crate) enum ChunkResult {
     /// The byte that is wanted next.
     Wanted(u64),

@@ -33,7 +33,7 @@ pub struct Cas {
     seen: Vec<SeenValues>,
 }
 
-/// What was seen of a key.
+/// The values that were seen of a key.
 #[derive(Clone, Debug, Default)]
 struct SeenValues {
     last: Value,

@@ -1,4 +1,4 @@
-//! What the workloads share.
+//! Helpers that the workloads share.
 
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;

@@ -1,4 +1,4 @@
-//! Which key an operation goes to.
+//! The choice of an operation's key.
 
 use std::ops::Range;
 

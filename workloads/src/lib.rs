@@ -1,4 +1,4 @@
-//! What clients do, and which checkers judge what came of it.
+//! The clients' workloads, each with its checkers.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!

@@ -29,7 +29,7 @@ const SHARED_PERCENT: u32 = 30;
 /// Of the reads, those of the key that was there before the newest one.
 const EARLIER_PERCENT: u32 = 40;
 
-/// What clients do besides reading.
+/// The clients' operation besides reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProbeWrite {
     /// Write registers.

@@ -1,4 +1,4 @@
-//! What every workload promises, tested for all of them.
+//! The contract of workloads, tested for all of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -90,7 +90,7 @@ pub struct Minimum {
     pub during_each_fault: u64,
 }
 
-/// What a run covered.
+/// The coverage of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// Function → how many succeeded, failed, and remained unknown.

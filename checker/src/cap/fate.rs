@@ -1,4 +1,4 @@
-//! What became of what was acknowledged before a partition was mended.
+//! The fate of writes that were acknowledged before a partition healed.
 //!
 //! A key is *contested* if both sides wrote it while they could not hear each other. Then a store that served both has to
 //! let go of one side's last write, and that is no loss by its own rules: it is counted apart. The last acknowledged
@@ -13,7 +13,7 @@ use super::{Partition, Phase, end_time, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::words;
 
-/// What became of what was acknowledged before a partition was mended, as the last reads of every key show.
+/// The fate of writes that were acknowledged before a partition healed, by the last reads of every key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fate {
     /// Keys that were written by then and read in the end.

@@ -1,4 +1,4 @@
-//! What a partition made of a store: whether it stayed consistent or available, and what its clients paid.
+//! A store's behaviour during a partition: whether it stayed consistent or available, and what its clients paid.
 //!
 //! In the CAP theorem (Gilbert and Lynch, 2002) *consistent* is linearizable, and *available* says that every request to a
 //! node that has not failed is answered. A store that is cut in two cannot be both:
@@ -69,7 +69,7 @@ impl fmt::Display for Phase {
     }
 }
 
-/// What a store is in a partition.
+/// The class of a store under partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -100,7 +100,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// What a partition showed.
+/// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Probed {
     /// What the store is.

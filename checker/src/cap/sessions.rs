@@ -16,7 +16,7 @@ use crate::words;
 /// Intervals of each phase in which the lag is measured.
 const INTERVALS: usize = 5;
 
-/// What a session may rely on.
+/// A session guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Guarantee {
@@ -44,7 +44,7 @@ impl fmt::Display for Guarantee {
     }
 }
 
-/// What one process read.
+/// The reads of one process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// The process.
@@ -71,7 +71,7 @@ pub struct Lag {
 /// A read, and the write that it saw.
 type Sighting<'h> = (&'h Operation, &'h Operation);
 
-/// Who has seen which write, as the reads go by.
+/// The writes that each process has seen so far.
 #[derive(Default)]
 struct Sightings<'h> {
     /// By write and reader: the first read.

@@ -103,7 +103,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     }
 }
 
-/// What clients saw once the partition had settled.
+/// The service that clients got once the partition had settled.
 struct SettledService<'h> {
     history: &'h History,
     partition: &'h Partition,

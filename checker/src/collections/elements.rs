@@ -63,7 +63,7 @@ pub(super) struct EmptyRemoval {
     pub operation: usize,
 }
 
-/// What cannot be together.
+/// Operations that contradict each other.
 #[derive(Clone, Debug)]
 pub(super) enum Conflict {
     /// The first was put in before the second, and taken after it or never.

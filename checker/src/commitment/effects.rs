@@ -1,4 +1,4 @@
-//! Which transactions took effect where, as clients saw it.
+//! The effects of transactions on rows, as clients saw them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::verdict::Witness;
 use crate::words;
 
-/// What is judged.
+/// A property of atomic commitment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Property {
     Atomicity,

@@ -28,7 +28,7 @@ pub(super) enum Edn {
     Map(Vec<(Edn, Edn)>),
 }
 
-/// What comes next in a text.
+/// The next item of a text.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NextItem {
     /// A datum.

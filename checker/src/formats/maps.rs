@@ -8,10 +8,10 @@ use super::record::{Record, to_value};
 use super::{FormatError, Raw};
 use crate::history::Event;
 
-/// What a map holds.
+/// The entries of a map.
 pub(super) type Pairs = Vec<(Edn, Edn)>;
 
-/// What is odd about an event, and its mend.
+/// A defect of an event, and its remedy.
 pub(super) type Odd = (String, &'static str);
 
 /// Reads events. A last one that was cut short is left out; so may be the end of the vector.

@@ -1,4 +1,4 @@
-//! What recorders mean by what they write, where it is not what Perjury would have written.
+//! The conventions of other recorders, translated into Perjury's.
 //!
 //! | written | meant |
 //! |---|---|

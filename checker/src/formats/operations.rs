@@ -20,7 +20,7 @@ use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 /// The client of operations that name none, until all are read.
 const ANONYMOUS: u64 = u64::MAX;
 
-/// What a field of a record tells.
+/// The role of a field in a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Field {
     Client,

@@ -13,7 +13,7 @@ use crate::history::{
     Event, EventKind, Function, History, HistoryBuilder, Moment, Operation, Problem, Process,
 };
 
-/// What says in which order events happened.
+/// The source of the order of events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Order {
     /// The order of the lines.

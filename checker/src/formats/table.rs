@@ -20,7 +20,7 @@ const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 /// Lines that may stand above the one that names the columns.
 const ABOVE: usize = 20;
 
-/// What a row is.
+/// The meaning of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RowKind {
     Event,

@@ -14,7 +14,7 @@ use super::scan::{Scalar, Scanner, Trouble};
 use crate::history::{Moment, Outcome, Value};
 use crate::transactions::{Object, Transactions};
 
-/// What a file of transactions held.
+/// The contents of a file of transactions.
 #[derive(Clone, Debug, Default)]
 pub struct ReadTransactions {
     /// The transactions.
@@ -69,7 +69,7 @@ pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
     })
 }
 
-/// What the beginning of a file shows to be in it.
+/// The kind of content that a file's beginning shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recognised {
     /// Transactions of `r`, `append` and `w`.

@@ -20,7 +20,7 @@ use plant::SceneStep;
 
 pub use plant::Plant;
 
-/// What the clients do.
+/// The clients' workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     /// Reads and writes.
@@ -129,7 +129,7 @@ impl Load {
     }
 }
 
-/// What kind of history to make.
+/// The parameters of a generated history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recipe {
     /// What the clients do.

@@ -62,7 +62,7 @@ impl Response {
     }
 }
 
-/// What a client asked for, and who that is.
+/// A request, and its client.
 pub(super) struct ClientRequest<'a> {
     pub load: Load,
     pub process: u64,

@@ -194,7 +194,7 @@ pub struct HistoryError {
     pub problem: Problem,
 }
 
-/// What is wrong with an event.
+/// A defect of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// Its index is not above the one before.

@@ -118,7 +118,7 @@ impl From<Vec<Value>> for Value {
 /// The partition key of an operation: operations on different keys are checked apart.
 pub type Key = Arc<str>;
 
-/// What an operation does. In a file it is its name in lower case; names that are not known here are kept.
+/// The function of an operation. In a file it is its name in lower case; names that are not known here are kept.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Function {
     /// Read the current value.
@@ -224,7 +224,7 @@ impl fmt::Display for Function {
     }
 }
 
-/// Who recorded an event: a client's process (single-threaded), or the nemesis.
+/// The process that recorded an event: a client's process (single-threaded), or the nemesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
     /// One logical client. After an `info` its number is retired.
@@ -364,7 +364,7 @@ pub enum Outcome {
     Info,
 }
 
-/// What is known of an operation's end.
+/// The end of an operation, as far as it is known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completion {
     /// How it ended.
@@ -439,7 +439,7 @@ impl Operation {
     }
 }
 
-/// What clients and the nemesis did, in real-time order.
+/// The operations of clients and nemesis, in real-time order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The clients' operations, in the order of invocation; `operations[i].id == i`.

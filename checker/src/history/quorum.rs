@@ -1,4 +1,4 @@
-//! What a store of quorums tells of an operation: which replicas took part in it.
+//! The quorum that a store reports for an operation: which replicas took part in it.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ impl fmt::Display for Tag {
     }
 }
 
-/// Who took part in an operation that succeeded. Nodes are numbers: 2 is `n2`.
+/// The replicas that took part in a successful operation. Nodes are numbers: 2 is `n2`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     /// The epoch of the ring under which it was carried out.

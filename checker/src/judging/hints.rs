@@ -1,4 +1,4 @@
-//! What explains an anomaly better than the system's guilt does.
+//! Explanations of an anomaly that are likelier than a bug in the system.
 //!
 //! Each guess is tried: the history of the key is judged again as it would be if the guess were right.
 

@@ -63,7 +63,7 @@ pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, KeyVerdict)> {
     ranks.into_iter().zip(held).collect()
 }
 
-/// What a process saw, and then what it wrote.
+/// A process's read, and its write after that.
 struct SessionStep {
     saw: Option<u32>,
     wrote: Option<u32>,

@@ -13,7 +13,7 @@ use crate::models::{Cell, CellAction, Model, Unsupported};
 /// How many values are few: those whose actions fit into a table.
 pub(crate) const FEW: usize = 64;
 
-/// What an operation does to a cell, in numbers.
+/// An operation's effect on a cell, in numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Act {
     Read(u32),

@@ -1,4 +1,4 @@
-//! Which method decides a key: the cheapest exact one that applies.
+//! The choice of the method that decides a key: the cheapest exact one that applies.
 
 use super::Method;
 use super::cells::{Act, CellSpec};

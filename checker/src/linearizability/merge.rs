@@ -9,7 +9,7 @@ use crate::models::Unsupported;
 use crate::verdict::{Finding, Linearization, Verdict, Witness};
 use crate::words;
 
-/// What was decided about one key.
+/// The result for one key.
 pub(super) struct KeyResult {
     pub decided: MethodOutcome,
     pub operations: u64,

@@ -30,7 +30,7 @@ pub struct Proven {
     pub at: Moment,
 }
 
-/// Something that watches a history grow.
+/// An observer of a growing history.
 pub trait Watch: Send + fmt::Debug {
     /// Takes the next event; the answer is the first violation that is proven by now, if any, and stays the same
     /// from then on.

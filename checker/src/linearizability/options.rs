@@ -38,7 +38,7 @@ impl Default for Options {
     }
 }
 
-/// Which method decides a key. All are exact: where one applies, it answers as the others do.
+/// The method that decides a key. All are exact: where one applies, it answers as the others do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Method {
     /// The cheapest that applies to the key.

@@ -175,7 +175,7 @@ pub(crate) fn op(operation: &Operation, class: u32, required: bool) -> Op {
     }
 }
 
-/// What was found out about one key.
+/// The result for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MethodResult {
     /// There is a legal order.
@@ -186,7 +186,7 @@ pub(crate) enum MethodResult {
     Unknown(String),
 }
 
-/// What shows that a key is illegal.
+/// The evidence that a key is illegal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Evidence {
     /// Operations (indexes) that are enough to see it, given that all others may have taken effect in their

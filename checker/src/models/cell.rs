@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Model, Unsupported};
 use crate::history::{Function, Operation, Outcome, Value};
 
-/// What a read that completed `ok` with `nil` says.
+/// The meaning of a read that completed `ok` with `nil`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NilRead {
     /// The key was absent. This is what Perjury records.
@@ -147,7 +147,7 @@ impl Cell {
     }
 }
 
-/// What an operation claims about a cell.
+/// An operation's claim about a cell.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CellAction {
     /// The value was this. Reads, and failed compare-and-sets that tell what they saw.

@@ -28,7 +28,7 @@ impl Counter {
     }
 }
 
-/// What an operation does to a counter.
+/// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterAction {
     /// This was added.

@@ -18,7 +18,7 @@ use crate::history::{Operation, Outcome, Value};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FencedLock;
 
-/// What an operation does to a fenced lock.
+/// An operation on a fenced lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedLockAction {
     /// This process got the lock with this token, if it was told.

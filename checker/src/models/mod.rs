@@ -90,7 +90,7 @@ pub use versioned_register::{VersionedAction, VersionedRegister, VersionedState}
 pub trait Model: Sync {
     /// The object's state. Equal states must behave alike.
     type State: Clone + Eq + Hash;
-    /// What an operation did and answered. Operations with equal actions are indistinguishable, which the search
+    /// An operation with its answer. Operations with equal actions are indistinguishable, which the search
     /// makes use of: leave out of an action what no step looks at.
     type Action: Clone + Eq + Hash;
 
@@ -167,7 +167,7 @@ pub trait Model: Sync {
     }
 }
 
-/// What a model's own method found out about one object.
+/// The result of a model's own method for one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// There is a legal order.

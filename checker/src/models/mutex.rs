@@ -7,7 +7,7 @@ use crate::history::{Operation, Outcome, Value};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mutex;
 
-/// What an operation does to a lock.
+/// An operation on a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexAction {
     /// It was free and became held.

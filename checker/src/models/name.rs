@@ -257,7 +257,7 @@ fn without_nil_reads(history: &History, nil_read: NilRead) -> Cow<'_, History> {
     Cow::Owned(history)
 }
 
-/// What a model begins with and how it reads a history.
+/// A model's initial state, and its reading of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ModelOptions {
     /// The initial value, where the model has one; its own default otherwise.

@@ -58,7 +58,7 @@ use crate::history::{Operation, Value};
 pub trait NondeterministicModel: Sync {
     /// One state that the object may be in. Equal states must behave alike.
     type State: Clone + Ord + Hash;
-    /// What an operation did and answered. Equal actions say that the operations are indistinguishable, which the
+    /// An operation with its answer. Equal actions say that the operations are indistinguishable, which the
     /// search makes use of: leave out of an action what no step looks at.
     type Action: Clone + Eq + Hash;
 

@@ -1,4 +1,4 @@
-//! What takes values in and gives each out once: FIFO queue, unordered queue, stack.
+//! Containers that give each value out once: FIFO queue, unordered queue, stack.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::budget::Budget;
 use crate::collections::{self, Discipline};
 use crate::history::{Function, Operation, Outcome, Value};
 
-/// What an operation does to a queue or a stack.
+/// An operation on a queue or a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueAction {
     /// This value was put in.

@@ -1,4 +1,4 @@
-//! Which model a history belongs to, told from its operations alone.
+//! Recognises the model of a history by its operations.
 
 use std::collections::BTreeSet;
 use std::fmt;

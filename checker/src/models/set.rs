@@ -26,7 +26,7 @@ use crate::sets;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Set;
 
-/// What an operation does to a set.
+/// An operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetAction {
     /// The element is in the set from now on.

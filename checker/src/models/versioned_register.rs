@@ -45,7 +45,7 @@ impl Default for VersionedRegister {
     }
 }
 
-/// What an operation does to the value, and the version that it told.
+/// An operation on the value, with the version that it reported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct VersionedAction {
     /// What it does to the value.

@@ -1,4 +1,4 @@
-//! Who took part, operation by operation: checks E1, E2, E4, E5 and E6 and the order of writes.
+//! The replicas that took part in each operation: checks E1, E2, E4, E5 and E6 and the order of writes.
 //!
 //! | check | what |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What a store promises of its registers where that need not be linearizability, and what its history proves of it.
+//! Promises about registers that are weaker than linearizability, and their checkers.
 //!
 //! Each key has N replicas; a write is done when W of them stored it, a read when R of them answered (Gifford, "Weighted
 //! voting for replicated data", 1979). What that gives:
@@ -44,7 +44,7 @@ pub use wars::{Delays, visible_after_ns};
 /// Keys whose violations are shown, at most.
 const WITNESSES: usize = 10;
 
-/// What a store promises of a register.
+/// A store's promise about a register.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {

@@ -128,7 +128,7 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
     (core, why)
 }
 
-/// What was found so far.
+/// The irregular reads so far.
 struct Irregularities {
     property: &'static str,
     reads: u64,

@@ -11,7 +11,7 @@
 //!
 //! The read misses the write if each of its R replicas was asked before it had stored it.
 
-/// What one write and one read take at one replica, in nanoseconds.
+/// The delays of one write and one read at one replica, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delays {
     /// From the writing coordinator to the replica: from then on it shows the write.

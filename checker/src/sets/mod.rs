@@ -124,7 +124,7 @@ struct Set<'h> {
     strange: Option<u64>,
 }
 
-/// What is known of one element.
+/// The operations on one element.
 #[derive(Default)]
 struct Element<'h> {
     adds: Vec<&'h Operation>,

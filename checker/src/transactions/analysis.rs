@@ -1,4 +1,4 @@
-//! What a history of transactions proves at every isolation level.
+//! The analysis of a history of transactions at every isolation level.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ impl Phenomenon {
     }
 }
 
-/// What is known of a history.
+/// The analysis of a history.
 #[derive(Debug)]
 pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,

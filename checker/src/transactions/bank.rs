@@ -5,7 +5,7 @@ use crate::linearizability::{Proven, Watch};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// What a bank promises.
+/// The promises of a bank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank {
     /// What all accounts hold together; none for what the first read saw.
@@ -14,14 +14,14 @@ pub struct Bank {
     pub overdrafts: bool,
 }
 
-/// What all accounts hold together, once a read has told.
+/// The total of all accounts, once a read has shown it.
 #[derive(Clone, Copy, Debug)]
 struct KnownTotal {
     accounts: usize,
     total: i64,
 }
 
-/// What a read of all accounts shows.
+/// The result of a read of all accounts.
 enum BalanceRead {
     Right,
     Wrong(String),

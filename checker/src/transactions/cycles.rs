@@ -1,4 +1,4 @@
-//! Which kinds of cycles there are, exactly, and a short one of each.
+//! The exact search for each kind of cycle, and for a short one of each.
 //!
 //! Existence of a kind is decided by passes over the edges, never by enumerating paths: strongly connected components of
 //! what the kind allows, and for cycles with one rw edge, which no component tells from others, sets of transactions that
@@ -19,7 +19,7 @@ pub(super) struct Cycle {
     pub legs: Vec<(u32, Kind)>,
 }
 
-/// What there is of one kind.
+/// The cycles of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Family {
     pub shape: Shape,

@@ -1,4 +1,4 @@
-//! What proves an anomaly, in words: a few transactions, of each only what matters, and why each has to come before the next.
+//! The proof of an anomaly, in words: a few transactions, of each only what matters, and why each has to come before the next.
 
 use crate::history::{Outcome, Value};
 use crate::words;

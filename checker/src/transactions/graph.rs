@@ -28,7 +28,7 @@ pub(super) struct Edge {
     pub kind: Kind,
 }
 
-/// What a cycle may be made of.
+/// The edges that a cycle may consist of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Shape {
     /// Only ww.
@@ -53,7 +53,7 @@ impl Shape {
     ];
 }
 
-/// Which order among transactions counts besides their dependencies.
+/// The order among transactions that counts besides their dependencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Order {
     /// None.

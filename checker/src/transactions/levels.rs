@@ -1,4 +1,4 @@
-//! What can go wrong between transactions, and which isolation levels forbid it.
+//! Anomalies of transactions, and the isolation levels that forbid them.
 
 use std::fmt;
 use std::str::FromStr;

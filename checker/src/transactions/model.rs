@@ -1,4 +1,4 @@
-//! What can be judged about transactions, by name.
+//! The models of transactions, by name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use crate::verdict::{Finding, Verdict};
 
 use super::{Bank, Level, Transactions, analyse, long_fork};
 
-/// What transactions work on, and so how they are judged.
+/// The kind of data that transactions work on, which decides how they are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionModel {
     /// Lists that are appended to and read as a whole.

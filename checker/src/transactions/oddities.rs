@@ -1,4 +1,4 @@
-//! What is wrong without any cycle, in words.
+//! Anomalies without a cycle, in words.
 
 use crate::history::Outcome;
 

@@ -1,4 +1,4 @@
-//! What is wrong with single reads: no cycle is needed to see it.
+//! Anomalies of single reads: no cycle is needed to see it.
 
 use std::collections::BTreeMap;
 
@@ -147,7 +147,7 @@ fn newest_value(transactions: &Transactions, key: u32, chain: u32, len: u32) -> 
     })
 }
 
-/// What the transaction at hand knows of each key: its own number, the step of its last read of it, and one more than that of
+/// The current transaction's view of each key: its own number, the step of its last read of it, and one more than that of
 /// its last write after it.
 struct OwnView {
     last: Vec<(u32, u32, u32)>,

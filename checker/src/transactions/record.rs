@@ -99,7 +99,7 @@ pub(super) enum MicroOp {
     Read { key: u32, chain: u32, len: u32 },
 }
 
-/// Who, when, and how it ended.
+/// A transaction's process, times and outcome.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Frame {
     /// Its place among all operations in the order of invocation, as far as that is known.
@@ -118,7 +118,7 @@ pub(super) struct Frame {
     steps: u32,
 }
 
-/// What transactions write and read.
+/// The kind of object that transactions write and read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
     /// Lists that are appended to, and read as a whole.

@@ -14,7 +14,7 @@ use super::record::{MicroOp, NONE, Transactions};
 use super::serial::Gate;
 use super::versions::{Edges, Writers};
 
-/// What orders the versions of a register.
+/// The facts that order the versions of a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// What a transaction writes comes after what it had read.
@@ -46,7 +46,7 @@ impl Touch {
     }
 }
 
-/// Who read and who replaced what.
+/// The readers and the successors of each version.
 pub(super) struct Registers<'a> {
     transactions: &'a Transactions,
     writers: &'a Writers,

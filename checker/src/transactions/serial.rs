@@ -9,7 +9,7 @@ use super::Object;
 use super::graph::{Edge, Graph, Kind, Order, Shape, is_base};
 use super::record::{MicroOp, NONE, Transactions};
 
-/// What else decides when a transaction may come next.
+/// A further condition for a transaction to come next.
 pub(super) trait Gate {
     /// The transaction with the smallest number comes first.
     fn turn(&self, transaction: u32) -> u32 {
@@ -131,7 +131,7 @@ pub(super) fn session_edges(transactions: &Transactions, committed: &[bool]) -> 
     edges
 }
 
-/// What is stored while transactions are replayed.
+/// The state during a replay of transactions.
 struct Store<'a> {
     transactions: &'a Transactions,
     /// Of each list its length; of each register one more than its value's number.

@@ -1,4 +1,4 @@
-//! Who wrote what, which transactions count, and the order of a list's versions.
+//! The writers of values, the transactions that count, and the order of a list's versions.
 
 use crate::history::Outcome;
 

@@ -1,4 +1,4 @@
-//! What an environment is asked to run, and what it says when it is over.
+//! The configuration of a cluster of processes, and the summary of its run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -97,7 +97,7 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// What an environment knows when it is over, besides what it told the runner.
+/// An environment's observations at the end, besides those that the runner got.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// How often the planted mistake was asked and decided otherwise, over all nodes and incarnations, as far as

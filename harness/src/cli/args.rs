@@ -158,7 +158,7 @@ pub struct Shape {
     pub reads: Option<u64>,
 }
 
-/// Whom faults hit.
+/// The target of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TargetArg {
     /// One node.

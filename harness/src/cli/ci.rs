@@ -1,4 +1,4 @@
-//! What a system for continuous integration is told besides the exit code.
+//! Output for continuous integration, besides the exit code.
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;

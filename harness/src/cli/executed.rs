@@ -13,7 +13,7 @@ use crate::event_loop::Step;
 /// What Ctrl-C is answered with.
 pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";
 
-/// What a test left behind.
+/// The results of a test, before they are judged.
 pub struct ExecutedTest {
     /// What clients saw, and what became of everything.
     pub finished: FinishedTest,

@@ -1,11 +1,11 @@
-//! What is expected of a system, where that is not what it promises.
+//! Expectations of a system that differ from its promise.
 
 use clap::ValueEnum;
 use perjury_checker::quorum::Promise;
 
 use super::Trouble;
 
-/// What registers are judged by.
+/// The property that registers are judged by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ExpectArg {
     /// Each operation takes effect at one instant between its beginning and its end.

@@ -72,7 +72,7 @@ pub struct ExploreArgs {
     pub json: bool,
 }
 
-/// What a client of an exploration does.
+/// A client's operation in an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OperationArg {
     /// Nothing.

@@ -1,4 +1,4 @@
-//! Which faults this machine allows for the programs of others, and the network that their links need.
+//! The faults that this machine allows for the programs of others, and the network that their links need.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,7 +14,7 @@ use crate::host::allowed;
 use crate::net::{self, Kind, LinkFault, Net, Plain};
 use crate::remote::{Hosts, Target};
 
-/// What links the nodes.
+/// The kind of network between the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NetworkArg {
     /// As the faults need it: loopback if links stay whole, otherwise namespaces, or proxies where there are none.
@@ -111,7 +111,7 @@ pub fn choose_network(
     }
 }
 
-/// What was tried already: some takes a while, and several sorts of faults need it.
+/// Results of earlier probes of the machine: some takes a while, and several sorts of faults need it.
 #[derive(Default)]
 struct ProbeCache {
     /// Whether the nodes are on other hosts.

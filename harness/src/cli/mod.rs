@@ -86,7 +86,7 @@ impl From<std::io::Error> for Trouble {
     }
 }
 
-/// What a command comes to: an exit code, or why there is none.
+/// The result of a command: an exit code, or why there is none.
 pub type Outcome = Result<u8, Trouble>;
 
 /// Runs the program with the arguments of this process.

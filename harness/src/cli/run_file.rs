@@ -17,7 +17,7 @@ pub const PLAN: &str = "plan.json";
 /// Trials of a prediction of visibility: its shares are right to a percent.
 const TRIALS: u64 = 20_000;
 
-/// Something that a user wants to run again.
+/// The source of a run that is to be repeated.
 pub enum RunSource {
     /// A run in simulation, with the file that it was read from.
     Case(Box<Case>, PathBuf),

@@ -1,4 +1,4 @@
-//! What becomes of runs that are over: `show`, `report`, `prune`.
+//! Commands for finished runs: `show`, `report`, `prune`.
 
 use std::ffi::OsStr;
 use std::io::{IsTerminal, Write};

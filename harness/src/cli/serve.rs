@@ -40,7 +40,7 @@ struct Shown {
     matrix: Option<PathBuf>,
 }
 
-/// What a request comes to: a page, or why there is none.
+/// The response to a request: a page, or why there is none.
 type Answer = Result<Response, Refusal>;
 
 /// A status and a sentence.

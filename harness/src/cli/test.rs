@@ -13,7 +13,7 @@ use super::runs::print_verdict;
 use super::store::StoreArg;
 use super::{Outcome, Trouble, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
 
-/// What a run is to be done with, besides the test itself.
+/// The options for judging and storing a run.
 pub struct RunContext<'a> {
     /// Where it is kept.
     pub store: &'a StoreArg,

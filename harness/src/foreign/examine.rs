@@ -51,7 +51,7 @@ impl From<io::Error> for Trouble {
     }
 }
 
-/// What was understood of an answer.
+/// The interpretation of an answer.
 #[derive(Clone, Debug, PartialEq)]
 enum Understood {
     Done(Json),

@@ -166,7 +166,7 @@ impl Layout {
     }
 }
 
-/// Who looks at an address.
+/// The side from which an address is seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Viewpoint {
     ByNodes,

@@ -1,4 +1,4 @@
-//! What this machine allows to be done to programs that we did not write; each is tried out with one of our own.
+//! The faults that this machine allows for programs that we did not write; each is tried out with one of our own.
 
 /// Whether their wall clocks can be bent.
 ///

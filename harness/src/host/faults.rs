@@ -1,4 +1,4 @@
-//! What a keeper can do to its program besides killing it: bend its wall clock, and break its disk.
+//! A keeper's faults besides killing: bend its wall clock, and break its disk.
 
 use std::io;
 use std::path::Path;

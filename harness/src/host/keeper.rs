@@ -32,7 +32,7 @@ const LOOK: Duration = Duration::from_millis(20);
 /// How long killed processes are waited for.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 
-/// What a keeper is told: one line of JSON on its standard input.
+/// An order to a keeper: one line of JSON on its standard input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
 pub enum Order {
@@ -62,7 +62,7 @@ pub enum Tail {
     Torn,
 }
 
-/// What a crash undid.
+/// The writes that a crash undid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost {
     /// How many files had changed since they were fsynced.
@@ -71,7 +71,7 @@ pub struct Lost {
     pub bytes: u64,
 }
 
-/// What a keeper says: one line of JSON on its standard output.
+/// A keeper's report: one line of JSON on its standard output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Report {
@@ -313,7 +313,7 @@ enum Next {
     End,
 }
 
-/// What comes on the standard input.
+/// The orders on standard input.
 struct Orders {
     input: File,
     read: Vec<u8>,

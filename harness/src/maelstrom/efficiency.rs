@@ -1,4 +1,4 @@
-//! What a cluster took: messages for each operation, and how long until every node knows what one was told.
+//! The efficiency of a cluster: messages for each operation, and how long until every node knows what one was told.
 
 use std::collections::HashSet;
 use std::time::Duration;

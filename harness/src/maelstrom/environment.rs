@@ -50,7 +50,7 @@ pub struct MaelstromConfig {
     pub program: Option<PathBuf>,
 }
 
-/// What the loop waits for.
+/// An event of the loop.
 #[derive(Debug)]
 enum LoopEvent {
     Said {

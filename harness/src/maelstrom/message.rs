@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// What a message says: its `type`, and whatever belongs to that.
+/// The body of a message: its `type`, and whatever belongs to that.
 pub type Body = Map<String, Value>;
 
 /// One line from or to a node.

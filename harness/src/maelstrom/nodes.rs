@@ -23,7 +23,7 @@ const LAST_BYTES: u64 = 2_000;
 /// The variable that tells a node its own directory, which outlives its crashes but not the test.
 pub const DATA: &str = "PERJURY_DATA";
 
-/// What a node does.
+/// The output of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeOutput {
     /// It wrote a line.

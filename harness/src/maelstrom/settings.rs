@@ -1,4 +1,4 @@
-//! What can be set of a test with Maelstrom's nodes, by `--set NAME=VALUE`.
+//! The settings (`--set NAME=VALUE`) of a test with Maelstrom's nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Whom the nodes of the workload `broadcast` are told to talk to.
+//! The topologies of the workload `broadcast`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

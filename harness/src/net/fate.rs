@@ -1,4 +1,4 @@
-//! What becomes of one packet under the faults of its link.
+//! The fate of one packet under the faults of its link.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,7 +19,7 @@ const TAIL: f64 = 2.5;
 /// No delay is longer than so many means.
 const LONGEST_DELAY_MEANS: f64 = 20.0;
 
-/// What is to be done with a packet.
+/// The fate of a packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fate {
     pub dropped: bool,

@@ -8,7 +8,7 @@ use perjury_nemesis::{Link, Node};
 
 use super::LinkFault;
 
-/// What a mistreatment did to the packets of a link.
+/// The packets of a link that a fault has hit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hits {
     /// Dropped.

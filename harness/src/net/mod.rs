@@ -40,7 +40,7 @@ pub struct Address {
     pub direct: SocketAddrV4,
 }
 
-/// What is done to a directed link.
+/// The fault of a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkFault {
     /// Nothing passes.
@@ -106,7 +106,7 @@ pub trait Net: Send {
     fn cannot(&self, how: LinkFault) -> Option<String>;
 }
 
-/// What there is to link nodes.
+/// A kind of network between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Each node in a network namespace of its own.

@@ -1,4 +1,4 @@
-//! What a person sees while a test runs: live lines on a terminal, plain lines without one. Everything goes to
+//! The progress display of a running test: live lines on a terminal, plain lines without one. Everything goes to
 //! standard error; standard output is for data.
 
 mod tally;

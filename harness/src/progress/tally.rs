@@ -1,4 +1,4 @@
-//! What a test did so far, in figures.
+//! The figures of a test so far.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use hdrhistogram::Histogram;
 use perjury_checker::{Event, EventKind, Process};
 use perjury_runner::{Notice, Phase, View};
 
-/// What a test did so far: fed with notices, asked for lines.
+/// The figures of a test so far: fed with notices, asked for lines.
 #[derive(Debug)]
 pub struct Tally {
     phase: Option<Phase>,

@@ -68,7 +68,7 @@ struct Round {
     more: usize,
 }
 
-/// What one general says of one order, to each of the others.
+/// One general's messages about one order, to each of the others.
 struct MessageRow {
     speaker: String,
     cells: Vec<Cell>,

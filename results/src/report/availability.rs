@@ -1,4 +1,4 @@
-//! Who still answered while something was broken, and how soon after it was healed.
+//! Availability during faults, and the time to recover after them.
 //!
 //! The sides of a partition are told apart by who can still talk to whom in both directions: the side that holds
 //! more than half of the nodes, and the rest. What is said of CP and AP follows Gilbert and Lynch: it is what was
@@ -21,7 +21,7 @@ const HEALS: usize = 60;
 /// Of every hundred requests so many must succeed on a side for it to count as available.
 const AVAILABLE_PERCENT: u64 = 99;
 
-/// What was observed of availability.
+/// The observed availability.
 #[derive(Debug, Default)]
 pub(crate) struct Availability {
     /// `CP`, `AP`, …; empty if nothing was partitioned, or nobody asked those who were cut off.
@@ -90,7 +90,7 @@ fn format_fraction(ok: u64, asked: u64) -> String {
     format!("{} of {}", words::count(ok), words::count(asked))
 }
 
-/// What came of the operations that one side was asked.
+/// The outcomes of the operations on one side.
 #[derive(Debug, Default)]
 struct Answers {
     ok: u64,

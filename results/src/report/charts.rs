@@ -25,7 +25,7 @@ const OTHERS: &str = "others";
 /// Pixels of a cell of the latency scatter.
 const CELL: f64 = 4.0;
 
-/// What all charts share: the time axis, and the faults behind it.
+/// The frame that all charts share: the time axis, and the faults behind it.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub bands: Vec<Band>,

@@ -11,7 +11,7 @@ use crate::words;
 /// Messages on the page at most; at some 25 bytes each this is 250 KB.
 const MOST: usize = 10_000;
 
-/// What the script gets: a column for each part of the messages. Times are microseconds since the start.
+/// The data for the page's script: a column for each part of the messages. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
 pub(crate) struct Diagram {
     kinds: Vec<String>,

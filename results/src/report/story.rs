@@ -1,4 +1,4 @@
-//! What happened, in the order in which it happened: who asked what and was told what, what was broken, who led.
+//! The chronicle around a witness: who asked what and was told what, what was broken, who led.
 //! Every sentence is made from the evidence, and every name links to what it names.
 
 use perjury_checker::mentions::{Span, split_at_processes};
@@ -348,7 +348,7 @@ pub(crate) fn describe_operation(operation: &Operation, alike: usize) -> String 
     )
 }
 
-/// What an operation did, without its subject, the value that it saw apart: `read x through n1; it was told `, `5`,
+/// An operation in words, without its subject, the value that it saw apart: `read x through n1; it was told `, `5`,
 /// ` after 3.1 ms.`
 struct Predicate {
     before: String,

@@ -1,4 +1,4 @@
-//! What the page shows in tables: judgements, coverage, recovery, faults, facts.
+//! The tables of the page: judgements, coverage, recovery, faults, facts.
 
 use perjury_checker::Verdict;
 use perjury_runner::FaultRecord;

@@ -28,7 +28,7 @@ const KEYS: usize = 64;
 /// Faults and changes of the cluster at most.
 const MARKS: usize = 4_000;
 
-/// What the script gets. Times are microseconds since the start.
+/// The data for the page's script. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
 pub(crate) struct Timeline {
     end: u64,

@@ -96,7 +96,7 @@ enum Directive {
     Repeat(usize, Vec<(usize, Directive)>),
 }
 
-/// What came of playing a schedule.
+/// The outcome of a schedule.
 #[derive(Clone, Debug)]
 pub struct ScheduleOutcome {
     /// Everything that is wrong, what the history proves first.

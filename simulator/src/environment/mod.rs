@@ -38,7 +38,7 @@ const EVENTS_BETWEEN_CHECKPOINTS: u64 = 1 << 14;
 /// Requests of the environment itself are numbered from here on.
 const ADMIN_TICKETS: u64 = 1 << 63;
 
-/// What the environment plans.
+/// An event that the environment plans.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Alarm {
     /// The runner wants to be called.

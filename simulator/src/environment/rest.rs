@@ -1,4 +1,4 @@
-//! What comes after the last answer: a cluster that is whole again, and of which nothing is asked any more, comes to rest
+//! The time after the last answer: a cluster that is whole again, and of which nothing is asked any more, comes to rest
 //! as its invariants say.
 //!
 //! It is no part of the run as others see it: a run that nobody watches has the same events and the same hash.

@@ -1,4 +1,4 @@
-//! What a script says: when clients, the operator and the weather act in a run that is written out ([`crate::script`]).
+//! Scripted events: when clients, the operator and the weather act in a run that is written out ([`crate::script`]).
 
 use perjury_systems::api::Request;
 use perjury_systems::replica::Replica;

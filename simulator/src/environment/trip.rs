@@ -1,4 +1,4 @@
-//! What befalls requests and answers on their way.
+//! Latency and loss of requests and answers.
 
 use perjury_systems::replica::Replica;
 

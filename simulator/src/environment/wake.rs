@@ -10,7 +10,7 @@ pub(super) struct Wake {
     planned: Option<u64>,
 }
 
-/// What an alarm comes to.
+/// The result of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AlarmResult {
     /// The call is due.

@@ -15,7 +15,7 @@ pub enum Disk {
     Later,
 }
 
-/// What a client does, once. Every operation is another client's and on the same key.
+/// A client's single operation. Every operation is another client's and on the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientOperation {
@@ -148,7 +148,7 @@ pub(super) enum Resource {
 const BITS: u32 = 3;
 const COUNTED_BITS: u32 = 5 * BITS;
 
-/// What has been used up, and the clients' state, in one word.
+/// The used-up bounds and the clients' state, in one word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counters(pub(super) u32);
 

@@ -1,4 +1,4 @@
-//! What clients have seen: every distinct state of their operations once, each judged for linearizability once.
+//! The clients' observations: every distinct state of their operations once, each judged for linearizability once.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use super::bounds::ClientOperation;
 use crate::calls::{build_request, conclude};
 
-/// What an answer tells a client.
+/// The result that an answer gives a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ClientResult {
     /// It happened, with this result.
@@ -25,7 +25,7 @@ pub(super) enum ClientResult {
     Refused,
 }
 
-/// Something that a client does or sees.
+/// An invocation or a completion.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ClientEvent {
     /// It sends its operation, for the first time or again.

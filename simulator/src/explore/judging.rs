@@ -1,4 +1,4 @@
-//! What the nodes did together, as far as invariants ask: judged once for each distinct past and step.
+//! The joint history of the nodes, as far as invariants need it: judged once for each distinct past and step.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use super::machine::{Machine, ReplicaSnapshot};
 use super::system::{Explored, ObservedStep};
 use super::tables::{Asymmetric, MOST_NODES, NONE, Tables, node_id, pair};
 
-/// What the nodes did together, after a step; or the invariant that it broke, counted from 0.
+/// The joint history of the nodes after a step; or the invariant that it broke, counted from 0.
 pub(super) type Judged = Result<u32, u32>;
 
 /// How many steps are kept to be judged again: a few kilobytes each.

@@ -17,14 +17,14 @@ use super::system::{Explored, ObservedStep, Pace};
 /// Time stands still, at a moment that is not the beginning of time.
 const CLOCKS: Clocks = (Duration::from_secs(1000), Duration::from_secs(1000));
 
-/// What is the same for all nodes and states.
+/// The constants of all nodes and states.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) cluster: Cluster,
     pub(super) bounds: Bounds,
 }
 
-/// What happens to a node.
+/// An input of a node.
 #[derive(Clone, Debug)]
 pub(super) enum MachineInput<R: Explored> {
     /// A message arrives.
@@ -51,7 +51,7 @@ pub(super) struct Machine<R: Explored> {
     incarnation: u8,
 }
 
-/// What a step did.
+/// The result of a step.
 #[derive(Debug)]
 pub(super) struct StepResult<R: Explored> {
     pub(super) machine: Machine<R>,

@@ -45,7 +45,7 @@ use machine::World;
 use search::{End, Search};
 use tables::{Asymmetric, node_id};
 
-/// What to explore.
+/// The parameters of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exploration {
     /// The system's name: `raft`.
@@ -134,7 +134,7 @@ pub struct Distinct {
     pub histories: usize,
 }
 
-/// What an exploration found.
+/// The result of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploreResult {
     /// How far it came.
@@ -159,7 +159,7 @@ pub struct Violation {
     pub steps: Vec<String>,
 }
 
-/// What a step breaks.
+/// The property that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BrokenProperty {
     /// This breach of an invariant.

@@ -1,4 +1,4 @@
-//! What an explorer has to know of a system.
+//! The interface between the explorer and a system.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use perjury_systems::replica::{Cluster, ConfigError, Durable, Lsn, NodeId};
 
 use crate::systems::Simulated;
 
-/// What it means for a timer to run out, where time stands still and that is a choice like any other.
+/// The meaning of a timer where time stands still, and its expiry is a choice like any other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// The node wants to lead: bounded by [`super::Bounds::elections`].
@@ -36,9 +36,9 @@ pub struct ObservedStep<'a, R: Simulated> {
 /// A system whose states can be told apart, and whose invariants can be taken apart: into what a node's own past
 /// decides, and the rest.
 pub trait Explored: Simulated {
-    /// What one node did before, as far as its steps are judged by it.
+    /// One node's past, as far as its steps are judged by it.
     type Own: Clone + fmt::Debug;
-    /// What the nodes did together, as far as their steps are judged by it.
+    /// The nodes' joint past, as far as their steps are judged by it.
     type Shared: Clone + fmt::Debug + Hash;
 
     /// Fills in the settings under which nothing depends on time.

@@ -32,7 +32,7 @@ pub(super) const NONE: u32 = u32::MAX;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Asymmetric(pub(super) String);
 
-/// What of a node's state is looked at all the time.
+/// The part of a node's state that every step looks at.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeSummary {
     /// The least of its images: the same for all of them.
@@ -53,7 +53,7 @@ pub(super) struct SentMessage<M> {
     pub(super) message: M,
 }
 
-/// What follows when something happens to a node in a state.
+/// The outcome of an event at a node in a state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outcome {
     pub(super) local: u32,

@@ -2,7 +2,7 @@
 
 use crate::world::Strike;
 
-/// What is drawn, besides the plan. What is not is as in the base.
+/// The parts of a run that are drawn, besides the plan. What is not is as in the base.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Draws {
     /// The number of nodes.
@@ -48,7 +48,7 @@ impl Draws {
     };
 }
 
-/// What a trigger waits for.
+/// The event that a trigger waits for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event {
     /// A node records a step of this name.

@@ -63,7 +63,7 @@ pub trait Drawn: Simulated {
     }
 }
 
-/// What campaigns draw of a system.
+/// The choices that campaigns draw for a system.
 #[derive(Clone, Copy, Debug)]
 pub struct DrawTable {
     /// The workloads, those that are drawn more often more than once.

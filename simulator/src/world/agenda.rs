@@ -1,4 +1,4 @@
-//! What will happen when, in virtual time.
+//! The queue of events, in virtual time.
 
 use std::collections::BTreeMap;
 

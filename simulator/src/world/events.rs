@@ -1,4 +1,4 @@
-//! What will happen in a world, what an event was, and what whoever watches has to know of it.
+//! Planned events, their results, and notes for the environment.
 
 use perjury_nemesis::Node;
 use perjury_systems::api::{Request, Response};
@@ -6,7 +6,7 @@ use perjury_systems::replica::Lsn;
 
 use crate::script::ScriptedFaultKind;
 
-/// Something that will happen.
+/// A future event.
 #[derive(Debug)]
 pub(super) enum PlannedEvent<A> {
     Deliver {
@@ -79,7 +79,7 @@ impl<A> PlannedEvent<A> {
     }
 }
 
-/// What whoever watches has to know of an event, in order.
+/// A note for the environment about an event.
 #[derive(Debug)]
 pub(crate) enum Note {
     /// A node answered a request.
@@ -98,7 +98,7 @@ pub(crate) enum Note {
     Struck { trigger: usize, node: Node },
 }
 
-/// What an event was.
+/// The result of an event.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum EventResult<A> {
     /// A node did something.

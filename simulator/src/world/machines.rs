@@ -1,4 +1,4 @@
-//! What befalls machines: they are started, killed, frozen; their disks stand still, their clocks are bent.
+//! Faults of machines: they are started, killed, frozen; their disks stand still, their clocks are bent.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};

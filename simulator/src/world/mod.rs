@@ -70,7 +70,7 @@ pub(crate) enum CrashSurvival {
     Prefix,
 }
 
-/// What happened, in numbers.
+/// Counts of packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) sent: u64,

@@ -1,4 +1,4 @@
-//! What becomes of a packet between two nodes.
+//! The simulated network between nodes.
 
 use perjury_nemesis::{Packets, stream};
 use rand_chacha::ChaCha8Rng;
@@ -336,7 +336,7 @@ mod tests {
         assert!(network.send(11, 0, 1)[0].is_some());
     }
 
-    /// What happens to one of two ends.
+    /// An event at one of two ends.
     enum Happens {
         Send,
         Arrive { connection: u64, number: u64 },

@@ -7,7 +7,7 @@ use crate::script::{Script, ScriptedFaultKind};
 
 const MICROSECOND: u64 = 1_000;
 
-/// What of a script took effect.
+/// The parts of a script that took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScriptEffects {
     /// For each delivery, whether it reached a process that ran.
@@ -132,7 +132,7 @@ impl Play {
     }
 }
 
-/// What happened between the nodes, in order: what a script is made of. Times are in nanoseconds.
+/// The events between the nodes, in order: what a script is made of. Times are in nanoseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
     /// When each message arrived: time, sender, receiver, name, number among those of that name on that link.

@@ -27,7 +27,7 @@ const LONGEST_WAIT: u64 = 20 * MILLISECOND;
 /// A chain that lost its priority waits up to this long at every message.
 const LOST_PRIORITY_WAIT: u64 = 250 * MILLISECOND;
 
-/// Who decides in which order messages arrive.
+/// The policy that orders the arrival of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scheduler {

@@ -1,4 +1,4 @@
-//! What happened, in words.
+//! The transcript of a run.
 
 use std::fmt;
 
@@ -35,7 +35,7 @@ pub struct Line {
     pub narration: Option<Narration>,
 }
 
-/// What a line is about.
+/// The topic of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// A message left for this node.

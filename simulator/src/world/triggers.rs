@@ -37,7 +37,7 @@ pub struct Trigger {
     pub heal_ms: u64,
 }
 
-/// What a node does.
+/// The action of a node that sets a trigger off.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TriggerOn {
@@ -69,7 +69,7 @@ impl TriggerOn {
     }
 }
 
-/// What a trigger does to the node.
+/// The fault that a trigger injects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Strike {
@@ -136,7 +136,7 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// What a node is about to do, as triggers tell it apart.
+/// A node's next action, as triggers tell it apart.
 #[derive(Clone, Copy, Debug)]
 enum NodeAction {
     Append,

@@ -1,4 +1,4 @@
-//! What every process did in a run, turn by turn, and what the runner was told: real processes can be led through the
+//! The turns of every process in a run, and the runner's inputs: real processes can be led through the
 //! same run in step.
 
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ pub enum LockstepEvent {
     },
 }
 
-/// What a node does at one time.
+/// One turn of a node.
 #[derive(Debug)]
 pub struct Turn {
     /// Who.

@@ -1,4 +1,4 @@
-//! Which transaction may begin: where nothing isolates them from each other, one that only reads waits until all others are
+//! The admission of transactions: where nothing isolates them from each other, one that only reads waits until all others are
 //! over, and the others until it is. So whoever counts all accounts at once finds no transfer half done, as an auditor who
 //! has the books closed.
 

@@ -14,7 +14,7 @@ use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::{NodeId, RequestId};
 use crate::skeleton::rules::Gate;
 
-/// What a client wants done, at once or not at all.
+/// A transaction that a client requests.
 #[derive(Clone, Debug)]
 pub(super) struct TransactionRequest {
     pub(super) id: RequestId,
@@ -37,7 +37,7 @@ pub(super) struct Undecided {
     late: u32,
 }
 
-/// What a participant answered.
+/// A participant's vote.
 #[derive(Clone, Debug)]
 enum Vote {
     Yes(Vec<Value>),

@@ -1,4 +1,4 @@
-//! Who knows that all could commit, but not the outcome: it asks. In 2PC nobody can tell but those who know; in 3PC those
+//! A participant that is in doubt asks. In 2PC nobody can tell but those who know; in 3PC those
 //! who do not know decide together.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! What must hold in every run: no two participants settle a transaction differently, none goes back on what it did, and
+//! The invariants: no two participants settle a transaction differently, none goes back on what it did, and
 //! nothing is committed that somebody did not agree to. [`Facts`] judges it by traces alone.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ const WHOLE: (&str, &str) = ("C-I9", "all or nothing");
 /// Within this time everything ends, once all is healed and nobody asks for anything.
 const SOON: Duration = Duration::from_secs(10);
 
-/// What happened to the transactions, as the nodes recorded it.
+/// The history of the transactions, as the nodes recorded it.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     transactions: BTreeMap<Tx, Fact>,

@@ -23,7 +23,7 @@ pub enum Scheme {
     Mq,
 }
 
-/// Whom a participant asks that voted yes and has heard no more.
+/// The termination protocol of a participant that voted yes and has heard no more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
     /// The coordinator and the other participants, one of which may know.

@@ -1,4 +1,4 @@
-//! What a node must remember: a function of its log alone.
+//! A node's durable state: a function of its log alone.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::types::{
 use super::work::{apply, compensate};
 use crate::api::{MicroOp, Value};
 
-/// What is durable of a node. Every change is a record, applied here and written to the log.
+/// A node's durable state. Every change is a record, applied here and written to the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// How often the coordinator has started.

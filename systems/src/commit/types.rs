@@ -1,4 +1,4 @@
-//! What the nodes say to each other, what they write down, and what they let be seen.
+//! Messages, log records and the other types of the protocol.
 
 use std::fmt;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ impl BranchStage {
     }
 }
 
-/// What it means to prepare a branch, and to take it back.
+/// The meaning of preparing a branch, and of taking it back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Kind {
     /// The rows are held, and get their new values when it commits.
@@ -191,7 +191,7 @@ impl Branch {
 /// Steps of a saga: whom to ask, for what.
 pub type Steps = Vec<(NodeId, Vec<MicroOp>)>;
 
-/// What follows elsewhere from a local transaction.
+/// The remote effect of a local transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// Its name.
@@ -220,7 +220,7 @@ impl Saga {
     }
 }
 
-/// What the coordinator has written down of a transaction that is not over.
+/// The coordinator's record of an unfinished transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedDecision {
     /// What was decided, if anything was.
@@ -229,7 +229,7 @@ pub struct LoggedDecision {
     pub branches: Steps,
 }
 
-/// What the write-ahead log holds. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
@@ -303,7 +303,7 @@ pub enum Record {
     },
 }
 
-/// What a record of an outcome does. Both belong together.
+/// The effects of an outcome's record. Both belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Settling {
     /// Both.
@@ -337,7 +337,7 @@ pub enum Because {
     Others,
 }
 
-/// What is worth recording of a step.
+/// A step that a node records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

@@ -1,11 +1,11 @@
-//! What the parts of a transaction make of rows.
+//! The effects of a transaction's parts on rows.
 
 use std::collections::BTreeMap;
 
 use super::types::{Key, Refusal};
 use crate::api::{MicroOp, Value};
 
-/// What some parts come to: what each read, and what the rows hold afterwards.
+/// The results of some parts: what each read, and what the rows hold afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PartResults {
     pub(super) read: Vec<Value>,

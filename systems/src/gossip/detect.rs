@@ -1,4 +1,4 @@
-//! What both failure detectors share: the period, and the members whose health is in doubt.
+//! The parts that both failure detectors share: the period, and the members whose health is in doubt.
 //!
 //! Time-outs are counted in periods, not read from the clock: a node that was frozen must not blame others for it.
 
@@ -15,7 +15,7 @@ use crate::replica::NodeId;
 /// The most doubted members that are pinged in one period; they take turns.
 pub(super) const DOUBTED_PER_PERIOD: usize = 8;
 
-/// What speaks against a member. Healthy members have no such record, so a period's work does not grow with the cluster.
+/// The evidence against a member. Healthy members have no such record, so a period's work does not grow with the cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Doubt {
     pub(super) health: Health,

@@ -1,4 +1,4 @@
-//! What must hold in every run, checked after every step of every node. Nothing here is used by the store.
+//! The invariants, checked after every step of every node. Nothing here is used by the store.
 //!
 //! | id | what |
 //! |---|---|
@@ -47,7 +47,7 @@ fn describe_tag(tag: Tag) -> String {
     format!("version {}.{}", tag.counter, tag.node)
 }
 
-/// What nodes recorded.
+/// The steps that nodes recorded so far.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     settings: Settings,
@@ -193,7 +193,7 @@ impl Judge<Trace> for Facts {
     }
 }
 
-/// What a client wrote: the position of the record, the key, the version, and whether it removes the key.
+/// A client's write: the position of the record, the key, the version, and whether it removes the key.
 type Written = (Lsn, Arc<str>, Tag, bool);
 
 /// The versions in a node's log: G-I1 across restarts, where anti-entropy would soon hide a loss.

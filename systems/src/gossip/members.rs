@@ -16,7 +16,7 @@ use crate::digest::digest;
 use crate::observation::Health;
 use crate::replica::{Cluster, NodeId, RequestId};
 
-/// What a roster says of a node; the greater one is the newer.
+/// A node's entry in a roster; the greater one is the newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Admission {
     /// How often the node was met.

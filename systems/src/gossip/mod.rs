@@ -64,7 +64,7 @@ const MEMBERS_KEY: &str = "_members";
 /// The read-only key of the slot's owner.
 const OWNER_KEY: &str = "_owner";
 
-/// What a node holds of a key.
+/// A node's stored state of a key.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredEntry {
     entry: Entry,

@@ -14,7 +14,7 @@ use super::types::{Entry, Record, Timer, Trace};
 use super::{Cx, Gossip, StoredEntry, mutants};
 use crate::replica::{Cluster, Durable, NodeId};
 
-/// What a snapshot holds.
+/// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
 struct Contents {
     clock: u64,

@@ -9,7 +9,7 @@ use super::{Cx, Gossip, draw_unvisited};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
-/// Something new that is still told.
+/// An update that is still being spread.
 #[derive(Clone, Debug)]
 pub(super) struct Rumour {
     tag: Tag,

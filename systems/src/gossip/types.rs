@@ -1,4 +1,4 @@
-//! What nodes say, store and record.
+//! Messages, log records and the other types of the protocol.
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ pub struct Update {
     pub health: Health,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
@@ -152,7 +152,7 @@ pub enum Message {
     Failed { node: NodeId },
 }
 
-/// What the write-ahead log holds.
+/// A record of the write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// What is held of a key.
@@ -183,7 +183,7 @@ pub enum Timer {
     Indirect,
 }
 
-/// What a node records of itself.
+/// A step that a node records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

@@ -1,4 +1,4 @@
-//! What a client is told, and when an operation is over.
+//! Answers to clients, and the end of an operation.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a coordinator knows of an operation that is not over.
+//! A coordinator's open operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

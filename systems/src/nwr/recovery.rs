@@ -15,7 +15,7 @@ use crate::replica::{Cluster, Durable, Lsn, NodeId};
 use crate::ring::Ring;
 use crate::skeleton::Loopback;
 
-/// What a snapshot holds.
+/// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
 struct Contents {
     identity: Identity,

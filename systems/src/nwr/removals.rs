@@ -27,7 +27,7 @@ use super::{Cx, Nwr};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
-/// What a node was told to hold of a key, and does not trust.
+/// A version that a node was sent and does not trust.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Doubt {
     /// The newest version that it was told of.

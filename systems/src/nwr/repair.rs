@@ -22,7 +22,7 @@ use crate::api::Tag;
 use crate::digest::{digest, scatter};
 use crate::replica::NodeId;
 
-/// Something that is kept for another node; once, however often it is to be kept.
+/// A hint that is kept for another replica; once, however often it is to be kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hint {
     pub(super) node: NodeId,

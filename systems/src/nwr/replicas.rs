@@ -1,4 +1,4 @@
-//! What a replica holds, and what it says of it.
+//! A replica's storage, and its answers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::{Cx, Nwr};
 use crate::digest::digest;
 use crate::replica::NodeId;
 
-/// What is held of a key.
+/// A node's stored state of a key.
 #[derive(Clone, Debug)]
 pub(super) struct StoredCell {
     pub(super) cell: Cell,

@@ -18,7 +18,7 @@ pub enum Versions {
     Vector,
 }
 
-/// What a read does with what it found.
+/// A read's treatment of what it found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
     /// Returns it: a regular register.

@@ -1,4 +1,4 @@
-//! What nodes say, store and record.
+//! Messages, log records and the other types of the protocol.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub struct Version {
     pub clock: Arc<Clock>,
 }
 
-/// What a replica holds of a key: one version, or those that stand side by side; none if it was never written.
+/// A replica's versions of a key: one version, or those that stand side by side; none if it was never written.
 pub type Cell = Vec<Version>;
 
 /// The newest version of a cell by its tag.
@@ -50,7 +50,7 @@ pub fn cell_digest(key: &str, cell: &[Version]) -> u64 {
     digest(&(key, cell))
 }
 
-/// What a replica has forgotten when it answers.
+/// The removals that a replica has forgotten when it answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forgotten {
     /// If it holds no value: the greatest counter of a removal among it.
@@ -59,7 +59,7 @@ pub struct Forgotten {
     pub times: u64,
 }
 
-/// Who the members are.
+/// The members of the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     /// Rises with every change.
@@ -90,7 +90,7 @@ impl View {
     }
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
@@ -250,7 +250,7 @@ pub enum Message {
     },
 }
 
-/// What the write-ahead log holds.
+/// A record of the write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
@@ -284,7 +284,7 @@ pub enum Record {
     },
 }
 
-/// What is durable about this disk and those of others.
+/// The durable identity of this disk, and of those of others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// This disk.
@@ -306,7 +306,7 @@ pub enum Timer {
     Change,
 }
 
-/// What kind of operation it is.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     /// A read.
@@ -317,7 +317,7 @@ pub enum Kind {
     Add,
 }
 
-/// What a node records of itself.
+/// A step that a node records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

@@ -1,4 +1,4 @@
-//! Who the members are, and how that changes.
+//! Views of the members, and their changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::{Cx, Nwr};
 use crate::api::{Failure, Reconfigure, Reply, Response};
 use crate::replica::{NodeId, RequestId};
 
-/// What the node that orders changes keeps, and what those keep that ask it.
+/// The state of the node that orders changes, and of those that ask it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Steward {
     /// Who holds all that it has to under the view; once all do, who knows that.

@@ -1,4 +1,4 @@
-//! Who proposed and voted for what, seen from outside: what the invariants of both kinds of Paxos are judged by.
+//! The ledger of proposals and votes, seen from outside: what the invariants of both kinds of Paxos are judged by.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -22,7 +22,7 @@ pub(crate) const LEARNED: (&str, &str) = ("P-I6", "learned is chosen");
 /// A broken invariant, and what was seen.
 pub(crate) type Broken = ((&'static str, &'static str), String);
 
-/// What happened in the instances of `K`, each of which decides one value. Values are known by their hashes.
+/// The history of the instances of `K`, each of which decides one value. Values are known by their hashes.
 #[derive(Clone, Debug)]
 pub(crate) struct Ledger<K> {
     instances: BTreeMap<K, Instance>,
@@ -145,7 +145,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
     }
 }
 
-/// What nodes say once it is durable: kept back until then.
+/// Statements that count once they are durable: kept back until then.
 #[derive(Clone, Debug)]
 pub(crate) struct AfterDisk<T> {
     waiting: BTreeMap<NodeId, VecDeque<(Lsn, T)>>,

@@ -14,7 +14,7 @@ use crate::machine::Conduct;
 /// How many entries a slow state machine applies at a time.
 const SLOW_BATCH: usize = 2;
 
-/// What applying may see of the node; a correct state machine uses none of it.
+/// The part of a node that applying may see; a correct state machine uses none of it.
 struct ApplyContext<'a> {
     rules: &'a Rules,
     chance: u32,

@@ -1,4 +1,4 @@
-//! Who the members are (paper §6, thesis §4).
+//! Configurations of members (paper §6, thesis §4).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +8,7 @@ use super::types::Index;
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
 
-/// Who votes and who only receives the log.
+/// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
     /// Those who vote.

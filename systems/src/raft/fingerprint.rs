@@ -1,4 +1,4 @@
-//! What tells a node's states apart when they are counted: for exploring all of them.
+//! The fingerprint of a node's state: for exploring all of them.
 //!
 //! Two nodes that are written alike behave alike from here on, provided that time stands still (no `prevote`, no
 //! leases: what was heard when does not matter), disks are not exchanged, and the write-ahead log's positions are

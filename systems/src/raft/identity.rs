@@ -1,4 +1,4 @@
-//! Which disk a node has, and whether it may vote with it ([`crate::skeleton::identity`]).
+//! A node's disk, and whether it may vote with it ([`crate::skeleton::identity`]).
 //!
 //! A candidate names the disk that it expects, so that a node which does not know its latest configuration can judge
 //! all the same.

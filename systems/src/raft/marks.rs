@@ -1,4 +1,4 @@
-//! What a campaign against Raft should reach.
+//! The rare places that a campaign should reach.
 
 use crate::skeleton::marks::marks;
 

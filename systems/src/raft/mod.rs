@@ -97,7 +97,7 @@ pub struct Raft {
 
 use log::Log;
 
-/// What a node is at the moment (paper §5.1).
+/// A node's current role (paper §5.1).
 #[derive(Clone, Debug)]
 enum State {
     Follower,
@@ -106,7 +106,7 @@ enum State {
     Leader(Box<Leader>),
 }
 
-/// What only a leader keeps.
+/// A leader's own state.
 #[derive(Clone, Debug, Default)]
 struct Leader {
     progress: NodeMap<Progress>,

@@ -1,4 +1,4 @@
-//! What a leader knows of a follower.
+//! A follower's progress, as its leader knows it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub struct Image {
     pub bytes: Arc<[u8]>,
 }
 
-/// What a leader knows of a follower.
+/// A follower's progress, as its leader knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The highest place known to be replicated there (figure 2, matchIndex).

@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
 use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
-/// What a snapshot's bytes say.
+/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contents {
     last: Position,

@@ -1,4 +1,4 @@
-//! What Raft's nodes say to each other, what they write down, and what they let be seen.
+//! Messages, log records and the other types of the protocol.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ impl Place for Position {
     }
 }
 
-/// What an entry does.
+/// The payload of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Nothing: a new leader's first entry.
@@ -192,7 +192,7 @@ pub enum Message {
     },
 }
 
-/// What came of an append.
+/// The outcome of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendOutcome {
     /// The log agrees with the leader's up to this place.
@@ -232,7 +232,7 @@ impl Message {
     }
 }
 
-/// What the write-ahead log holds. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The persistent state of figure 2 besides the log.
@@ -278,7 +278,7 @@ pub enum Timer {
     Register,
 }
 
-/// What is worth recording of a step: for logs, triggers, marks and invariants.
+/// A step that a node records: for logs, triggers, marks and invariants.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

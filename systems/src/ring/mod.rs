@@ -63,7 +63,7 @@ pub struct Correct;
 
 impl Placement for Correct {}
 
-/// What a ring is made of.
+/// The parameters of a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
     /// The tokens of each node.

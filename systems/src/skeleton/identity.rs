@@ -19,7 +19,7 @@ use crate::replica::{NodeId, Replica};
 /// Names a disk: drawn when an empty disk is first used.
 pub type Disk = u64;
 
-/// What is durable about this disk and those of others.
+/// The durable identity of this disk, and of those of others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// This disk.
@@ -37,7 +37,7 @@ pub(crate) struct Registration {
     refused: bool,
 }
 
-/// What an answer to a registration came to.
+/// The result of an answer to a registration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RegistrationResult {
     /// Nothing new.
@@ -92,7 +92,7 @@ impl Identity {
     }
 }
 
-/// What registering a node's disk needs of the node.
+/// The parts of a node that registering its disk needs.
 pub(crate) struct RegistrationContext<'a> {
     /// Its disk, and those that it knows.
     pub identity: &'a mut Identity,

@@ -16,7 +16,7 @@ use crate::replica::NodeId;
 /// Nobody: whom an observer votes for before it has heard of anybody.
 const NOBODY: NodeId = NodeId(0);
 
-/// What a node that looks for a leader keeps.
+/// The state of a node that looks for a leader.
 #[derive(Clone, Debug)]
 pub(super) struct Search {
     /// What speaks for itself.
@@ -31,7 +31,7 @@ pub(super) struct Search {
     pub(super) wait: Duration,
 }
 
-/// What a node says that does not look for a leader.
+/// The notification of a node that does not look for a leader.
 #[derive(Clone, Copy, Debug)]
 struct Settled {
     vote: Vote,

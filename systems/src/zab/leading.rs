@@ -1,4 +1,4 @@
-//! What a leader keeps, what its learners tell it, and when it gives up.
+//! A leader's state, its learners' messages, and when it gives up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) enum SyncStage {
     UpToDate,
 }
 
-/// What a leader knows of a learner.
+/// A leader's view of a learner.
 #[derive(Clone, Debug)]
 pub(super) struct Learner {
     pub(super) session: u64,
@@ -47,7 +47,7 @@ pub(super) struct Learner {
     pub(super) round: u64,
 }
 
-/// What only a leader keeps.
+/// A leader's own state.
 #[derive(Clone, Debug)]
 pub(super) struct Leading {
     pub(super) phase: Phase,

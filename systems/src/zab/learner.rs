@@ -25,7 +25,7 @@ pub(super) enum LearnerStage {
     Serving,
 }
 
-/// What only a learner keeps.
+/// A learner's own state.
 #[derive(Clone, Debug)]
 pub(super) struct Following {
     pub(super) leader: NodeId,

@@ -1,4 +1,4 @@
-//! What a leader makes of a request before it proposes it, and what every node does with that.
+//! Requests turned into transactions by the leader, and applied by every node.
 //!
 //! A leader carries each request out on a copy of the state that is ahead of what is committed, and proposes what came
 //! of it: the values, the client's answer. So applying a transaction decides nothing, and applying it again changes
@@ -39,7 +39,7 @@ impl Conduct for Preparing {
     }
 }
 
-/// What was decided by the leader is not asked again.
+/// Applies the leader's decisions without making them again.
 struct Decided;
 
 impl Conduct for Decided {

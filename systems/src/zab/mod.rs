@@ -92,7 +92,7 @@ pub struct Zab {
     requests: Requests,
 }
 
-/// What a node is at the moment.
+/// A node's current role.
 #[derive(Clone, Debug)]
 enum State {
     Looking(Search),

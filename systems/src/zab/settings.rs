@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::replica::ConfigError;
 use crate::skeleton::settings::{setting, settings, shared};
 
-/// Who says whom to elect.
+/// The method of election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
     /// Fast leader election.
@@ -15,7 +15,7 @@ pub enum Election {
     Oracle,
 }
 
-/// What a read promises, if the request does not say.
+/// The consistency of a read, if the request does not say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
     /// It is linearizable: a sync comes before it.

@@ -13,7 +13,7 @@ use crate::kv::Versioned;
 use crate::replica::NodeId;
 use crate::sessions::SessionState;
 
-/// What a snapshot's bytes say.
+/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Contents {
     /// Everything up to here is in it.

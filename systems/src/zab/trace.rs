@@ -1,4 +1,4 @@
-//! What ZAB's nodes let be seen of their steps.
+//! The steps that ZAB's nodes record.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::types::{Epoch, Epochs, Vote, Zxid};
 use crate::api::Session;
 use crate::replica::{NodeId, RequestId};
 
-/// What is worth recording of a step: for logs, triggers, marks and invariants.
+/// A step that a node records: for logs, triggers, marks and invariants.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

@@ -1,4 +1,4 @@
-//! What ZAB's nodes say to each other, what they write down, and what they let be seen.
+//! Messages, log records and the other types of the protocol.
 
 use std::fmt;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl fmt::Display for Zxid {
     }
 }
 
-/// What a transaction does to the state.
+/// A transaction's change to the state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
     /// These keys hold these values from now on: the same, however often it is applied.
@@ -104,7 +104,7 @@ pub struct Vote {
     pub epoch: Epoch,
 }
 
-/// What a node is doing, as it says with its vote.
+/// A node's state, as its vote announces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PeerState {
     /// It looks for a leader.
@@ -265,7 +265,7 @@ impl Message {
     }
 }
 
-/// What the write-ahead log holds. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The two epochs.

@@ -1,4 +1,4 @@
-//! What Maelstrom's workshops ask of a node: its workloads, by the names that it has for them.
+//! The workloads of Maelstrom's workshops, by the names that it has for them.
 //!
 //! Sets and counters of nodes that gossip only converge. So they are left alone for a while before the final reads, and
 //! only these have to be complete; earlier ones must not show what was never added.

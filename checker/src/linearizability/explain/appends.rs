@@ -1,4 +1,4 @@
-//! What can go wrong with appends: lost, doubled, out of order, seen late, or made up.
+//! Anomalies of appends: lost, doubled, out of order, seen late, or made up.
 
 use super::diagnosis::{Lie, Scene, describe_gap};
 use crate::history::{Function, Operation, Outcome, Value};

@@ -1,4 +1,4 @@
-//! What a cell's witness is about, and what went wrong in it.
+//! The diagnosis of a cell's witness.
 
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Pieces;
@@ -8,7 +8,7 @@ use crate::words;
 /// The longest list whose appends are shown one by one.
 const SHOWN_APPENDS: usize = 8;
 
-/// What went wrong.
+/// The diagnosis of a violation.
 pub(crate) struct Lie {
     /// In a few words: `a stale read by process 3`.
     pub what: String,
@@ -44,7 +44,7 @@ pub(crate) fn describe_gap(earlier: &Operation, later: &Operation) -> String {
     }
 }
 
-/// What a cell's witness is about.
+/// The operations and values of a cell's witness.
 pub(crate) struct Scene<'a> {
     pub(crate) cell: &'a Cell,
     pub(crate) operations: &'a [&'a Operation],

@@ -24,7 +24,7 @@ use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::linearizability::in_parallel;
 use crate::models::{Cell, Model};
 
-/// What was found out about a key.
+/// The result for one key.
 pub(crate) enum Straight<'h> {
     /// Linearizable.
     Legal,
@@ -137,14 +137,14 @@ impl PackedOperation {
     }
 }
 
-/// What values mean to a register.
+/// The meaning of values to a register.
 #[derive(Clone, Copy)]
 struct Meaning {
     initial: Option<i64>,
     unknown_nil: bool,
 }
 
-/// What is kept of a key.
+/// The state that is kept for a key.
 struct Tally<'h> {
     key: Option<&'h Key>,
     table: Table,

@@ -33,7 +33,7 @@ pub(crate) struct RaceResult {
     pub order: Option<Vec<usize>>,
 }
 
-/// Who takes part, and how.
+/// The methods that take part, and their terms.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     /// [`Method::Search`] and [`Method::Frontier`] run alone.

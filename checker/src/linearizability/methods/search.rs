@@ -34,7 +34,7 @@ use super::configurations::{Bits, clear, has, set, set_bits};
 use crate::budget::{Meter, Spent};
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
-/// What a search found.
+/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     /// There is a legal order.

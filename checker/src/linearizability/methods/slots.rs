@@ -4,7 +4,7 @@
 pub(crate) const NEVER: u32 = (1 << 31) - 1;
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// What is kept of a value: its cluster, with the ends of its zone.
+/// The state that is kept for a value: its cluster, with the ends of its zone.
 #[derive(Clone, Copy)]
 pub(crate) struct Slot {
     pub(crate) value: i64,

@@ -18,7 +18,7 @@ use rustc_hash::FxHashMap;
 /// The longest answer that is read.
 const MAX_ANSWER_BYTES: usize = 256 << 20;
 
-/// What became of a request.
+/// The end of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// A whole answer.

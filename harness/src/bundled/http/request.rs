@@ -1,4 +1,4 @@
-//! What a client sends: calls as HTTP requests.
+//! The encoding of requests: calls as HTTP requests.
 
 use std::fmt::Write as _;
 

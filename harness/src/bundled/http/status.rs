@@ -3,7 +3,7 @@
 use perjury_systems::replica::{MutantCounts, Status};
 use serde::{Deserialize, Serialize};
 
-/// What `GET /status` answers.
+/// The response to `GET /status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusPage {
     /// The system's name.

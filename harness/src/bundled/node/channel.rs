@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_millis(100);
 /// The most frames that wait.
 const MOST_EARLY: usize = 4096;
 
-/// What a frame says of its connection.
+/// A frame's place in its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     /// The sender's name of its side.
@@ -53,7 +53,7 @@ impl Stamp {
     }
 }
 
-/// What came of a frame.
+/// The result of receiving a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Arrival<M> {
     /// The connection broke, and there is a new one.

@@ -1,4 +1,4 @@
-//! What the control node tells a node's process, and what it hears back.
+//! The messages between the control node and a node's process.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -56,7 +56,7 @@ pub enum Command {
     Stop,
 }
 
-/// What is wrong with a disk.
+/// The fault of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskCondition {
@@ -66,7 +66,7 @@ pub struct DiskCondition {
     pub full: bool,
 }
 
-/// What a node that is led in step does next.
+/// The next turn of a node in lockstep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Turn {
@@ -80,7 +80,7 @@ pub struct Turn {
     pub done: Option<u64>,
 }
 
-/// What a node's clocks show.
+/// The readings of a node's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Clocks {
@@ -90,7 +90,7 @@ pub struct Clocks {
     pub wall: Duration,
 }
 
-/// What a node can do in one turn.
+/// A node's action in one turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeAction {
@@ -123,7 +123,7 @@ pub enum NodeAction {
     },
 }
 
-/// What a crash leaves of the records that were not yet written.
+/// The remains of unwritten records after a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tail {

@@ -16,7 +16,7 @@ use super::config::{DiskCondition, Report, Tail};
 use super::crash;
 use super::storage::{self, Store};
 
-/// Something to carry out on disk, in order.
+/// An operation on the disk.
 #[derive(Debug)]
 pub(super) enum Piece {
     /// Frames of records.
@@ -33,14 +33,14 @@ pub(super) enum Piece {
     Release(Lsn),
 }
 
-/// What the thread is told.
+/// A job for the disk's thread.
 pub(super) enum Job {
     Write(Vec<Piece>),
     Ail(DiskCondition),
     Crash(Tail),
 }
 
-/// What the thread says.
+/// A report of the disk's thread.
 pub(super) enum DiskEvent {
     Durable { lsn: Lsn, idle: bool },
     Failed(String),
@@ -148,7 +148,7 @@ fn work(mut disk: FaultyDisk, inbox: &mpsc::Receiver<Job>, tell: &impl Fn(DiskEv
     }
 }
 
-/// What is written to, and what is wrong with it.
+/// The storage, with its current fault.
 struct FaultyDisk {
     store: Store,
     ailment: DiskCondition,

@@ -22,7 +22,7 @@ use super::{EXIT_DISK, log};
 /// Why a node ends: its exit code and the reason.
 type Ends = (u8, String);
 
-/// What a node is made of, and what came for it or from it and waits for its turn.
+/// A node in lockstep, with the inputs and outputs that wait for their turn.
 pub(super) struct InStep<R: Replica> {
     pub driver: Driver<R>,
     /// What it wants done.

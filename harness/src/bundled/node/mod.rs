@@ -1,4 +1,4 @@
-//! What a node's process runs: one replica with sockets, a disk and a clock.
+//! A node's process: one replica with sockets, a disk and a clock.
 //!
 //! The process is started by the control node with its standard input and output as a line to it: the first line
 //! in is the [`NodeConfig`], further lines are [`Command`]s; lines out are [`Report`]s. When the input ends the

@@ -48,7 +48,7 @@ const MAX_QUEUE_BYTES: usize = 16 << 20;
 const FIRST_BACK_OFF: Duration = Duration::from_millis(5);
 const LONGEST_BACK_OFF: Duration = Duration::from_millis(200);
 
-/// What a frame holds.
+/// The contents of a frame.
 pub(super) struct Frame<M> {
     /// Who sent it.
     pub from: NodeId,

@@ -34,7 +34,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(30);
 /// How often requests that waited too long, or whose client is gone, are looked for.
 const SWEEP: Duration = Duration::from_secs(1);
 
-/// What the protocol is told.
+/// An input of the protocol's thread.
 pub(super) enum Mail<R: Replica> {
     Frame(Frame<R::Message>),
     Ask(ServerQuery),

@@ -21,7 +21,7 @@ use crate::bundled::http::json::{self, Plain, PlainRef};
 use crate::bundled::http::status::StatusPage;
 use crate::bundled::http::{CLIENT_HEADER, SEQUENCE_HEADER};
 
-/// What the server asks the protocol.
+/// A query from the HTTP server to the protocol.
 pub(crate) enum ServerQuery {
     Request {
         request: Request,

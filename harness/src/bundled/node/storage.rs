@@ -63,7 +63,7 @@ impl fmt::Display for OpenError {
 
 impl std::error::Error for OpenError {}
 
-/// What was found in a directory.
+/// The contents of a data directory.
 #[derive(Debug)]
 pub struct OpenedStorage<Record> {
     /// For the replica.
@@ -274,7 +274,7 @@ pub fn open<Record: DeserializeOwned>(
     })
 }
 
-/// What a directory holds, in the order of positions.
+/// The files of a directory, in the order of positions.
 #[derive(Default)]
 pub(super) struct Listing {
     pub segments: Vec<Lsn>,

@@ -1,4 +1,4 @@
-//! What a replica did, line by line, for invariants that are checked after the run.
+//! A replica's trace file, for invariants that are checked after the run.
 //!
 //! Each line is `{"at":…,"trace":…}`; `at` is the machine's wall clock in nanoseconds, never bent, so that the
 //! files of several nodes can be merged. A traitor also writes its lies, as `{"at":…,"lie":…}`.

@@ -69,7 +69,7 @@ impl InStep {
     }
 }
 
-/// What left a node.
+/// The outputs of a node.
 #[derive(Debug, Default)]
 struct Life {
     sent: Count,

@@ -44,7 +44,7 @@ const START_LIMIT: Duration = Duration::from_secs(20);
 /// How long nodes may take to write down their traces when it is over.
 const STOP_LIMIT: Duration = Duration::from_millis(300);
 
-/// What a request of this environment is for.
+/// The purpose of a request.
 #[derive(Clone, Debug)]
 enum Tag {
     /// A client's attempt.

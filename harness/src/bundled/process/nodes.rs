@@ -32,7 +32,7 @@ pub(super) const FIRST_TOKEN: usize = 1;
 const LAST_LINES: usize = 8;
 const LAST_BYTES: u64 = 2048;
 
-/// What was heard of a node.
+/// News of a node.
 #[derive(Debug)]
 pub(super) enum Heard {
     /// It serves.

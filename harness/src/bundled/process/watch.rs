@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_millis(250);
 /// The lane of these requests: no client has it.
 const LANE: u64 = u64::MAX;
 
-/// What the status pages said.
+/// The latest status pages.
 #[derive(Debug)]
 pub(super) struct Watch {
     pages: BTreeMap<Node, NodeStatus>,
@@ -31,7 +31,7 @@ pub(super) struct Watch {
     counts: BTreeMap<(Node, u64), MutantCounts>,
 }
 
-/// What is known of a node.
+/// The last known status of a node.
 #[derive(Debug, Default)]
 struct NodeStatus {
     looking: bool,

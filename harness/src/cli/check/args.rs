@@ -61,7 +61,7 @@ pub struct CheckArgs {
     pub json: bool,
 }
 
-/// What a read of nil says.
+/// The meaning of a read of nil.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NilReadArg {
     /// The key had no value.

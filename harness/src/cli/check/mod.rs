@@ -66,7 +66,7 @@ struct CheckSettings<'a> {
     memory: Memory,
 }
 
-/// What became of one file or run.
+/// The result for one file or run.
 struct FileResult {
     findings: Vec<Finding>,
     /// How a file was read, as far as that was a choice.

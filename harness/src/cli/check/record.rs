@@ -1,4 +1,4 @@
-//! What `check` leaves behind: a run in a store, a report, and what a system for continuous integration shows.
+//! The files that `check` writes: a run in a store, a report, and what a system for continuous integration shows.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a path names: a history, a run of perjury, or one of Jepsen's or of etcd's tests.
+//! The inputs of `check`: a history, a run of perjury, or one of Jepsen's or of etcd's tests.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -10,7 +10,7 @@ use perjury_results::RunFolder;
 use super::memory::{Memory, MemoryLimitedInput};
 use crate::cli::{Trouble, export};
 
-/// Whatever can be judged.
+/// A source of a history.
 pub enum Source {
     /// A run of perjury.
     Run(RunFolder),

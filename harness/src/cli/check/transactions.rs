@@ -17,7 +17,7 @@ use super::memory::Memory;
 use super::source::{Unread, open_input, read};
 use crate::cli::Trouble;
 
-/// What is asked of transactions in a file.
+/// The check of a file of transactions.
 #[derive(Debug, Args)]
 pub struct TransactionCheck {
     /// Isolation level that the transactions must have. [default: strict-serializable]
@@ -31,7 +31,7 @@ pub struct TransactionCheck {
 /// How much of a file is looked at to recognise it, in bytes.
 const HEAD_BYTES: u64 = 1 << 16;
 
-/// What a user asked of transactions.
+/// The user's choices for a check of transactions.
 pub struct Question {
     /// The model, if it is one of transactions.
     pub model: Option<TransactionModel>,
@@ -43,7 +43,7 @@ pub struct Question {
     superfluous: bool,
 }
 
-/// What was found, and by which model.
+/// The findings, and their model.
 pub struct TransactionResult {
     pub model: TransactionModel,
     pub finding: Finding,

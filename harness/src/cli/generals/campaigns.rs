@@ -113,7 +113,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     })
 }
 
-/// What the campaigns with one planted bug came to, or those of the correct protocol.
+/// The results of the campaigns with one planted bug, or with the correct protocol.
 struct GeneralsRow {
     protocol: &'static str,
     planted: Option<&'static PlantedBug>,

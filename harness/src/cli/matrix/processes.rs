@@ -23,7 +23,7 @@ use crate::cli::table::{markdown_head, markdown_row, write_page};
 use crate::cli::{Outcome, Trouble, repeat};
 use crate::host::spawn;
 
-/// What came of one run.
+/// The result of one run.
 #[derive(Debug, Serialize, Deserialize)]
 struct Cell {
     seed: u64,
@@ -36,7 +36,7 @@ struct Cell {
     differed: u64,
 }
 
-/// What came of one mutant.
+/// The results of one mutant.
 #[derive(Debug, Serialize, Deserialize)]
 struct MutantRow {
     mutant: String,
@@ -45,7 +45,7 @@ struct MutantRow {
     cells: Vec<Cell>,
 }
 
-/// What `perjury test --json` prints.
+/// The output of `perjury test --json`.
 #[derive(Deserialize)]
 struct PrintedRun {
     test: TestRecord,

@@ -1,4 +1,4 @@
-//! What a probe showed, for a person and for a program.
+//! The output of a probe, as text and as JSON.
 
 use std::io::Write;
 use std::time::Duration;

@@ -60,7 +60,7 @@ fn intervals(text: &str) -> Result<f64, String> {
 /// The chances for 1, 2, … confirmations.
 type Chances = [f64; CONFIRMATIONS];
 
-/// What was measured for one share of the power.
+/// The measurement for one share of the power.
 struct Measurement {
     percent: u8,
     undisturbed: Chances,

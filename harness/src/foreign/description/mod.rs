@@ -30,7 +30,7 @@ pub use placement::Placement;
 pub(crate) use read::PROMISES;
 pub use template::{Expression, Template, is_true, text_of};
 
-/// What is wrong with a description, and where.
+/// A mistake in a description, with its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The file.
@@ -74,7 +74,7 @@ pub struct Text {
     pub template: Template,
 }
 
-/// Something to do, and what the answer means.
+/// A request, and the meaning of its answer.
 #[derive(Clone, Debug)]
 pub struct Action {
     /// `METHOD /path body`; otherwise a program under `[node]`, a statement under `[client]`.

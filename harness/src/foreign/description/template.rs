@@ -96,7 +96,7 @@ impl Template {
     }
 }
 
-/// What an answer means.
+/// An expression that interprets an answer.
 #[derive(Clone)]
 pub struct Expression {
     source: &'static str,

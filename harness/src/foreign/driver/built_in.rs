@@ -15,7 +15,7 @@ use super::message::{ACCEPTS, ASK, Hello, Raw, Request, Response, SETUP, Welcome
 use crate::foreign::description::Description;
 use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
 
-/// What all clients share.
+/// State that all clients share.
 struct Shared {
     description: Description,
     nodes: BTreeMap<String, (Destination, Value)>,

@@ -1,4 +1,4 @@
-//! What an answer means: done, surely not done, or unknown. Everything is unknown unless the description claims
+//! The interpretation of answers: done, surely not done, or unknown. Everything is unknown unless the description claims
 //! otherwise, or the protocol defines it.
 
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, in_shor
 /// What is kept of an answer that says nothing, so that a person can see why.
 const LONGEST: usize = 160;
 
-/// What came of one request.
+/// The outcome of one request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     /// It happened, and this was read.

@@ -1,4 +1,4 @@
-//! What is said to a driver, and what it says.
+//! The messages to and from a driver.
 //!
 //! ```text
 //! {"hello":1,"nodes":{"n1":{"client":"127.0.0.1:21001"}},"workload":"register"}    → {"hello":1,"ops":["read","write","cas"]}
@@ -34,7 +34,7 @@ pub struct Hello {
     pub description: Option<Box<DriverConfig>>,
 }
 
-/// What the built-in driver goes by.
+/// The configuration of the built-in driver.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DriverConfig {
     /// The description's file, as it was named.
@@ -99,7 +99,7 @@ pub struct Request {
 /// Why a compare-and-set fails that compared and differed.
 pub const PRECONDITION: &str = "precondition";
 
-/// What came of it: one of `ok`, `fail` and `info`.
+/// The response to a request: one of `ok`, `fail` and `info`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Response {
     /// The operation.
@@ -121,7 +121,7 @@ pub struct Response {
     pub raw: Vec<Raw>,
 }
 
-/// What was sent, and what came back.
+/// The raw request and its raw answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Raw {
     /// The request with everything filled in.

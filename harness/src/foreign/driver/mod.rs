@@ -30,7 +30,7 @@ pub struct Driver {
     pub operations: Vec<String>,
 }
 
-/// What a driver says.
+/// The output of a driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DriverOutput {
     /// What came of an operation.

@@ -20,7 +20,7 @@ const ASKERS: usize = 1 << 20;
 /// How long a program may take at least that is asked something: some take a second only to start.
 const PROGRAM_LIMIT: Duration = Duration::from_secs(10);
 
-/// What a question is for.
+/// The purpose of a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// Somebody waits for it.

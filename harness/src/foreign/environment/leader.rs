@@ -1,4 +1,4 @@
-//! Who leads, as far as the nodes say.
+//! Finds the leader by asking the nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::foreign::protocol::Exchange;
 /// How often each node is asked.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// What the nodes said of who leads.
+/// The leader that each node named.
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
     /// Who said of themselves, or of whom others said, that they lead.

@@ -53,7 +53,7 @@ pub struct ForeignConfig {
     pub program: Option<PathBuf>,
 }
 
-/// What the loop waits for.
+/// An event of the loop.
 #[derive(Clone, Debug)]
 enum LoopEvent {
     /// A driver, or a program that was asked something, answered.

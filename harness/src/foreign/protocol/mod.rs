@@ -24,7 +24,7 @@ pub struct Destination {
     pub url: String,
 }
 
-/// What came of a request.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Exchange {
@@ -75,7 +75,7 @@ pub fn in_short(text: &str, longest: usize) -> String {
     }
 }
 
-/// What connections are opened with.
+/// The settings of connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The addresses that nodes announce, and where clients really reach them: to follow redirects.

@@ -1,4 +1,4 @@
-//! What a process runs instead of the kernel's code that tells the time.
+//! The code that replaces the kernel's clock functions in a process.
 #![allow(unsafe_code)]
 
 /// How long it is.

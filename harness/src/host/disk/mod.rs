@@ -31,7 +31,7 @@ use unsynced::Unsynced;
 /// How many requests are served at once.
 const THREADS: usize = 4;
 
-/// What fsyncs meet.
+/// The fault that fsyncs meet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Fsyncs {
     #[default]

@@ -1,4 +1,4 @@
-//! What files held before the writes that were not fsynced, so that a crash can undo them.
+//! An undo log of writes that were not fsynced, for crashes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

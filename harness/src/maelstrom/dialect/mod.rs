@@ -1,4 +1,4 @@
-//! What clients do, as messages of Maelstrom's workloads, and what the answers mean.
+//! Calls as messages of Maelstrom's workloads, and the meaning of their answers.
 
 mod kafka;
 mod txn;

@@ -25,7 +25,7 @@ const MAX_PASSED: usize = 253;
 
 const NAME: &str = "eth0";
 
-/// What a node's place is made of.
+/// The parts of a node's namespace.
 #[derive(Debug)]
 pub(super) struct Place {
     /// Its network namespace.

@@ -27,7 +27,7 @@ const TURN: usize = 64;
 /// No packet is longer.
 const LONGEST: usize = 1 << 16;
 
-/// What the control node and the thread share.
+/// State that the control node and the thread share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub links: Links,
@@ -44,7 +44,7 @@ struct Held {
     packet: Vec<u8>,
 }
 
-/// What a link needs to draw its packets' fates.
+/// The state from which a link draws its packets' fates.
 struct Way {
     rng: ChaCha8Rng,
     /// No packet that keeps its place may arrive before this.

@@ -41,7 +41,7 @@ pub(super) struct Connection {
     flows: [Flow; 2],
 }
 
-/// What the links do to it: there and back.
+/// The faults of a connection's links: there and back.
 pub(super) type Ways<'a> = [&'a [ActiveFault]; 2];
 
 fn is_cut(faults: &[ActiveFault]) -> bool {

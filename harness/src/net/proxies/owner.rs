@@ -1,4 +1,4 @@
-//! Which node a connection comes from: the one whose process holds the caller's socket.
+//! Finds the node that a connection comes from: the one whose process holds the caller's socket.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,7 +14,7 @@ use crate::host::processes;
 /// How long a look at all processes is believed: the numbers of those that end are given to others.
 const BELIEVED: Duration = Duration::from_secs(1);
 
-/// Who opened a connection.
+/// The opener of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     /// A process of this node.

@@ -30,7 +30,7 @@ const LOOK: Duration = Duration::from_millis(5);
 /// How many callers a door lets wait.
 const BACKLOG: i32 = 1024;
 
-/// What the control node and the thread share.
+/// State that the control node and the thread share.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub links: Links,

@@ -1,4 +1,4 @@
-//! What the kernel knows of sockets: asked over netlink (`sock_diag`), which any user may.
+//! The kernel's table of sockets: asked over netlink (`sock_diag`), which any user may.
 //!
 //! `/proc/net/tcp` says the same, but takes milliseconds however few sockets there are.
 

@@ -1,4 +1,4 @@
-//! What the coordinator may decide, say and forget.
+//! The coordinator's rules for deciding, announcing and forgetting.
 
 use super::super::types::Tx;
 use crate::skeleton::rules::Gate;

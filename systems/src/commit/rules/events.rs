@@ -1,4 +1,4 @@
-//! What producers, brokers and consumers of events may do.
+//! The rules of producers, brokers and consumers of events.
 
 /// Is an event published before its transaction commits? No: it may never happen (Richardson, Microservices Patterns, 2018,
 /// §3.3).

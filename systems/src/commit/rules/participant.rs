@@ -1,4 +1,4 @@
-//! What a participant that voted may do.
+//! The rules of a participant that has voted.
 
 use super::super::types::BranchStage;
 use crate::skeleton::rules::Gate;

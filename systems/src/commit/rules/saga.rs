@@ -1,4 +1,4 @@
-//! What the coordinator of sagas, and those that compensate, may do.
+//! The rules of a saga's coordinator, and of compensation.
 
 /// Is it on disk how far a saga is before anybody is asked to go on with it? Yes (Garcia-Molina and Salem 1987, §3).
 pub fn saga_is_written() -> bool {

@@ -1,4 +1,4 @@
-//! What services promise that are called over a network, at least once and in any order.
+//! The rules of services that are called at least once and in any order.
 
 /// Does a service take back what it was never asked for, if it is told what that was? No (Seata, empty rollback).
 pub fn takes_back_what_it_never_did(told_what: bool) -> bool {

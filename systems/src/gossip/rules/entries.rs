@@ -1,4 +1,4 @@
-//! Which version stays.
+//! The rules that choose between versions.
 
 use std::time::Duration;
 

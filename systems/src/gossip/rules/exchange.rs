@@ -1,4 +1,4 @@
-//! Who is told what.
+//! The rules of exchanges.
 
 /// Which of so many others does a node talk to, if this one was drawn? That one: each with the same chance (Demers §1.2).
 pub fn peer(drawn: usize, peers: usize) -> usize {

@@ -1,4 +1,4 @@
-//! Who is a member, and who owns the slot.
+//! The rules of membership, and of the slot's owner.
 
 use crate::gossip::members::{Admission, Claim};
 

@@ -12,7 +12,7 @@ use crate::replica::{Lsn, NodeId};
 
 pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable");
 
-/// What is durable where.
+/// The durable versions of each node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Durability {
     /// What was written and is not known to be durable, in order.

@@ -20,7 +20,7 @@ const PLACEMENT: (&str, &str) = ("H-I1", "the same members place a key alike");
 const OWN_VIEW: (&str, &str) = ("H-I8", "requests of the own view only");
 const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 
-/// What nodes recorded so far.
+/// The steps that nodes recorded so far.
 #[derive(Clone, Debug)]
 pub struct Facts {
     settings: Settings,

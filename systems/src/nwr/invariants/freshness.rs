@@ -17,7 +17,7 @@ use super::facts::describe_tag;
 use crate::api::Tag;
 use crate::replica::{NodeId, RequestId};
 
-/// What was over when.
+/// The versions whose operations have completed.
 #[derive(Clone, Debug)]
 pub(super) struct Freshness {
     judged: bool,

@@ -1,4 +1,4 @@
-//! What must hold in every run, checked after every step of every node. Nothing here is used by the store.
+//! The invariants, checked after every step of every node. Nothing here is used by the store.
 //!
 //! | id | what |
 //! |---|---|

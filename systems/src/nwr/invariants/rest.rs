@@ -22,7 +22,7 @@ const NAME: (&str, &str) = ("Q-I5", "convergence");
 const COMPARISONS: u32 = 100;
 const AT_LEAST: Duration = Duration::from_secs(20);
 
-/// Something that is kept for a replica.
+/// A hint that is kept for another replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct OwedHint {
     replica: NodeId,
@@ -32,7 +32,7 @@ struct OwedHint {
     at: Option<Lsn>,
 }
 
-/// What has to come true in the end.
+/// The conditions of convergence.
 #[derive(Clone, Debug)]
 pub(super) struct Rest {
     settings: Settings,

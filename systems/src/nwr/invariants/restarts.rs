@@ -18,7 +18,7 @@ use crate::replica::{Lsn, NodeId};
 /// The versions of a key at a replica: one, or siblings.
 type Tags = Vec<Tag>;
 
-/// What each node has to find when it starts.
+/// The versions that each node has to find when it starts.
 #[derive(Clone, Debug)]
 pub(super) struct Restarts {
     settings: Settings,

@@ -17,7 +17,7 @@ use crate::replica::NodeId;
 
 pub(super) const NAME: (&str, &str) = ("Q-I6", "acknowledged versions are not lost");
 
-/// What stands beside what.
+/// The siblings of each key, and their ancestry.
 #[derive(Clone, Debug)]
 pub(super) struct Siblings {
     judged: bool,

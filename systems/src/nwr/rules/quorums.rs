@@ -1,6 +1,6 @@
-//! Who counts, and when there are enough.
+//! The rules of quorums.
 
-/// What was heard of a replica that was asked.
+/// The reply of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Heard {
     /// What it holds.
@@ -20,7 +20,7 @@ pub enum Gate {
     AtOnce,
 }
 
-/// What a client is told of a write that too few replicas are known to have stored.
+/// The answer to a write that too few replicas are known to have stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartialWriteAnswer {
     /// It may take effect, now or later.
@@ -31,7 +31,7 @@ pub enum PartialWriteAnswer {
     Done,
 }
 
-/// Who has answered.
+/// The replicas that have answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Met {
     /// Of the key's replicas, in this epoch.

@@ -1,4 +1,4 @@
-//! What is remembered of removals, and what for.
+//! The rules of tombstones.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is newer than what.
+//! The rules that order versions.
 
 use super::super::types::Clock;
 use crate::api::Tag;

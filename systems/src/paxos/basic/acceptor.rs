@@ -9,7 +9,7 @@ use super::{BasicPaxos, Cx};
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
-/// What one acceptor must remember of one register.
+/// One acceptor's durable state of one register.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acceptor {
     /// The highest ballot that it promised, by answering a Prepare or by accepting.

@@ -1,4 +1,4 @@
-//! What must hold in every run: agreement, validity, one value per ballot, acceptors that keep their word, proposals
+//! The invariants: agreement, validity, one value per ballot, acceptors that keep their word, proposals
 //! that a quorum shows to be safe, and learners that know only what is chosen.
 //!
 //! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
@@ -15,14 +15,14 @@ use crate::paxos::ledger::{
 };
 use crate::replica::{Lsn, NodeId};
 
-/// What an acceptor has said of a register.
+/// An acceptor's promise and vote for a register.
 #[derive(Clone, Copy, Debug, Default)]
 struct Commitments {
     promised: Ballot,
     voted: Ballot,
 }
 
-/// Something an acceptor says of a register once it is durable: a promise, or a vote for a value.
+/// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value.
 type Said = (Key, Ballot, Option<u64>);
 
 /// Watches a cluster.

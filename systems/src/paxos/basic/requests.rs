@@ -15,7 +15,7 @@ const MAX_WAITING: usize = 20_000;
 /// The version of a register that is written: it changes once.
 const WRITTEN: u64 = 1;
 
-/// What a client wants of a register.
+/// A client's request for a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RegisterRequest {
     /// To write this, if nothing is written yet.

@@ -1,4 +1,4 @@
-//! What the nodes say to each other, what they write down, and what they let be seen.
+//! Messages, log records and the other types of the protocol.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ pub enum Message {
     },
 }
 
-/// What the write-ahead log holds. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
@@ -116,7 +116,7 @@ pub enum Timer {
     Register,
 }
 
-/// What is worth recording of a step. Values are given by their hashes.
+/// A step that a node records. Values are given by their hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

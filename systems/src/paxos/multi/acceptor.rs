@@ -10,7 +10,7 @@ use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::identity::Disk;
 
-/// What an acceptor accepted last in a slot.
+/// An acceptor's last vote in a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vote {
     /// The ballot.

@@ -1,4 +1,4 @@
-//! Who the members are, and from which slot on (PMMC §4.4: a configuration chosen in a slot is in force some slots
+//! The members, by the slot from which they decide (PMMC §4.4: a configuration chosen in a slot is in force some slots
 //! later, so that everybody who may propose for a slot knows who decides it).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,7 +9,7 @@ use super::types::Slot;
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
 
-/// Who votes and who only learns.
+/// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
     /// The acceptors.

@@ -1,4 +1,4 @@
-//! What must hold in every run, besides what both kinds of Paxos share ([`crate::paxos::ledger`]): replicas that execute
+//! The invariants, besides those that both kinds of Paxos share ([`crate::paxos::ledger`]): replicas that execute
 //! the same decrees in the same order, at most one lease, trimming only what a snapshot covers, requests that take
 //! effect once, reads that see what was answered.
 //!
@@ -35,7 +35,7 @@ const READS: (&str, &str) = ("P-I11", "linearizable reads");
 /// P-I12: the members are changed from those in force, one change after the other (PMMC §4.4).
 const MEMBERS: (&str, &str) = ("P-I12", "one change of the members at a time");
 
-/// What replicas did, as far as traces tell it.
+/// The replicas' executions, by their traces.
 #[derive(Clone, Debug, Default)]
 struct Executions {
     decrees: BTreeMap<Slot, u64>,
@@ -99,7 +99,7 @@ impl Executions {
     }
 }
 
-/// What an acceptor has said.
+/// An acceptor's promise and votes.
 #[derive(Clone, Debug, Default)]
 struct Commitments {
     promised: Ballot,
@@ -112,7 +112,7 @@ impl Commitments {
     }
 }
 
-/// Something an acceptor says once it is durable: a promise, or a vote for a value in a slot.
+/// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value in a slot.
 type Said = (Ballot, Option<(Slot, u64)>);
 
 /// Watches a cluster.

@@ -15,7 +15,7 @@ use crate::replica::{NodeId, RequestId};
 /// How many rounds of heartbeats a leader remembers the beginning of.
 pub(super) const ROUNDS: usize = 64;
 
-/// What promises told: for each slot the vote of the highest ballot, and what is forgotten.
+/// The votes that promises reported: for each slot the vote of the highest ballot, and what is forgotten.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reports {
     pub(crate) votes: BTreeMap<Slot, (Ballot, Value)>,
@@ -57,7 +57,7 @@ pub(crate) struct OpenSlot {
     pub(crate) acks: BTreeSet<NodeId>,
 }
 
-/// What only a leader keeps.
+/// A leader's own state.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     pub(crate) ballot: Ballot,
@@ -99,7 +99,7 @@ impl Leader {
     }
 }
 
-/// What a leader knows of another node.
+/// A leader's view of another node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Peer {
     /// The last round that it answered.

@@ -20,7 +20,7 @@ const MAX_NOTICED: Slot = 1_000;
 /// A node that was asked so often in vain may have nothing to tell, or be gone.
 const TRIES: u32 = 3;
 
-/// Somebody was asked for what is missing.
+/// An open request for missing decrees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fetching {
     from: NodeId,

@@ -33,7 +33,7 @@ enum ChangeStage {
     Proposed,
 }
 
-/// What a change comes to.
+/// The plan of a change.
 struct Plan {
     /// A configuration to begin with.
     first: Option<Config>,

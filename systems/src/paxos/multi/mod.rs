@@ -98,7 +98,7 @@ pub struct Paxos {
     loopback: Loopback<Message>,
 }
 
-/// What a node is at the moment, besides acceptor and replica.
+/// A node's current role, besides acceptor and replica.
 #[derive(Clone, Debug)]
 enum State {
     Follower,

@@ -20,7 +20,7 @@ pub struct Image {
     pub bytes: Arc<[u8]>,
 }
 
-/// What a snapshot's bytes say.
+/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contents {
     last: Slot,

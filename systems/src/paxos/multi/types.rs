@@ -1,4 +1,4 @@
-//! What the nodes say to each other, what they write down, and what they let be seen.
+//! Messages, log records and the other types of the protocol.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::skeleton::identity::{Disk, Identity};
 /// A place in the log, counted from 1: one instance of Paxos.
 pub type Slot = u64;
 
-/// What a slot decides.
+/// The value of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Decree {
     /// Nothing: it fills a gap.
@@ -47,7 +47,7 @@ impl From<Decree> for Value {
     }
 }
 
-/// What a node's own clock showed, and in which of its incarnations: clocks begin anew with each.
+/// A reading of a node's own clock, with its incarnation: clocks begin anew with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clock {
     /// A number drawn when the node started.
@@ -168,7 +168,7 @@ pub enum Message {
     },
 }
 
-/// What the write-ahead log holds. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The acceptor's promise, for all slots.
@@ -201,7 +201,7 @@ pub enum Timer {
     Register,
 }
 
-/// What is worth recording of a step. Decrees are given by their hashes.
+/// A step that a node records. Decrees are given by their hashes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

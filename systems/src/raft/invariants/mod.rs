@@ -1,4 +1,4 @@
-//! What must hold in every run, checked after every step of every node: one file an invariant.
+//! The invariants, checked after every step of every node: one file an invariant.
 //!
 //! [`Invariants`] watches a whole cluster from outside, across restarts. It is told of each step of each node, with
 //! what the node traced in it and how far its log is durable. Nothing here is used by the protocol.

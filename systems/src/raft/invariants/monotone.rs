@@ -9,7 +9,7 @@ use crate::skeleton::identity::Disk;
 
 pub(super) const NAME: (&str, &str) = ("R-I8", "monotone indexes");
 
-/// What a leader knew of its followers, and of which of their disks.
+/// A leader's match indexes, each with the follower's disk.
 type Matched = Vec<(NodeId, Index, Option<Disk>)>;
 
 #[derive(Clone, Debug, Default)]

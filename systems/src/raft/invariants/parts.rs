@@ -14,7 +14,7 @@ use crate::raft::Raft;
 use crate::raft::types::Trace;
 use crate::replica::{Lsn, NodeId};
 
-/// What one node did before.
+/// One node's past.
 #[derive(Clone, Debug, Default)]
 pub struct NodeHistory {
     views: NodeMap<View>,
@@ -22,7 +22,7 @@ pub struct NodeHistory {
     monotone: monotone::Monotone,
 }
 
-/// What the nodes did together.
+/// The nodes' joint past.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ClusterHistory {
     oracle: oracle::Oracle,

@@ -123,7 +123,7 @@ impl TraceJudge {
     }
 }
 
-/// What each node voted, in its own order. None marks a restart in an earlier term.
+/// Each node's votes, in its own order. None marks a restart in an earlier term.
 #[derive(Clone, Debug, Default)]
 struct Cast(BTreeMap<NodeId, BTreeMap<Term, Vec<Option<NodeId>>>>);
 

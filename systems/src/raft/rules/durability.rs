@@ -1,4 +1,4 @@
-//! What must be on disk before anybody may rely on it.
+//! The rules of durability.
 
 use super::super::types::{HardState, Index, Term};
 use crate::replica::{Lsn, NodeId};

@@ -1,4 +1,4 @@
-//! Who may become leader.
+//! The rules of elections.
 
 use std::time::Duration;
 

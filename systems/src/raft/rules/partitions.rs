@@ -1,4 +1,4 @@
-//! What a node does for clients while it knows no leader: nothing, which is the availability that consistency costs
+//! The rules of a node that knows no leader: nothing, which is the availability that consistency costs
 //! (Gilbert and Lynch, 2002).
 
 /// Whether it acknowledges a write on its own: no, the majority will never hear of it.

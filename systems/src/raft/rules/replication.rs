@@ -1,8 +1,8 @@
-//! What is replicated, committed, applied and answered.
+//! The rules of replicating, committing, applying and answering.
 
 use super::super::types::{Index, Position, Term};
 
-/// What a follower does with its own entries when new ones arrive.
+/// A follower's treatment of its own entries when new ones arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Splice {
     /// Nothing stands in the way: skip those that are there, add the others.
@@ -22,7 +22,7 @@ pub enum CommandStage {
     Applied,
 }
 
-/// What a client is told of a proposal whose leader lost its place.
+/// The answer to a proposal whose leader stepped down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// It may or may not take effect.

@@ -1,4 +1,4 @@
-//! What a snapshot holds, and what installing one replaces.
+//! The rules of taking and installing snapshots.
 
 use super::super::types::{Index, Term};
 

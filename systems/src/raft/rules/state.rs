@@ -1,4 +1,4 @@
-//! What applying a command may depend on.
+//! The rules of applying a command.
 
 use std::time::Duration;
 

@@ -104,7 +104,7 @@ impl SessionOrder {
     }
 }
 
-/// What was committed when reads were asked for.
+/// The last committed transaction at the invocation of each read.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Barriers {
     asked: BTreeMap<(NodeId, RequestId), Zxid>,

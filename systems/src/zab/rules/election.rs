@@ -1,4 +1,4 @@
-//! Whom to elect (fast leader election: Medeiros §3.3; ZooKeeper's `FastLeaderElection`).
+//! The rules of elections (fast leader election: Medeiros §3.3; ZooKeeper's `FastLeaderElection`).
 
 use super::super::types::Vote;
 

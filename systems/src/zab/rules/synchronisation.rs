@@ -3,7 +3,7 @@
 use super::super::types::{SyncMode, Zxid};
 use crate::skeleton::rules::Gate;
 
-/// What a leader knows of a learner that is to be synchronised.
+/// The position of a learner that is to be synchronised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LearnerLag {
     /// The last transaction in the learner's log.

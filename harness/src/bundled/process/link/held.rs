@@ -14,7 +14,7 @@ pub type Nth = (usize, u32);
 /// When each message arrives that does, as often as it does.
 pub type Arrivals = BTreeMap<Nth, Vec<Instant>>;
 
-/// What all links are told that hold messages back.
+/// The schedule that all links share while they hold messages back.
 #[derive(Debug)]
 pub struct HoldSchedule {
     /// What arrives on each link.

@@ -14,7 +14,7 @@ const MOST: usize = 2_000_000;
 /// The kind of a message whose number no kind has.
 const UNKNOWN: &str = "unknown";
 
-/// What passed all links of a cluster. The proxies' thread writes; another reads when it is over.
+/// The messages that passed all links of a cluster. The proxies' thread writes; another reads when it is over.
 #[derive(Debug)]
 pub(super) struct Log {
     epoch: Instant,

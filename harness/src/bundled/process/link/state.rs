@@ -1,4 +1,4 @@
-//! What the control node and the proxies' thread share of a link.
+//! A link's state, shared by the control node and the proxies' thread.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

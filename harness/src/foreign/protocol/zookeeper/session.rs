@@ -12,7 +12,7 @@ const SESSION_TIMEOUT_MS: i32 = 10_000;
 /// A message longer than this is none: servers refuse nodes of more than a megabyte.
 const LONGEST: usize = 64 << 20;
 
-/// What is known of the session, and the connection that it has now.
+/// A session, and its current connection.
 #[derive(Default)]
 pub struct Session {
     identity: Identity,

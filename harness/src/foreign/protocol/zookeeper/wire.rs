@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What a client asks for.
+/// A client's command.
 #[derive(Clone, Copy, Debug)]
 pub enum Command<'a> {
     Create {
@@ -29,7 +29,7 @@ pub enum Command<'a> {
     },
 }
 
-/// What a server answers.
+/// A server's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Nothing,
@@ -81,7 +81,7 @@ impl fmt::Display for Code {
     }
 }
 
-/// What a client says first.
+/// The credentials that a client sends first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     /// 0 for a new session.

@@ -1,4 +1,4 @@
-//! What an acceptor may promise and accept, and what it remembers.
+//! The acceptor's rules.
 
 use std::time::Duration;
 

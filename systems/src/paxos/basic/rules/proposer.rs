@@ -1,4 +1,4 @@
-//! What a proposer may propose, and when.
+//! The proposer's rules.
 
 use crate::paxos::Ballot;
 use crate::replica::NodeId;

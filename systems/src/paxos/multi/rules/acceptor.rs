@@ -1,4 +1,4 @@
-//! What an acceptor may promise, accept and forget.
+//! The acceptor's rules.
 
 use super::super::types::Slot;
 use crate::paxos::Ballot;

@@ -1,9 +1,9 @@
-//! What a leader may propose, and when it may call it chosen.
+//! The leader's rules for proposing and choosing.
 
 use super::super::types::Slot;
 use crate::paxos::Ballot;
 
-/// What a leader does when it hears of a higher ballot.
+/// A leader's reaction to a higher ballot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preempted {
     /// It stops leading; to lead again it needs new promises.

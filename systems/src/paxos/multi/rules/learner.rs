@@ -1,4 +1,4 @@
-//! What a replica knows to be chosen, and what it executes.
+//! The rules of learning and executing.
 
 use super::super::types::Slot;
 use crate::atomicity::Atomicity;
