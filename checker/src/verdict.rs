@@ -1,5 +1,6 @@
 //! Verdicts, findings and witnesses.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -124,6 +125,15 @@ pub struct Witness {
     pub orders: Vec<Order>,
 }
 
+/// A line of a witness's story.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoryLine<'a> {
+    /// The account of one operation.
+    Operation(&'a Operation),
+    /// A sentence that argues; [`crate::mentions`] finds the processes in it.
+    Argument(&'a str),
+}
+
 impl Witness {
     /// A witness that shows no operations.
     pub fn from_story(story: Vec<String>) -> Self {
@@ -136,12 +146,19 @@ impl Witness {
         }
     }
 
-    /// The sentences of its story that say more than what one of its operations did.
-    pub fn argument(&self) -> impl Iterator<Item = &String> {
-        let accounts: Vec<String> = self.operations.iter().map(words::describe_operation).collect();
+    /// Its story, for a program that tells operations in words of its own.
+    pub fn lines(&self) -> impl Iterator<Item = StoryLine<'_>> {
+        let accounts = self
+            .operations
+            .iter()
+            .map(|operation| (words::describe_operation(operation), operation));
+        let accounts: BTreeMap<String, &Operation> = accounts.collect();
         self.story
             .iter()
-            .filter(move |sentence| !accounts.contains(sentence))
+            .map(move |sentence| match accounts.get(sentence) {
+                Some(operation) => StoryLine::Operation(operation),
+                None => StoryLine::Argument(sentence),
+            })
     }
 
     /// The longest legal orders in words, a line each: what took effect, and why nothing can be next.

@@ -9,7 +9,7 @@ use crate::evidence::Evidence;
 use crate::folder::RunFolder;
 use crate::headline::{self, Badge};
 use crate::record::{RunOutcome, TestRecord, VerdictRecord};
-use crate::{names, words};
+use crate::{teller, words};
 
 /// The verdict, the story behind it, what was covered, and how to run it again. Understandable without
 /// `colour`; whether there may be any (a terminal, no `NO_COLOR`) is the caller's to know.
@@ -194,7 +194,7 @@ fn write_finding(
     if finding.verdict == Verdict::Invalid
         && let Some(witness) = finding.witnesses.first()
     {
-        write_story(out, &names::story_lines(finding, test), witness, paint)?;
+        write_story(out, &teller::story_lines(finding, test), witness, paint)?;
         if let Some(more) = headline::more_witnesses(finding) {
             writeln!(out, "      {}", paint.dim(&format!("… {more} kept")))?;
         }

@@ -6,7 +6,7 @@ use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge};
-use crate::{names, words};
+use crate::{teller, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const LONGEST: usize = 500;
@@ -114,7 +114,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         writeln!(out)?;
         let told: Vec<_> = verdict
             .violation()
-            .map(|finding| names::story_lines(finding, &evidence.test))
+            .map(|finding| teller::story_lines(finding, &evidence.test))
             .unwrap_or_default();
         if !told.is_empty() {
             writeln!(out, "<details><summary>The story</summary>\n")?;

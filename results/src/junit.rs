@@ -11,7 +11,7 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 
 use crate::evidence::Evidence;
 use crate::record::{TestRecord, VerdictRecord};
-use crate::{headline, names, words};
+use crate::{headline, teller, words};
 
 /// Characters of a description at most.
 const DESCRIPTION: usize = 8_000;
@@ -138,7 +138,7 @@ fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
         kind,
         what,
         message: finding.sentence.clone(),
-        details: names::story_lines(finding, test).join("\n"),
+        details: teller::story_lines(finding, test).join("\n"),
     })
 }
 

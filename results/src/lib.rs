@@ -32,6 +32,7 @@ mod record;
 pub mod report;
 mod run;
 mod store;
+mod teller;
 pub mod trace;
 mod witness;
 mod words;

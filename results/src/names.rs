@@ -82,17 +82,6 @@ pub(crate) fn rename_processes(sentence: &str, test: &TestRecord) -> String {
         .collect()
 }
 
-/// The story of a finding's first witness, for the terminal, JUnit and GitHub, without what the finding's own sentence says.
-pub(crate) fn story_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
-    let lines = finding
-        .witnesses
-        .iter()
-        .take(1)
-        .flat_map(|witness| &witness.story);
-    let named = lines.map(|line| rename_processes(line, test));
-    named.filter(|line| !finding.sentence.contains(line)).collect()
-}
-
 /// A witness whose operations have their clients in the place of their processes.
 pub(crate) fn with_clients(witness: &Witness, test: &TestRecord) -> Witness {
     let mut witness = witness.clone();

@@ -220,7 +220,11 @@ fn interval(
         outcome: words::outcome(operation.completion.outcome),
         culprit: witness.culprit == Some(operation.id),
         stuck: order.is_some_and(|order| order.stuck.iter().any(|stuck| stuck.operation == operation.id)),
-        title: super::story::describe_operation(operation, words::common_prefix_length(&witness.operations)),
+        title: crate::teller::describe_operation(
+            operation,
+            operation.process,
+            words::common_prefix_length(&witness.operations),
+        ),
     }
 }
 

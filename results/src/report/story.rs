@@ -3,12 +3,14 @@
 
 use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::transactions::{Evidence as Proof, Member};
+use perjury_checker::verdict::StoryLine;
 use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 
 use super::logs::Logs;
 use crate::breach::TracedStep;
 use crate::evidence::Evidence;
+use crate::teller::{error_suffix, predicate};
 use crate::witness::{breach_of, focus_time, time_span};
 use crate::{names, words};
 
@@ -114,7 +116,7 @@ fn describe_transaction(operation: &Operation, member: &Member) -> Piece {
     Piece::plain(format!(
         " ran transaction {}{steps}. {end}{}.",
         member.label,
-        why(operation)
+        error_suffix(operation)
     ))
 }
 
@@ -326,7 +328,13 @@ pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>
             to: only.map(|operation| format!("op-{}", operation.id)),
         }
     };
-    let sentences = witness.argument().skip(traced_steps(evidence, witness).len());
+    let sentences = witness
+        .lines()
+        .filter_map(|line| match line {
+            StoryLine::Argument(sentence) => Some(sentence),
+            StoryLine::Operation(_) => None,
+        })
+        .skip(traced_steps(evidence, witness).len());
     sentences
         .map(|sentence| {
             split_at_processes(&words::sanitize(sentence, 2_000))
@@ -335,96 +343,4 @@ pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>
                 .collect()
         })
         .collect()
-}
-
-/// A whole sentence of what an operation did.
-pub(crate) fn describe_operation(operation: &Operation, alike: usize) -> String {
-    format!(
-        "#{} at {}: client {} {}",
-        operation.id,
-        words::moment(operation.invoked.time),
-        operation.process,
-        predicate(operation, alike)
-    )
-}
-
-/// An operation in words, without its subject, the value that it saw apart: `read x through n1; it was told `, `5`,
-/// ` after 3.1 ms.`
-struct Predicate {
-    before: String,
-    value: String,
-    after: String,
-}
-
-impl std::fmt::Display for Predicate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}{}{}", self.before, self.value, self.after)
-    }
-}
-
-fn predicate(operation: &Operation, alike: usize) -> Predicate {
-    const LONGEST: usize = 60;
-    let key = operation.key.as_deref().map(|key| words::sanitize(key, 40));
-    let on = key.as_ref().map(|key| format!(" {key}")).unwrap_or_default();
-    let to = key.as_ref().map(|key| format!(" to {key}")).unwrap_or_default();
-    let argument = words::truncate(&operation.argument, LONGEST);
-    let completion = &operation.completion;
-    let asked = match (&operation.f, &operation.argument) {
-        (Function::Read, _) => format!("read{on}"),
-        (Function::Write, _) => format!("wrote {argument}{to}"),
-        (Function::Cas, Value::List(pair)) if pair.len() == 2 => format!(
-            "set{on} to {} if it was {}",
-            words::truncate(&pair[1], LONGEST),
-            words::truncate(&pair[0], LONGEST)
-        ),
-        (Function::Append, _) => format!("appended {argument}{to}"),
-        (Function::Delete, _) => format!("deleted{on}"),
-        (Function::Increment, _) => format!("incremented{on} by {argument}"),
-        (Function::Add, _) => format!("added {argument}{to}"),
-        _ => format!("asked for {}{on}", words::call(operation, LONGEST)),
-    };
-    let node = completion.node.as_ref().or(operation.node.as_ref());
-    let through = node
-        .map(|node| format!(" through {}", words::sanitize(node, 40)))
-        .unwrap_or_default();
-    let after = completion
-        .at
-        .map(|at| {
-            format!(
-                " after {}",
-                words::duration(at.time.saturating_sub(operation.invoked.time))
-            )
-        })
-        .unwrap_or_default();
-    let saw = |told: &str, value: &Value, after: &str| Predicate {
-        before: format!("{asked}{through}; {told} "),
-        value: words::observed_value(value, LONGEST, alike),
-        after: format!("{after}."),
-    };
-    let told = match completion.outcome {
-        Outcome::Ok if matches!(operation.f, Function::Read | Function::Txn | Function::Other(_)) => {
-            return saw("it was told", &completion.value, &after);
-        }
-        Outcome::Ok => format!("acknowledged{after}"),
-        Outcome::Fail if operation.precondition_failed() => match &completion.observed {
-            Some(observed) => return saw(&format!("refused{after}: it saw"), observed, ""),
-            None => format!("refused{after}: it compared and differed"),
-        },
-        Outcome::Fail => format!("surely failed{after}{}", why(operation)),
-        Outcome::Info => format!("whether that happened is unknown{}", why(operation)),
-    };
-    Predicate {
-        before: format!("{asked}{through}; {told}."),
-        value: String::new(),
-        after: String::new(),
-    }
-}
-
-fn why(operation: &Operation) -> String {
-    operation
-        .completion
-        .error
-        .as_deref()
-        .map(|error| format!(" ({})", words::sanitize(error, 60)))
-        .unwrap_or_default()
 }
