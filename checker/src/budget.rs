@@ -104,7 +104,7 @@ impl Budget {
         self.spent().is_some()
     }
 
-    /// What of the limits that all searches share was reached.
+    /// The shared limit that was reached.
     pub(crate) fn spent(&self) -> Option<Spent> {
         if self.expired.as_ref().is_some_and(|expired| expired()) {
             return Some(Spent::Time);

@@ -91,7 +91,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
     Finding::new("convergence", verdict, sentence, "last reads").with_evidence(judged, witnesses)
 }
 
-/// What is wrong with what is read of a key in the end.
+/// The violation in the final reads of a key.
 fn find_violation<'h>(
     writes: &[&'h Operation],
     last: &[&'h Operation],
@@ -145,7 +145,7 @@ mod tests {
 
     type Done = (u64, &'static str, i64);
 
-    /// What comes of these operations, each by a process at a node of its own; 0 is nil.
+    /// The verdict on these operations, each by a process at a node of its own; 0 is nil.
     fn verdict(done: &[Done]) -> Verdict {
         let mut history = HistoryBuilder::default();
         let value = |value: i64| if value == 0 { Value::Nil } else { value.into() };

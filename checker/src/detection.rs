@@ -34,7 +34,7 @@ pub struct Outage {
     pub from: u64,
     /// When it ended.
     pub until: u64,
-    /// What was broken.
+    /// The effect of the outage.
     pub effect: Effect,
 }
 

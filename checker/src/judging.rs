@@ -39,7 +39,7 @@ pub struct Question {
     pub model: Option<ModelName>,
     /// The initial value.
     pub initial: Option<Value>,
-    /// What a read of `nil` says.
+    /// The meaning of a read of `nil`.
     pub nil_read: Option<NilRead>,
     /// Where the keys are.
     pub keys: Option<Keys>,
@@ -48,9 +48,9 @@ pub struct Question {
 /// A finding, and how the history was read for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
-    /// What the history proves.
+    /// The finding.
     pub finding: Finding,
-    /// What was a choice, and not the user's.
+    /// The choices that were made for the user.
     pub read_as: ReadAs,
 }
 
@@ -69,7 +69,7 @@ pub struct ReadAs {
     /// By what events were put in order: `index` or `time`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<String>,
-    /// What reads of null were taken for: `absent`, `unknown` or `either`.
+    /// The meaning that reads of null were given: `absent`, `unknown` or `either`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nil_read: Option<&'static str>,
     /// The second of the file's clock from which times are counted.

@@ -35,7 +35,7 @@ impl fmt::Display for Verdict {
 pub struct Finding {
     /// The property: `linearizability`, `set`, `counter`, …
     pub property: String,
-    /// What was decided.
+    /// The verdict.
     pub verdict: Verdict,
     /// One sentence for a person: what holds, what was violated, or why it is unknown.
     pub sentence: String,

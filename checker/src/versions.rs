@@ -20,7 +20,7 @@ const BYTES_PER_OPERATION: u64 = 512;
 struct Cluster<'h> {
     writer: Option<&'h Operation>,
     value: Option<Value>,
-    /// What its writer compared with.
+    /// The value that its writer compared with.
     expected: Option<Value>,
     reads: Vec<&'h Operation>,
     /// Those that saw that the value was not this.
@@ -349,7 +349,7 @@ fn in_time(
     Ok(())
 }
 
-/// What was invoked last, with its version.
+/// The operation that was invoked last, with its version.
 fn last_invoked<'h>(
     operation: &'h Operation,
     version: u64,

@@ -33,11 +33,11 @@ pub struct Agreement {
     pub generals: u16,
     /// How many traitors the protocol is set up to bear.
     pub bears: usize,
-    /// Who commands.
+    /// The commander.
     pub commander: Node,
-    /// What he is to order.
+    /// The order that the commander is to give.
     pub order: Order,
-    /// Who is a traitor.
+    /// The traitors.
     pub traitors: BTreeSet<Node>,
     /// How the generals decide.
     pub rules: Rules,
@@ -90,9 +90,9 @@ impl fmt::Display for Condition {
 pub struct ReportedMessage {
     /// The round, from 1.
     pub round: usize,
-    /// Who speaks.
+    /// The sender.
     pub from: Node,
-    /// Who hears it.
+    /// The receiver.
     pub to: Node,
     /// Whose order it claims to pass on, the commander first; empty if the speaker commands.
     pub through: Vec<Node>,
@@ -105,7 +105,7 @@ pub struct ReportedMessage {
 /// The outcome of an agreement.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// What each loyal lieutenant decided; none for one who waits for ever.
+    /// The decision of each loyal lieutenant; none for one who waits for ever.
     pub decisions: BTreeMap<Node, Option<Order>>,
     /// Everything that was said.
     pub told: Vec<ReportedMessage>,
@@ -153,7 +153,7 @@ impl Agreement {
         2
     }
 
-    /// What a general would do if it were for him: half of them would attack.
+    /// A general's own opinion: half of them would attack.
     fn own_opinion(&self, node: Node) -> Order {
         if node == self.commander {
             self.order

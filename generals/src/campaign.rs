@@ -31,14 +31,14 @@ pub struct Campaign {
     pub agreements: u64,
     /// A planted mistake.
     pub mistake: Option<Mistake>,
-    /// What is drawn comes from here.
+    /// The seed of all draws.
     pub seed: u64,
 }
 
 /// A promise that was broken, with the smallest agreement that shows it.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// Which.
+    /// The broken condition.
     pub condition: Condition,
     /// In how many agreements.
     pub times: u64,
@@ -46,7 +46,7 @@ pub struct Counterexample {
     pub agreement: Agreement,
     /// How the traitors lied before what was not needed was taken out; none if all they could say was tried.
     pub strategy: Option<Strategy>,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
@@ -67,7 +67,7 @@ pub struct Tally {
     pub lies: u64,
     /// How many agreements each strategy was tried in.
     pub strategies: BTreeMap<Strategy, u64>,
-    /// What was broken, the gravest first.
+    /// The broken conditions, the gravest first.
     pub broken: Vec<Counterexample>,
     /// One that held though its commander was a traitor who told half of the others to attack, if there was such.
     pub example: Option<CleanAgreement>,
@@ -80,7 +80,7 @@ pub struct CleanAgreement {
     pub agreement: Agreement,
     /// How the traitors lied; none if all they could say was tried.
     pub strategy: Option<Strategy>,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
@@ -260,7 +260,7 @@ impl Counterexample {
         }
     }
 
-    /// What the traitors said.
+    /// The traitors' messages.
     fn speech(&self) -> Option<Speech> {
         match self.strategy {
             Some(strategy) => Some(self.agreement.run(strategy).1),

@@ -38,7 +38,7 @@ pub struct Oral {
     /// The commander's own order; what a lieutenant would do if it were for him.
     opinion: Order,
     rounds: usize,
-    /// What was heard on each path, in the order in which it came.
+    /// The orders heard on each path, as they came.
     heard: BTreeMap<Path, Vec<Order>>,
     rules: Rules,
 }
@@ -87,7 +87,7 @@ impl Oral {
         paths
     }
 
-    /// What was said on a path: the first that came counts, and silence means the default.
+    /// The order that was heard on a path: the first that came counts, and silence means the default.
     fn order_on_path(&self, path: &[Node]) -> Order {
         let heard = self.heard.get(path).map(Vec::as_slice).unwrap_or_default();
         let counts = if self.rules.err(Mistake::LastValueWins) {

@@ -11,7 +11,7 @@ use crate::rules::Mistake::{self, *};
 /// A planted bug with the war in which it shows.
 #[derive(Clone, Copy, Debug)]
 pub struct PlantedBug {
-    /// What `list mutants` shows.
+    /// The description that `list mutants` shows.
     pub info: MutantInfo,
     /// How the generals speak.
     pub messages: Messages,

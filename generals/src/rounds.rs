@@ -16,13 +16,13 @@ pub trait General {
     /// A message between generals.
     type Message: Clone + Debug + PartialEq;
 
-    /// What it says in this round, from what it heard in the rounds before.
+    /// The general's messages in this round, given the earlier rounds.
     fn speak(&mut self, round: usize) -> Vec<(Node, Self::Message)>;
 
-    /// It hears something in this round.
+    /// Takes a message of this round.
     fn hear(&mut self, round: usize, from: Node, message: Self::Message);
 
-    /// What it decides after the last round; none if it goes on waiting.
+    /// The decision after the last round; none if it goes on waiting.
     fn decide(&self) -> Option<Order>;
 }
 
@@ -31,15 +31,15 @@ pub trait General {
 pub struct Slot {
     /// The round, from 1.
     pub round: usize,
-    /// Who speaks.
+    /// The sender.
     pub from: Node,
-    /// Who hears it.
+    /// The receiver.
     pub to: Node,
 }
 
 /// A strategy that decides what the traitors really say.
 pub trait Traitors<M> {
-    /// What is said instead of what the protocol has the traitor say to this general. In the round after the last one,
+    /// The traitor's messages to this general, in place of the protocol's. In the round after the last one,
     /// in which loyal generals are silent, it is asked too.
     fn say(&mut self, slot: Slot, honest: &[M]) -> Vec<M>;
 }
@@ -49,7 +49,7 @@ pub trait Traitors<M> {
 pub struct DeliveredMessage<M> {
     /// When, by whom and to whom.
     pub slot: Slot,
-    /// What.
+    /// The message.
     pub message: M,
     /// Whether a traitor says something that the protocol does not have him say.
     pub lie: bool,

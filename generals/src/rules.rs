@@ -81,7 +81,7 @@ impl Rules {
         distinct && in_its_round && from_its_sender && !path.contains(&me)
     }
 
-    /// What an instance comes to: the majority of what its commander said to me and of what the others say that he said
+    /// The result of an instance: the majority of what its commander said to me and of what the others say that he said
     /// to them; the default where it is even.
     pub(crate) fn vote(self, own: Order, relayed: &[Order]) -> Order {
         let mine = (!self.err(Mistake::OwnValueExcluded)).then_some(own);
@@ -93,7 +93,7 @@ impl Rules {
         majority(mine.into_iter().chain(relayed.iter().copied())).unwrap_or(tie)
     }
 
-    /// What is decided on a set of signed orders: the only one, or the default. `heard` has them as they came.
+    /// The decision on a set of signed orders: the only one, or the default. `heard` has them as they came.
     pub(crate) fn choice(self, heard: &[Order]) -> Order {
         match heard {
             [only] => *only,

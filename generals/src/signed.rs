@@ -18,7 +18,7 @@ use crate::rules::{Mistake, Rules};
 /// traitors only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
-    /// Whose it claims to be.
+    /// The claimed signer.
     pub signer: Node,
     mark: u64,
 }
@@ -106,7 +106,7 @@ pub struct SignedGeneral {
     rounds: usize,
     /// The orders that he knows, as they came.
     heard: Vec<Order>,
-    /// What he has to pass on in the next round.
+    /// The messages to relay in the next round.
     relays: Vec<Message>,
     rules: Rules,
 }

@@ -8,7 +8,7 @@ use crate::agreement::{Agreement, Condition, Outcome, ReportedMessage};
 use crate::campaign::Counterexample;
 use crate::order::Order;
 
-/// So many lines at most tell what was said; what is left out is counted.
+/// The most lines about messages; what is left out is counted.
 const LINES: usize = 14;
 
 impl Counterexample {

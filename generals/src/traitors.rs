@@ -230,7 +230,7 @@ pub struct Liars<'a> {
     pub(crate) strategy: Strategy,
     pub(crate) generals: u16,
     pub(crate) commander: Node,
-    /// What the commander was to order.
+    /// The order that the commander is to give.
     pub(crate) order: Order,
     pub(crate) traitors: &'a BTreeSet<Node>,
     pub(crate) rounds: usize,
@@ -251,7 +251,7 @@ impl Liars<'_> {
         (1..=self.generals).rev().map(Node).find(loyal)
     }
 
-    /// What is said in place of this order; none for silence.
+    /// The order that replaces this one; none for silence.
     fn replacement_for(&mut self, slot: Slot, order: Order) -> Option<Order> {
         let attack_if = |attack: bool| if attack { Order::Attack } else { Order::Retreat };
         Some(match self.strategy {
@@ -395,7 +395,7 @@ impl SignedLiars<'_> {
         Some(self.order_by(self.liars.instance, order, signers))
     }
 
-    /// What is said besides what the protocol has the traitor say.
+    /// The traitor's messages besides those of the protocol.
     fn extra_messages(&self, slot: Slot) -> Option<signed::Message> {
         let liars = &self.liars;
         let (instance, commander, round) = (liars.instance, liars.commander, slot.round);

@@ -15,7 +15,7 @@ const MINERS: usize = 10;
 /// the power.
 const GIVES_UP: u32 = 81;
 
-/// So many blocks end any race: near one half of the power nobody would ever give up.
+/// The most blocks of any race: near one half of the power nobody would ever give up.
 const LONGEST: u32 = 100_000;
 
 /// The network between the honest miners. The attacker's own way is never long.

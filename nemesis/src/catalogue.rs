@@ -100,9 +100,9 @@ impl Part {
 pub struct Entry {
     /// The name on the command line.
     pub name: &'static str,
-    /// What it does, in a sentence.
+    /// A description in one sentence.
     pub about: &'static str,
-    /// What its plans draw from.
+    /// The parts that its plans draw from.
     pub parts: &'static [Part],
 }
 
@@ -337,7 +337,7 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// What its plans draw from.
+    /// The parts that its plans draw from.
     pub fn parts(&self) -> BTreeSet<Part> {
         self.entries
             .iter()

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, ResolvedFault};
 
-/// What a fault does, in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
+/// A fault in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
 /// cluster has.
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
     let name = |set: &BTreeSet<Node>| names(set, leader, nodes);

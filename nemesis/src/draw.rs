@@ -21,7 +21,7 @@ pub enum Class {
     Minority,
     /// More than half, but not all, where there are enough nodes.
     Majority,
-    /// Who leads.
+    /// The leader.
     Leader,
     /// Everyone.
     All,

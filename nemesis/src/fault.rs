@@ -91,12 +91,12 @@ pub struct Grudge(pub BTreeMap<Node, BTreeSet<Node>>);
 pub enum Target {
     /// Exactly these.
     Nodes(BTreeSet<Node>),
-    /// Who leads when the fault is injected; the node given, if nobody does.
+    /// The leader at the time of injection; the node given, if nobody does.
     Leader {
         /// Hit instead when there is no leader.
         otherwise: Node,
     },
-    /// Who leads, and these besides.
+    /// The leader, and these besides.
     LeaderAnd {
         /// Hit instead of the leader when there is none.
         otherwise: Node,
@@ -112,26 +112,26 @@ pub enum Target {
 pub enum Fault {
     /// Links are cut as the shape says.
     Partition {
-        /// Who is cut off from whom.
+        /// The shape of the partition.
         shape: Shape,
     },
     /// Processes are killed; healing starts them again.
     Kill {
-        /// Whom.
+        /// The target.
         target: Target,
-        /// What the disk keeps.
+        /// The part of unsynced writes that the disk keeps.
         crash: Crash,
     },
     /// Processes are frozen; healing lets them go on.
     Pause {
-        /// Whom.
+        /// The target.
         target: Target,
     },
     /// Clocks are bent; healing sets them right.
     Clock { target: Target, bend: ClockFault },
     /// Packets on all links from and to the target are mistreated.
     Packets {
-        /// Whose links.
+        /// The nodes whose links are hit.
         target: Target,
         packets: Packets,
     },
@@ -155,7 +155,7 @@ pub enum Shape {
     Grudge(Grudge),
     /// The target hears nobody, or nobody hears it.
     OneWay {
-        /// Whom it hits.
+        /// The target.
         target: Target,
         /// Whether packets to it (true) or from it (false) are dropped.
         inbound: bool,
@@ -324,14 +324,14 @@ pub enum ResolvedFault {
     Cut { links: BTreeSet<Link> },
     /// Kill these nodes.
     Kill {
-        /// Whom.
+        /// The nodes that are hit.
         nodes: BTreeSet<Node>,
-        /// What the disk keeps.
+        /// The part of unsynced writes that the disk keeps.
         crash: Crash,
     },
     /// Freeze these nodes.
     Pause {
-        /// Whom.
+        /// The nodes that are hit.
         nodes: BTreeSet<Node>,
     },
     /// Bend these nodes' clocks.

@@ -97,7 +97,7 @@ impl TryFrom<RawStep> for PlanStep {
 pub struct PlanError {
     /// The step, counted from 1; none if it is the plan as a whole.
     pub step: Option<usize>,
-    /// What is wrong and what would be right.
+    /// The problem, with its remedy.
     pub problem: String,
 }
 

@@ -35,14 +35,14 @@ pub struct Options {
     pub interval_ms: Option<u64>,
     /// Mean time that a fault lasts. None: somewhat more than half of the interval.
     pub duration_ms: Option<u64>,
-    /// Whom faults of processes, clocks and packets hit; empty for a mix that suits each. (Partitions have
+    /// The targets of faults of processes, clocks and packets; empty for a mix that suits each. (Partitions have
     /// their shapes; from the cluster goes one node at a time.)
     pub targets: BTreeSet<Class>,
     /// The kinds that the environment and the system can do; see [`kinds::ALL`].
     pub supported_kinds: BTreeSet<&'static str>,
     /// Sorts of faults that it cannot do, though it can do others of their kind.
     pub unsupported_parts: BTreeSet<Part>,
-    /// What is drawn only if it is asked for by name: neither by `all` nor by `swarm`.
+    /// The parts that are drawn only if asked for by name: neither by `all` nor by `swarm`.
     pub unless_named: BTreeSet<Part>,
     /// How fast or slow a clock may run: the error that the system claims to bear.
     pub drift_limit_ppm: u32,

@@ -35,7 +35,7 @@ impl Situation {
         (1..=self.nodes).map(Node)
     }
 
-    /// Who leads, as far as is known.
+    /// The leader, as far as it is known.
     pub fn leader(&self) -> Option<Node> {
         self.leader
     }

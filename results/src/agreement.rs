@@ -18,19 +18,19 @@ pub struct AgreementRecord {
     pub messages: Messages,
     /// How many traitors the protocol is set up to bear.
     pub bears: usize,
-    /// Who commands.
+    /// The commander.
     pub commander: Node,
-    /// What he is to order.
+    /// The order that the commander is to give.
     pub order: Order,
-    /// Who is a traitor.
+    /// The traitors.
     pub traitors: BTreeSet<Node>,
     /// How the traitors lie; none if everything that they can say was tried.
     pub strategy: Option<String>,
     /// Everything that was said.
     pub told: Vec<ReportedMessage>,
-    /// What each loyal lieutenant decided; none for one who waits for ever.
+    /// The decision of each loyal lieutenant; none for one who waits for ever.
     pub decisions: BTreeMap<Node, Option<Order>>,
-    /// What was tried altogether.
+    /// The extent of the whole campaign.
     pub tried: TriedRecord,
 }
 

@@ -15,17 +15,17 @@ use crate::record::{TestRecord, VerdictRecord};
 /// Everything that is left of a run.
 #[derive(Clone, Debug)]
 pub struct Evidence {
-    /// What the test was.
+    /// The test's record.
     pub test: TestRecord,
-    /// What it came to; none if the control node died before.
+    /// The outcome; none if the control node died before.
     pub verdict: Option<VerdictRecord>,
-    /// What clients saw.
+    /// The clients' history.
     pub history: History,
     /// Why the history could not be read to its end.
     pub history_problem: Option<String>,
-    /// What was broken, when, and whether it bit.
+    /// The faults, with their times and effects.
     pub faults: Vec<FaultRecord>,
-    /// What else the runner told: phases, views, recoveries, deaths, troubles. No events, no faults.
+    /// The runner's other notices: phases, views, recoveries, deaths, troubles. No events, no faults.
     pub notices: Vec<Notice>,
     /// The ends of the nodes' logs.
     pub logs: Vec<NodeLog>,
@@ -81,7 +81,7 @@ impl Evidence {
         })
     }
 
-    /// What the cluster looked like, each from the time given.
+    /// The views of the cluster, each from the time given.
     pub fn views(&self) -> impl Iterator<Item = (u64, &View)> + '_ {
         self.notices.iter().filter_map(|notice| match notice {
             Notice::View { at, view } => Some((*at, view)),
@@ -113,7 +113,7 @@ impl Evidence {
         stretches
     }
 
-    /// Who led, under which term, at a time.
+    /// The leader and its term at a time.
     pub fn leader_at(&self, time: u64) -> Option<(Node, u64)> {
         self.views()
             .take_while(|(at, _)| *at <= time)

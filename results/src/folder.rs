@@ -92,7 +92,7 @@ impl RunFolder {
         self.path.file_name()?.to_str()?.rsplit_once('-')
     }
 
-    /// What the test was.
+    /// The test's record.
     ///
     /// # Errors
     /// If it is not there, damaged, or of a newer schema.
@@ -100,7 +100,7 @@ impl RunFolder {
         read_versioned(&self.path.join(TEST), SCHEMA)
     }
 
-    /// What it came to; none while it goes on, or if its control node was killed.
+    /// The outcome; none while it goes on, or if its control node was killed.
     ///
     /// # Errors
     /// If it is there, but damaged or of a newer schema.

@@ -32,9 +32,9 @@ pub struct SpreadRecord {
 /// A time in which one node doubted another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeliefRecord {
-    /// Who doubted.
+    /// The node that doubted.
     pub observer: Node,
-    /// Whom.
+    /// The node that was doubted.
     pub subject: Node,
     /// Whether it took it for dead, and did not just suspect it.
     pub failed: bool,

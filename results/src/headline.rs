@@ -148,7 +148,7 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     )
 }
 
-/// What a finding accuses the system of, in the checker's words.
+/// A finding's accusation, in the checker's words.
 fn accusation(finding: &Finding) -> String {
     words::sanitize(&finding.sentence, LONGEST)
 }
@@ -168,7 +168,7 @@ pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
     verdict.outcome == RunOutcome::Unknown && open_question(verdict).is_none()
 }
 
-/// What a violation rests on, for where the accusation itself stands above: `proven by 3 operations on k0`.
+/// The basis of a violation whose accusation stands above: `proven by 3 operations on k0`.
 pub(crate) fn describe_proof(finding: &Finding) -> String {
     match finding.witnesses.first() {
         Some(witness) if !witness.operations.is_empty() => {
@@ -292,7 +292,7 @@ fn fallen(verdict: &VerdictRecord) -> String {
     )
 }
 
-/// What the system under test did that no system may do, a sentence each, whatever the history proves.
+/// The system's failures, a sentence each, whatever the history proves.
 pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
     let mut problems: Vec<String> = verdict
         .system_failures

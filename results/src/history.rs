@@ -10,7 +10,7 @@ use crate::error::StoreError;
 /// A history as far as it can be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadHistory {
-    /// What could be read.
+    /// The part that could be read.
     pub history: History,
     /// Why reading ended before the end of the file, with the line: a damaged line, or one torn by a crash.
     pub problem: Option<String>,

@@ -35,7 +35,7 @@ pub struct DecisiveRecord {
     pub from: usize,
     /// The moment after.
     pub to: usize,
-    /// What happened in between, one line each: the last ones, if there are many.
+    /// The events in between, one line each: the last ones, if there are many.
     pub happened: Vec<String>,
 }
 

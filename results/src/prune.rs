@@ -32,7 +32,7 @@ pub struct PrunedRun {
 }
 
 impl Store {
-    /// Which runs would go, newest first. Without `keep` and `older_than` none would.
+    /// The runs that would go, newest first. Without `keep` and `older_than` none would.
     ///
     /// # Errors
     /// If the store cannot be read.

@@ -27,7 +27,7 @@ pub struct TestRecord {
     pub name: String,
     /// The system under test: `raft`.
     pub system: String,
-    /// What clients do: `cas`.
+    /// The clients' workload: `cas`.
     pub workload: String,
     /// The kinds of faults that were asked for: `partition`, `kill`; empty for none.
     pub nemesis: Vec<String>,
@@ -73,7 +73,7 @@ pub struct TestRecord {
     /// Whether the system is a program that speaks Maelstrom's protocol.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maelstrom: bool,
-    /// Which fault comes when.
+    /// The plan of faults.
     pub plan: Plan,
     /// The nodes that lie, and how: `alter`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -97,7 +97,7 @@ pub struct DescriptionRecord {
     pub folder: String,
     /// Its text.
     pub text: String,
-    /// What it says that the system promises, if it says anything.
+    /// The promise that the file states, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,
     /// What was asked for to link its nodes: `namespaces`, `proxies`, `loopback`; none for what suits the faults.
@@ -142,7 +142,7 @@ impl TestRecord {
         self.workload.starts_with("txn-") || self.workload == "long-fork"
     }
 
-    /// What a violation of the clients' histories refutes, and who claimed it; none if it is what a bundled system promises.
+    /// The claim that a violation refutes, and who made it; none if it is what a bundled system promises.
     pub fn claim(&self) -> Option<String> {
         if self.workload == "bank" {
             return self
@@ -190,7 +190,7 @@ impl TestRecord {
 }
 
 impl DescriptionRecord {
-    /// What the system is called: its file, without folder and ending.
+    /// The system's name: its file, without folder and ending.
     pub fn name(&self) -> &str {
         let file = self.file.rsplit('/').next().unwrap_or(&self.file);
         file.strip_suffix(".toml").unwrap_or(file)
@@ -293,7 +293,7 @@ pub struct VerdictRecord {
     pub exit_code: u8,
     /// Every property, judged.
     pub findings: Vec<Finding>,
-    /// What the run covered, and what is missing.
+    /// The coverage, and its gaps.
     pub coverage: Coverage,
     /// How long the run took until the cluster was stopped, in nanoseconds.
     pub ran_ns: u64,
@@ -301,9 +301,9 @@ pub struct VerdictRecord {
     pub checked_ns: u64,
     /// How the cluster came back after everything was healed; none if it never came to that.
     pub recovery: Option<Recovery>,
-    /// What the system under test did that no system may do, besides lying: nodes that died by themselves.
+    /// The system's failures besides lying: nodes that died by themselves.
     pub system_failures: Vec<SystemFailure>,
-    /// What went wrong in the harness itself.
+    /// Failures of the harness itself.
     pub troubles: Vec<String>,
     /// The planted bug at work, if there was one.
     pub mutant: Option<MutantSeen>,
@@ -379,7 +379,7 @@ impl Recovery {
 pub struct SystemFailure {
     /// When, in nanoseconds since the start.
     pub at: u64,
-    /// Which node; none for the cluster as a whole.
+    /// The node; none for the cluster as a whole.
     pub node: Option<Node>,
     /// What happened, with the last lines that the node wrote.
     pub reason: String,

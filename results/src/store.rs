@@ -25,7 +25,7 @@ pub struct ListedRun {
     pub folder: RunFolder,
     /// Its id, from the folder's name.
     pub id: String,
-    /// What the test was; the error if its record cannot be read.
+    /// The test's record; the error if its record cannot be read.
     pub test: Result<TestRecord, StoreError>,
     /// Where it stands; the error if that cannot be told.
     pub state: Result<RunState, StoreError>,

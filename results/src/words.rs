@@ -133,7 +133,7 @@ pub(crate) fn capitalize(text: &str) -> String {
     }
 }
 
-/// What was asked, in short: `write 5`, `cas 3 → 5`, `read`. Without the key.
+/// A call, in short: `write 5`, `cas 3 → 5`, `read`. Without the key.
 pub(crate) fn call(operation: &Operation, limit: usize) -> String {
     let argument = &operation.argument;
     match (&operation.f, argument) {
@@ -218,7 +218,7 @@ pub(crate) fn observed_value(value: &Value, limit: usize, alike: usize) -> Strin
     format!("[{}]", parts.join(" "))
 }
 
-/// What came of it, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
+/// A result, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
 pub(crate) fn result(operation: &Operation, limit: usize, alike: usize) -> String {
     let completion = &operation.completion;
     match completion.outcome {
@@ -246,7 +246,7 @@ pub(crate) fn outcome(outcome: Outcome) -> &'static str {
     }
 }
 
-/// What an exit code of `perjury test` means.
+/// The meaning of an exit code of `perjury test`.
 pub(crate) fn exit_meaning(code: u8) -> &'static str {
     match code {
         0 => "every property is valid, and the coverage is sufficient",

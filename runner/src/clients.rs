@@ -66,7 +66,7 @@ pub(crate) struct Client {
 pub(crate) struct OpenOperation {
     /// Its place in the history.
     pub(crate) operation: usize,
-    /// What it is.
+    /// The call.
     pub(crate) call: Call,
     /// Its session, if it changes anything.
     pub(crate) session: Option<(u64, u64)>,
@@ -122,7 +122,7 @@ impl Client {
         }
     }
 
-    /// Whom to ask first.
+    /// The node to ask first.
     pub(crate) fn choose(&mut self, now_ns: u64, f: &Function) -> Node {
         if self.stays {
             return self.home;
@@ -189,7 +189,7 @@ impl Client {
         self.sequence = 0;
     }
 
-    /// What to do about an answer to the open operation's attempt. `retries`: whether an unknown outcome is
+    /// The reaction to an answer to the open operation's attempt. `retries`: whether an unknown outcome is
     /// tried again in the same session.
     pub(crate) fn decide_next(&mut self, now_ns: u64, answer: Answer, retries: bool) -> Option<NextAction> {
         let open = self.open.as_mut()?;

@@ -9,7 +9,7 @@ use crate::options::MS;
 use crate::summary::Failure;
 use crate::timers::{Timer, Timers};
 
-/// So many of the final calls are carried out at every node.
+/// The number of final calls that are carried out at every node.
 const READ_EVERYWHERE: usize = 8;
 
 /// Where clients stay at their nodes: the most final reads that are spent on asking every node.

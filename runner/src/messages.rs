@@ -41,13 +41,13 @@ pub struct Message {
     pub at: u64,
     /// When it arrived; none if it never did.
     pub arrived: Option<u64>,
-    /// Who sent it.
+    /// The sender.
     pub from: Node,
     /// To whom.
     pub to: Node,
     /// What kind of message, by its place in [`Messages::kinds`].
     pub kind: u8,
-    /// What became of it.
+    /// The fate.
     pub fate: Fate,
 }
 

@@ -41,7 +41,7 @@ pub struct Options {
     /// that succeed during other faults.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_traitors: bool,
-    /// What all random streams of the test are derived from.
+    /// The seed of all random streams of the test.
     pub seed: u64,
 }
 

@@ -22,7 +22,7 @@ use crate::timers::Timer;
 const START_PAUSE: u64 = 10;
 const RECOVER_PAUSE: u64 = 20;
 
-/// What a node says itself that runs and does not serve.
+/// The errors of a node that runs and does not serve.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
 
 /// How long an environment may take to report an attempt beyond its time-out.

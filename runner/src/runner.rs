@@ -41,7 +41,7 @@ pub struct Runner {
     pub(crate) failures: Vec<Failure>,
     pub(crate) clients: Vec<Client>,
     pub(crate) idle: VecDeque<usize>,
-    /// What clients still do, if that is written down.
+    /// The remaining operations of the script, if there is one.
     pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
     pub(crate) probes: Probes,
     pub(crate) recovery: Vec<Recovery>,

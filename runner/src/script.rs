@@ -16,11 +16,11 @@ use crate::step::Action;
 pub struct ScriptedOperation {
     /// When, in nanoseconds since the start; later, if the client is busy until then.
     pub at_ns: u64,
-    /// Which client, counted from 0.
+    /// The client, counted from 0.
     pub client: usize,
-    /// Whom it asks first.
+    /// The node to ask first.
     pub node: Node,
-    /// What it asks.
+    /// The call.
     pub call: Call,
 }
 

@@ -17,7 +17,7 @@ pub struct Attempt {
     pub client: usize,
     /// The node to ask.
     pub node: Node,
-    /// What to ask.
+    /// The call.
     pub call: Call,
     /// (client, sequence) of the session, unique in the cluster's life; none for a request outside sessions.
     /// Reads and probes change nothing and have none. A request that was refused for sure is sent again under a
@@ -38,14 +38,14 @@ pub enum Answer {
         version: Option<u64>,
         /// The term, ballot or epoch under which it was answered.
         term: u64,
-        /// Which replicas took part, where the system tells.
+        /// The replicas that took part, where the system reports them.
         quorum: Option<Arc<Quorum>>,
     },
     /// It surely did not happen, and another node would say the same.
     Failed {
         /// Why, as a short stable word: `precondition-failed`, `invalid`.
         error: Arc<str>,
-        /// What a failed compare-and-set saw.
+        /// The value that a failed compare-and-set saw.
         observed: Option<Value>,
         /// The observed value's version.
         version: Option<u64>,
@@ -54,7 +54,7 @@ pub enum Answer {
     Unavailable {
         /// Why, as a short stable word: `no-leader`, `not-leader`, `connection-refused`.
         error: Arc<str>,
-        /// Who may lead.
+        /// The node that may lead.
         leader: Option<Node>,
     },
     /// Nobody knows: a time-out or a reset after the request had left.
@@ -80,7 +80,7 @@ pub struct FaultEffect {
     pub bit: bool,
     /// For cuts and packet faults: directed links with the packets dropped or mistreated on each.
     pub links: Vec<(perjury_nemesis::Link, u64)>,
-    /// What was seen, for a person: `dropped 312 packets on 6 links`, `lost 14 records`.
+    /// The evidence, for a person: `dropped 312 packets on 6 links`, `lost 14 records`.
     pub evidence: String,
 }
 
@@ -93,7 +93,7 @@ pub enum Input {
     /// An attempt came to its end.
     Answer {
         attempt: u64,
-        /// What came of it.
+        /// The answer.
         answer: Answer,
     },
     /// The time of the last [`Action::Wake`] has come.
@@ -134,13 +134,13 @@ pub enum Action {
     Inject {
         /// Names it.
         id: u32,
-        /// What, with targets resolved.
+        /// The fault, with its targets resolved.
         fault: ResolvedFault,
     },
     /// Mend it; answer with [`Input::Healed`]. It may come before the injection was answered, also for one that
     /// failed (whatever part of it took hold is to be mended), and again after it failed itself.
     Heal {
-        /// What to mend.
+        /// The fault to heal.
         id: u32,
     },
     /// Call back with [`Input::Woke`] at this time (nanoseconds since the start); replaces the one before.
@@ -226,7 +226,7 @@ pub struct FaultRecord {
     pub injected_at: Option<u64>,
     /// When it was healed.
     pub healed_at: Option<u64>,
-    /// What is known of its effect.
+    /// The known effect of the fault.
     pub bite: FaultEffect,
     /// Why it could not be injected or healed.
     pub error: Option<String>,

@@ -50,7 +50,7 @@ pub enum Failure {
         reads: u64,
         /// The limit, in milliseconds.
         limit_ms: u64,
-        /// What the last one failed with.
+        /// The error of the last one.
         error: String,
     },
 }
@@ -114,15 +114,15 @@ pub struct Recovery {
 
 /// Everything that a test left behind.
 pub struct FinishedTest {
-    /// What clients and the nemesis did.
+    /// The history of clients and nemesis.
     pub history: History,
-    /// What became of each fault.
+    /// The record of each fault.
     pub faults: Vec<FaultRecord>,
-    /// What was covered, and what is missing.
+    /// The coverage, and its gaps.
     pub coverage: Coverage,
     /// Failures of the system that no history is needed to prove.
     pub failures: Vec<Failure>,
-    /// What went wrong in the harness or in setting the cluster up.
+    /// Failures of the harness or of the cluster's set-up.
     pub trouble: Vec<String>,
     /// Whether the user ended it.
     pub interrupted: bool,
@@ -191,13 +191,13 @@ pub struct Summary {
     pub exit_code: u8,
     /// How many operations the history has.
     pub operations: u64,
-    /// What the history proves.
+    /// The findings.
     pub findings: Vec<Finding>,
     /// Failures of the system that no history is needed to prove.
     pub failures: Vec<Failure>,
-    /// What was covered, and what is missing.
+    /// The coverage, and its gaps.
     pub coverage: Coverage,
-    /// What went wrong in the harness or in setting the cluster up.
+    /// Failures of the harness or of the cluster's set-up.
     pub trouble: Vec<String>,
     /// Whether the user ended it.
     pub interrupted: bool,

@@ -12,7 +12,7 @@ use crate::systems::{self, Budget, Cost, Draws};
 /// The median is taken of so many runs.
 const RUNS: usize = 20;
 
-/// What is broken by a system that exceeds a budget, as one word.
+/// The property that a system breaks by exceeding a budget.
 pub(crate) const OVERSPENT: &str = "costs-too-much";
 
 /// A run with fewer operations than this says nothing of what one costs.

@@ -98,7 +98,7 @@ fn from_api(value: &api::Value) -> Value {
     }
 }
 
-/// What a system tells of its quorums, as it stands in a history.
+/// A system's quorum, as it stands in a history.
 pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
     let tag = |tag: api::Tag| Tag(tag.counter, tag.node.0, tag.life);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
@@ -116,7 +116,7 @@ pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
     }
 }
 
-/// What the client of a call may conclude from a response.
+/// The conclusion that a client may draw from a response.
 pub(crate) fn conclude(call: &Call, response: Response) -> Answer {
     match response.result {
         Ok(reply) => {

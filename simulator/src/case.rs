@@ -17,12 +17,12 @@ pub struct Case {
     pub version: String,
     /// Whether the protocol's invariants were checked: a breach ends the run.
     pub invariants: bool,
-    /// What is run.
+    /// The run.
     pub setup: Setup,
-    /// What it came to; none if it was not run yet.
+    /// The outcome; none if it was not run yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<ExpectedOutcome>,
-    /// What happens in it, sentence by sentence.
+    /// The story, sentence by sentence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub story: Vec<String>,
 }
@@ -61,7 +61,7 @@ pub enum Comparison {
 }
 
 impl ExpectedOutcome {
-    /// What a run came to; with every event, if its hashes were wanted and it is short enough.
+    /// The outcome of a run; with every event, if its hashes were wanted and it is short enough.
     pub fn of(outcome: &Outcome) -> Self {
         let steps = if outcome.hashes.len() as u64 <= MOST_COMPARED {
             outcome.hashes.iter().map(digits).collect()
@@ -82,7 +82,7 @@ fn digits(hash: &u64) -> String {
 }
 
 impl Case {
-    /// What a case has to be run with so that it can be compared.
+    /// The options that make a case comparable.
     pub fn run_options(&self) -> RunOptions {
         RunOptions {
             invariants: self.invariants,

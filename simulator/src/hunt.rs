@@ -20,7 +20,7 @@ const KEPT: u64 = 8;
 /// A campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Campaign {
-    /// What runs are drawn from.
+    /// The distribution of runs.
     pub swarm: Swarm,
     /// The first seed; the others follow.
     pub first_seed: u64,
@@ -132,7 +132,7 @@ pub struct FailedRun {
     pub seed: u64,
     /// Everything that is needed to run it again.
     pub setup: Setup,
-    /// What was violated, what the history proves first.
+    /// The violations, those of the history first.
     pub violations: Vec<Violation>,
     /// How many events there were.
     pub events: u64,
@@ -185,7 +185,7 @@ pub struct Tally {
     pub properties: BTreeMap<String, u64>,
     /// The failed runs that are kept: the first few of each property, by seed.
     pub found: Vec<FailedRun>,
-    /// What the runs cost, held against the system's budgets.
+    /// The costs of the runs, held against the system's budgets.
     pub costs: Costs,
 }
 

@@ -58,7 +58,7 @@ pub struct Likelihood {
     /// Between which two moments it rose most, by their places; none if it rose nowhere by more than chance explains,
     /// as where the failure was certain from the start.
     pub decisive: Option<(usize, usize)>,
-    /// What happened between these, one line each: the last ones, if there are many.
+    /// The events in between, one line each: the last ones, if there are many.
     pub happened: Vec<String>,
 }
 
@@ -146,7 +146,7 @@ pub fn likelihood(
     }))
 }
 
-/// What happened from one event up to another, but for clients' work; the last lines, if there are many.
+/// The events of a range in words, but for clients' work; the last lines, if there are many.
 fn describe_events(
     setup: &Setup,
     wanted: RunOptions,

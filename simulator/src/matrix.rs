@@ -26,9 +26,9 @@ use crate::swarm::Swarm;
 /// How the matrix is made.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Matrix {
-    /// What every run has in common: the system, its limits.
+    /// The setup that every run begins with: the system, its limits.
     pub base: Setup,
-    /// What is hunted: planted bugs of the system, and for none the correct one.
+    /// The subjects of the hunts: planted bugs of the system, and for none the correct one.
     pub subjects: Vec<Option<&'static MutantInfo>>,
     /// Campaigns a mutant, each with its own seeds.
     pub campaigns: u64,
@@ -36,7 +36,7 @@ pub struct Matrix {
     pub seed: u64,
     /// Runs of a hunt at most.
     pub runs: u64,
-    /// What a hunt may take at most, by the caller's clock.
+    /// The time limit of a hunt, by the caller's clock.
     pub budget: Duration,
     /// Threads; each carries out whole hunts.
     pub jobs: usize,
@@ -56,13 +56,13 @@ pub struct HuntCost {
 /// The first run of a hunt that broke something of a kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sighting {
-    /// What was broken.
+    /// The broken property.
     pub property: String,
-    /// What convicts.
+    /// The kind of evidence.
     pub kind: Kind,
     /// The seed of the run.
     pub seed: u64,
-    /// What the hunt took until then, this run included.
+    /// The hunt's cost until then, this run included.
     pub spent: HuntCost,
 }
 
@@ -71,7 +71,7 @@ pub struct Sighting {
 pub struct HuntResult {
     /// The first sighting of each kind, in the order in which they came.
     pub sightings: Vec<Sighting>,
-    /// What it took in all.
+    /// The total cost.
     pub spent: HuntCost,
     /// In how many runs the rule was asked.
     pub reached: u64,

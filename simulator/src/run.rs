@@ -68,13 +68,13 @@ impl Default for RunOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// What clients saw, and nothing else.
+    /// The clients' history alone.
     History,
-    /// What only somebody sees who looks into the nodes.
+    /// The state inside the nodes.
     Invariant,
     /// A node died, or a healthy cluster did not serve or did not come to rest.
     Liveness,
-    /// What operations took in the median of many runs.
+    /// The median cost of many runs.
     Cost,
 }
 
@@ -103,7 +103,7 @@ pub enum Violation {
 }
 
 impl Violation {
-    /// What was violated, as one word: the same word is the same property.
+    /// The violated property, as one word: the same word is the same property.
     pub fn property(&self) -> String {
         match self {
             Violation::History(finding) => finding.property.clone(),
@@ -127,7 +127,7 @@ impl Violation {
         }
     }
 
-    /// What convicts.
+    /// The kind of evidence.
     pub fn kind(&self) -> Kind {
         match self {
             Violation::History(_) => Kind::History,
@@ -178,7 +178,7 @@ pub type Asked = (u64, Node, Command);
 pub struct Outcome {
     /// Everything that the test left behind.
     pub finished: FinishedTest,
-    /// What it came to, judged; without findings, if no judgement was wanted.
+    /// The judged summary; without findings, if no judgement was wanted.
     pub summary: Summary,
     /// Everything that is wrong, what the history proves first; empty for a clean run.
     pub violations: Vec<Violation>,
@@ -194,7 +194,7 @@ pub struct Outcome {
     pub mutant: MutantCounts,
     /// Which steps nodes recorded, and how often; and which of [`all_marks`] were reached, each as 1.
     pub marks: BTreeMap<&'static str, u64>,
-    /// Which triggers struck whom, and when, in nanoseconds since the start.
+    /// The triggers that struck, with node and time in nanoseconds.
     pub struck: Vec<(usize, Node, u64)>,
     /// Packets sent, and of these lost.
     pub packets: (u64, u64),
@@ -206,13 +206,13 @@ pub struct Outcome {
     pub leaderless_ms: u64,
     /// When the noise was drawn anew, if it was, in nanoseconds.
     pub branched_ns: Option<u64>,
-    /// What of the script took effect, if there was one.
+    /// The parts of the script that took effect, if there was one.
     pub played: ScriptEffects,
-    /// What a script could be made of, if it was wanted; with what the operator asked, and when.
+    /// The material for a script, if it is kept; with what the operator asked, and when.
     pub recording: Option<(Recording, Vec<Asked>)>,
-    /// What processes can be led through, if it was wanted.
+    /// The turns that processes can be led through, if they are kept.
     pub turn_log: Option<TurnLog>,
-    /// What the runner told, if it was wanted.
+    /// The runner's notices, if they are kept.
     pub notices: Vec<Notice>,
     /// The hash after every event, if it was wanted.
     pub hashes: Vec<u64>,

@@ -14,19 +14,19 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Script {
-    /// Whose timers run out.
+    /// The timers that run out.
     #[serde(default)]
     pub timers: Vec<TimerFiring>,
-    /// Which messages arrive.
+    /// The messages that arrive.
     #[serde(default)]
     pub deliveries: Vec<Delivery>,
-    /// What befalls machines.
+    /// The faults of machines.
     #[serde(default)]
     pub mishaps: Vec<ScriptedFault>,
-    /// What clients ask.
+    /// The clients' operations.
     #[serde(default)]
     pub operations: Vec<ScriptedOperation>,
-    /// What the operator asks.
+    /// The operator's requests.
     #[serde(default)]
     pub requests: Vec<OperatorRequest>,
     /// The weather is fair before the first and after the second.
@@ -42,7 +42,7 @@ pub struct Script {
 pub struct TimerFiring {
     /// When.
     pub at_ns: u64,
-    /// Whose.
+    /// The node.
     pub node: Node,
 }
 
@@ -52,7 +52,7 @@ pub struct TimerFiring {
 pub struct Delivery {
     /// When.
     pub at_ns: u64,
-    /// Who sent it.
+    /// The sender.
     pub from: Node,
     /// Where it arrives.
     pub to: Node,
@@ -68,9 +68,9 @@ pub struct Delivery {
 pub struct ScriptedFault {
     /// When.
     pub at_ns: u64,
-    /// Which.
+    /// The node.
     pub node: Node,
-    /// What.
+    /// The fault.
     pub what: ScriptedFaultKind,
 }
 
@@ -98,9 +98,9 @@ pub enum ScriptedFaultKind {
 pub struct OperatorRequest {
     /// When.
     pub at_ns: u64,
-    /// Whom.
+    /// The node that is asked.
     pub node: Node,
-    /// What.
+    /// The command.
     pub command: Command,
 }
 

@@ -57,7 +57,7 @@ pub struct Setup {
     /// What happens besides faults, where that is written out: then nothing of it is drawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Script>,
-    /// What the noise is drawn from (latencies, fsyncs, nodes' own draws); none for the options' seed. Shrinking
+    /// The seed of the noise (latencies, fsyncs, nodes' own draws); none for the options' seed. Shrinking
     /// keeps what clients do and tries other noise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub noise: Option<u64>,
@@ -145,7 +145,7 @@ impl Setup {
         }
     }
 
-    /// What every node is told of the cluster.
+    /// The configuration that every node starts with.
     pub fn cluster(&self) -> Cluster {
         let nodes: Vec<NodeId> = (1..=self.options.nodes).map(NodeId).collect();
         let members = usize::from(self.members.unwrap_or(self.options.nodes)).min(nodes.len());
@@ -176,7 +176,7 @@ impl Setup {
         }
     }
 
-    /// What the noise is drawn from.
+    /// The seed of the noise.
     pub fn noise(&self) -> u64 {
         self.noise.unwrap_or(self.options.seed)
     }

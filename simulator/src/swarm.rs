@@ -27,7 +27,7 @@ use moments::draw_triggers;
 pub struct Swarm {
     /// What is fixed, and what everything is that is not drawn.
     pub base: Setup,
-    /// What plans are drawn from, as the command line takes it: `swarm`, `partition,kill`.
+    /// The nemesis that plans are drawn from, as the command line takes it: `swarm`, `partition,kill`.
     pub nemesis: String,
     /// Draw what of the rest.
     pub draws: Draws,
@@ -67,7 +67,7 @@ impl Draws {
     }
 }
 
-/// Who lies, and how: so many of the nodes.
+/// The traitors, with their strategies: so many of the nodes.
 pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie> {
     let mut rng = stream(seed, "traitors");
     let mut traitors = BTreeMap::new();

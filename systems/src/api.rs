@@ -39,7 +39,7 @@ pub enum MicroOp {
     /// Add to the key's integer; an absent key is 0. Not idempotent.
     Add {
         key: Arc<str>,
-        /// What to add.
+        /// The amount.
         amount: i64,
     },
 }
@@ -84,7 +84,7 @@ pub enum Command {
     /// Replace a key's value if it is what the client expects.
     Cas {
         key: Arc<str>,
-        /// What the client expects; `Nil` for an absent key.
+        /// The expected value; `Nil` for an absent key.
         expected: Value,
         new: Value,
     },
@@ -123,9 +123,9 @@ pub enum Reconfigure {
     Leave(NodeId),
     /// Put one node in another's place, in one change: the new one catches up first.
     Replace {
-        /// Who leaves.
+        /// The node that leaves.
         leaves: NodeId,
-        /// Who joins.
+        /// The node that joins.
         joins: NodeId,
     },
 }
@@ -142,9 +142,9 @@ pub struct Session {
 /// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Who asks; none for a request that may be applied twice if it is sent twice.
+    /// The client's session; none for a request that may be applied twice if it is sent twice.
     pub session: Option<Session>,
-    /// What it wants.
+    /// The command.
     pub command: Command,
     /// How it wants it, where the system leaves a choice.
     pub wish: RequestOptions,
@@ -181,7 +181,7 @@ pub struct Response {
     pub term: u64,
     /// How far in the system's order the state was that it answered from; 0 where a client need not tell what it has seen.
     pub position: u64,
-    /// What came of it.
+    /// The outcome.
     pub result: Result<Reply, Failure>,
     /// Which replicas took part in a success, where the system asks several.
     pub quorum: Option<Box<Quorum>>,
@@ -194,7 +194,7 @@ pub struct Tag {
     pub counter: u64,
     /// The node that gave it out: it breaks ties.
     pub node: NodeId,
-    /// Which life of that node gave it out: it keeps versions apart.
+    /// The life of that node in which it was given out: it keeps versions apart.
     pub life: u32,
 }
 
@@ -233,13 +233,13 @@ pub struct Reply {
 pub enum Failure {
     /// Compared and differed: surely not applied.
     Precondition {
-        /// What was there.
+        /// The value that was there.
         observed: Value,
         version: u64,
     },
     /// Surely not applied: this node does not lead, or there is no leader, or it is handing over.
     Unavailable {
-        /// Who may lead.
+        /// The node that may lead.
         leader: Option<NodeId>,
         reason: String,
     },
@@ -250,7 +250,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// It may or may not be applied.
+    /// A failure whose request may or may not be applied.
     pub(crate) fn unknown(reason: &str) -> Self {
         Failure::Indefinite {
             reason: reason.to_owned(),

@@ -53,7 +53,7 @@ pub struct Context<R: Replica> {
     pub(crate) out: Vec<Output<R>>,
     written: Lsn,
     durable: Lsn,
-    /// What waits for the disk, each with the position that it waits for: in the order of that, then of the step.
+    /// The outputs that wait for the disk, each with its position: in the order of that, then of the step.
     gated: VecDeque<(Lsn, Output<R>)>,
     /// The timers that run, and when they run out: few, in no order.
     timers: Vec<(R::Timer, Duration)>,
@@ -193,7 +193,7 @@ impl<R: Replica> Context<R> {
         self.durable
     }
 
-    /// What waits for the disk, each with the position that it waits for, in order.
+    /// The outputs that wait for the disk, each with its position, in order.
     pub(crate) fn gated(&self) -> &VecDeque<(Lsn, Output<R>)> {
         &self.gated
     }

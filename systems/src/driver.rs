@@ -62,7 +62,7 @@ impl<R: Replica> Driver<R> {
         &self.replica
     }
 
-    /// What keeps the node from serving, as far as it knows.
+    /// The obstacle that keeps a node from serving, as far as it is known.
     pub fn obstacle(&self) -> Option<String> {
         match &self.context.halted {
             Some(reason) => Some(format!("it did not start: {reason}")),
@@ -85,7 +85,7 @@ impl<R: Replica> Driver<R> {
         self.context.gated().len()
     }
 
-    /// What waits for the disk, each with the position that it waits for, in order.
+    /// The outputs that wait for the disk, each with its position, in order.
     pub fn gated_outputs(&self) -> impl Iterator<Item = &(Lsn, Output<R>)> {
         self.context.gated().iter()
     }

@@ -17,7 +17,7 @@ pub struct Breach {
     pub name: String,
     /// The node at which it was seen.
     pub node: NodeId,
-    /// What was seen.
+    /// The observation.
     pub what: String,
     /// The transaction that it is about, as [`Narration::subject`] names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,7 +82,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
         None
     }
 
-    /// What is worth telling of the run though it breaks nothing, in a sentence.
+    /// A sentence about measurements that break nothing.
     fn measured(&self) -> Option<String> {
         None
     }
@@ -111,7 +111,7 @@ pub trait Judge<Trace> {
     /// An invariant that only the whole shows to be broken.
     fn finish(&mut self) -> Result<(), Breach>;
 
-    /// What is worth telling of the run though it breaks nothing, in a sentence.
+    /// A sentence about measurements that break nothing.
     fn measured(&self) -> Option<String> {
         None
     }

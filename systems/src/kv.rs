@@ -95,7 +95,7 @@ impl Store {
         self.hash
     }
 
-    /// What a key holds.
+    /// The value of a key.
     pub fn get(&self, key: &str) -> Reply {
         self.keys.get(key).map_or_else(Reply::default, |found| Reply {
             value: found.is.value.clone(),

@@ -39,7 +39,7 @@ impl<T> NodeMap<T> {
         Err(self.0.len())
     }
 
-    /// What is known of a node.
+    /// The value for a node.
     pub fn get(&self, node: NodeId) -> Option<&T> {
         let place = self.find_place(node).ok()?;
         Some(&self.0[place].1)
@@ -51,7 +51,7 @@ impl<T> NodeMap<T> {
         Some(&mut self.0[place].1)
     }
 
-    /// What is known of a node; `value` from now on, if nothing was.
+    /// The value for a node; `value` from now on, if nothing was.
     pub fn get_or_insert_with(&mut self, node: NodeId, value: impl FnOnce() -> T) -> &mut T {
         let place = self.find_place(node).unwrap_or_else(|place| {
             self.0.insert(place, (node, value()));
@@ -103,7 +103,7 @@ impl<T> NodeMap<T> {
         self.0.iter().map(|(node, value)| (*node, value))
     }
 
-    /// What is known of the nodes, in their order.
+    /// The values, in the order of their nodes.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|(_, value)| value)
     }

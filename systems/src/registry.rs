@@ -13,9 +13,9 @@ use crate::{gossip, nwr, paxos, pbft, raft, zab};
 pub struct System {
     /// The name: `raft`.
     pub name: &'static str,
-    /// What it is and what it promises, in a sentence.
+    /// The system and its promise, in a sentence.
     pub about: &'static str,
-    /// What it promises its clients, in a few words.
+    /// The promise to clients, in a few words.
     pub promise: &'static str,
     /// The workloads that it serves, by their names; the first is the usual one.
     pub workloads: &'static [&'static str],
@@ -34,7 +34,7 @@ pub struct System {
     pub settings: &'static [Setting],
     /// Its planted bugs.
     pub mutants: &'static [MutantInfo],
-    /// What a campaign should reach.
+    /// The places that a campaign should reach.
     pub marks: &'static [Mark],
 }
 
@@ -45,7 +45,7 @@ impl System {
     }
 }
 
-/// What systems serve that replicate a whole store.
+/// The workloads of systems that replicate a whole store.
 const REPLICATED: &[&str] = &[
     "cas",
     "register",
@@ -274,7 +274,7 @@ pub fn run_by(system: &str) -> &str {
     }
 }
 
-/// What a cluster of this system is told: the settings that were given, and which system it is, where one type runs several.
+/// The settings that a cluster of this system gets: the settings that were given, and which system it is, where one type runs several.
 pub fn settings_of(system: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut settings = given.clone();
     if run_by(system) == commit::Commit::NAME {

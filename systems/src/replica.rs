@@ -90,16 +90,16 @@ impl<Record> Default for Durable<Record> {
 pub enum Event<R: Replica> {
     /// A message from another node.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: R::Message,
     },
     /// A client's request.
     Request {
         /// Names it in the reply.
         id: RequestId,
-        /// What the client wants.
+        /// The request.
         request: Request,
     },
     /// A timer that was armed has run out (once; arm it again for the next time).
@@ -129,11 +129,11 @@ pub enum Role {
 pub struct Status {
     /// The node.
     pub node: NodeId,
-    /// What it is.
+    /// The node's role.
     pub role: Role,
     /// Its term, ballot number or epoch.
     pub term: u64,
-    /// Whom it believes to lead.
+    /// The leader that it knows.
     pub leader: Option<NodeId>,
     /// The last position that it knows to be committed.
     pub committed: u64,
@@ -175,7 +175,7 @@ pub struct MutantInfo {
     pub id: &'static str,
     /// Whether it belongs to the core set: what any harness should find.
     pub core: bool,
-    /// What was changed, in a sentence.
+    /// The change, in a sentence.
     pub change: &'static str,
     /// Where such a bug was seen, or the section that forbids it.
     pub source: &'static str,
@@ -271,7 +271,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         true
     }
 
-    /// What keeps a node from serving, as far as it knows: who refuses it, whom it waits for. None if it knows of nothing.
+    /// The obstacle that keeps a node from serving, as far as it is known: who refuses it, whom it waits for. None if it knows of nothing.
     fn obstacle(&self) -> Option<String> {
         None
     }
@@ -290,7 +290,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         Self::NAME
     }
 
-    /// What a status page, a client or a nemesis may see.
+    /// The state that status pages, clients and the nemesis may see.
     fn status(&self) -> Status;
 
     /// The voters of every configuration of which a majority may be needed from now on.
@@ -331,7 +331,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         None
     }
 
-    /// What a report draws of a recorded step, if anything.
+    /// A recorded step as a report draws it, if it does.
     fn observation(_: &Self::Trace) -> Option<Observation> {
         None
     }
@@ -352,7 +352,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         false
     }
 
-    /// Which of the system's marks this incarnation has reached.
+    /// The marks that this incarnation has reached.
     fn marks(&self) -> Marks {
         Marks::default()
     }

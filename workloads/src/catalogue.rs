@@ -16,7 +16,7 @@ use crate::{
 pub struct Entry {
     /// The name on the command line.
     pub name: &'static str,
-    /// What it does, in a sentence.
+    /// A description in one sentence.
     pub about: &'static str,
     /// The models that judge it, as `check --model` takes them.
     pub models: &'static [&'static str],

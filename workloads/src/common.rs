@@ -79,7 +79,7 @@ pub(crate) fn minimum(functions: &[(Function, u64)]) -> Minimum {
     }
 }
 
-/// What follows a test while it runs: only linearizability can be proven broken before the end.
+/// The checker that follows a running test: only linearizability can be proven broken before the end.
 pub(crate) fn online_checker(model: Cell, promise: Promise) -> Option<Box<dyn Watch>> {
     (promise == Promise::Linearizable).then(|| Box::new(Online::new(model)) as Box<dyn Watch>)
 }

@@ -16,7 +16,7 @@ pub struct Options {
     pub txn_length: Option<u32>,
     /// For transactions: how many steps, or where they are of one kind how many transactions, of a hundred are reads.
     pub reads: Option<u32>,
-    /// What the system promises of a register: that is what is judged.
+    /// The system's promise about registers: that is what is judged.
     pub promise: Promise,
     /// For `view`, `probe` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
     pub agrees_within_ms: u64,

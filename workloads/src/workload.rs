@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// One thing for a client to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// What.
+    /// The operation's function.
     pub f: Function,
     /// On which key.
     pub key: Key,
@@ -50,7 +50,7 @@ pub trait Workload: Send {
     /// Tells what came of a call; `operation` has its completion. Most workloads draw the next whatever came of the last.
     fn completed(&mut self, _operation: &Operation) {}
 
-    /// What has to be read once everything is healed. Each is retried until it succeeds, within the limit.
+    /// The reads to make once everything is healed. Each is retried until it succeeds, within the limit.
     fn final_calls(&mut self) -> Vec<Call>;
 
     /// Whether a call whose outcome is unknown is sent again under the same client and sequence number.
@@ -70,13 +70,13 @@ pub trait Workload: Send {
     /// Judges the history. Every property that this workload promises gets one finding.
     fn judge(&self, history: &History, options: &Options) -> Vec<Finding>;
 
-    /// Somebody who watches the history while it grows, so that a run can stop at the first proven violation;
+    /// An observer of the growing history, so that a run can stop at the first proven violation;
     /// none if this workload's properties can only be judged in the end.
     fn watch(&self) -> Option<Box<dyn Watch>> {
         None
     }
 
-    /// What must have succeeded for a verdict to mean anything.
+    /// The successes without which a verdict means nothing.
     fn minimum(&self) -> Minimum;
 }
 
@@ -111,7 +111,7 @@ pub struct Coverage {
     /// Requests during partitions to nodes that were not.
     #[serde(default)]
     pub requests_to_minority: u64,
-    /// What is missing, a sentence each; empty when the coverage is sufficient.
+    /// The gaps, a sentence each; empty when the coverage is sufficient.
     pub missing: Vec<String>,
 }
 

@@ -103,7 +103,7 @@ impl fmt::Display for Kind {
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Probed {
-    /// What the store is.
+    /// The class of the store.
     pub kind: Kind,
     /// Why, in a sentence.
     pub sentence: String,
@@ -111,7 +111,7 @@ pub struct Probed {
     pub operations: Vec<String>,
     /// How each side was served in each phase.
     pub stretches: Vec<Stretch>,
-    /// What became of what was acknowledged.
+    /// The fate of acknowledged writes.
     pub fate: Fate,
     /// Whether the whole history is linearizable; if not, which weaker properties it still has, such as those of
     /// sessions.
@@ -141,7 +141,7 @@ fn is_answered(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
 }
 
-/// What an operation that succeeded, or may have, wrote; nil for a removal.
+/// The value written by an operation that succeeded, or may have; nil for a removal.
 pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         _ if operation.completion.outcome == Outcome::Fail => None,

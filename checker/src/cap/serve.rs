@@ -86,7 +86,7 @@ pub(super) fn measure_service<'h>(operations: impl Iterator<Item = &'h Operation
     [of(true), of(false)]
 }
 
-/// What wrote each key, or may have.
+/// The operations that wrote each key, or may have.
 pub(super) fn writes_by_key(history: &History) -> BTreeMap<&Key, Vec<&Operation>> {
     let mut writes: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {

@@ -21,7 +21,7 @@ use crate::quorum::{self, Promise};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// So many of a side's requests have to be answered for it to be called available.
+/// The share of a side's requests that must be answered for it to be available.
 const AVAILABLE: f64 = 0.99;
 
 /// With fewer requests of a kind on a side nothing is decided.

@@ -16,7 +16,7 @@ pub fn transfers(history: &History, single_rows: bool) -> Vec<Finding> {
     vec![check_conserved(history), never_overdrawn(history, single_rows)]
 }
 
-/// What a transaction adds to all accounts together; none if that cannot be said.
+/// The sum that a transaction adds to all accounts; none if that cannot be said.
 fn total_added(operation: &Operation) -> Option<i64> {
     let mut sum = 0_i64;
     for part in parse_parts(&operation.argument)? {
@@ -29,7 +29,7 @@ fn total_added(operation: &Operation) -> Option<i64> {
     Some(sum)
 }
 
-/// What the accounts hold together that a transaction read; none if it changed any.
+/// The total of the accounts that a transaction read; none if it changed any.
 fn total_read(operation: &Operation) -> Option<i64> {
     let read = parse_parts(&operation.completion.value)?;
     let balance = |value: &Value| match value {

@@ -36,7 +36,7 @@ impl Property {
         }
     }
 
-    /// What is said of a history that has it.
+    /// The sentence for a history that has the property.
     pub(super) fn valid_sentence(self, transactions: usize, looks: usize) -> String {
         match self {
             Property::Atomicity => {
@@ -160,7 +160,7 @@ impl<'h> Effects<'h> {
         reads.map(|(look, _)| look.by.id).collect()
     }
 
-    /// What is wrong with a transaction.
+    /// The violations of a transaction.
     fn judge(&self, one: &Transaction<'h>) -> Option<(Property, Witness)> {
         let seen: Vec<Look> = one
             .appends
@@ -232,7 +232,7 @@ impl<'h> Effects<'h> {
         Some((property, build_witness(one.by, shows, Some(missing), end)))
     }
 
-    /// What one transaction read in two rows in different orders, though both began in the same row.
+    /// Elements that one transaction read in two rows in different orders, though both began in the same row.
     pub(super) fn find_disordered(&self) -> Vec<Witness> {
         let mut began: BTreeMap<&Value, &Transaction> = BTreeMap::new();
         for one in &self.transactions {

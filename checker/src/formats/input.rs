@@ -9,13 +9,13 @@ use super::{FileFormat, FormatError, Raw};
 /// How much of an input is looked at to tell its format, in bytes.
 const HEAD_BYTES: usize = 1 << 16;
 
-/// What some editors put at the beginning of UTF-8.
+/// The mark that some editors put at the beginning of UTF-8.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// What gzip puts at the beginning of a file.
+/// The first bytes of a gzip file.
 pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
 
-/// What Jepsen puts at the beginning of its own.
+/// The first bytes of Jepsen's own files.
 pub(super) const JEPSEN: &[u8] = b"JEPSEN";
 
 /// Reads in the format that is given, or else the one that the beginning shows.

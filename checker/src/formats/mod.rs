@@ -285,9 +285,9 @@ pub struct Parsed {
 pub struct FormatError {
     /// Its number, from 1.
     pub line: u64,
-    /// What is wrong.
+    /// The problem.
     pub problem: String,
-    /// What to do about it.
+    /// The remedy.
     pub mend: String,
 }
 

@@ -55,7 +55,7 @@ pub(super) struct OrderedHistory {
     pub history: History,
     /// The line of each operation's invocation.
     pub lines: Vec<u32>,
-    /// What put events in order, if they did not stand in order.
+    /// The field that events were sorted by, if they did not stand in order.
     pub sorted_by: Option<Order>,
     /// Whether there were no invocations, so that each completion was taken for an instant.
     pub instants: bool,
@@ -275,7 +275,7 @@ fn without_payload(event: &Event) -> Event {
     }
 }
 
-/// What all events of clients have to be put in order by.
+/// The field that all clients' events can be ordered by.
 fn order_of(entries: &[Entry]) -> Order {
     let all = |has: fn(&Entry) -> bool| {
         let mut clients = entries

@@ -33,7 +33,7 @@ pub struct Reading {
     pub format: Option<FileFormat>,
     /// The initial value that the format has.
     pub initial: Option<Value>,
-    /// What a read of `nil` says, where the format or the file tells.
+    /// The meaning of a read of `nil`, where the format or the file gives it.
     pub nil_read: Option<NilRead>,
     /// By what events were put in order, if they did not stand in it.
     pub sorted_by: Option<Order>,
@@ -89,7 +89,7 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
     })
 }
 
-/// What events mean that stand in order.
+/// Interprets events that stand in order.
 fn interpret_events(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
     let options = format.options();
     let (own, certain) = (raw.own || format == FileFormat::KvLog, raw.certain);

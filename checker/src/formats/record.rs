@@ -151,7 +151,7 @@ pub(super) fn normalize_name(name: &Arc<str>) -> Arc<str> {
     }
 }
 
-/// What a name means that a recorder gave to an operation: in whatever case, and by whichever usual name.
+/// The function that a recorder's name stands for: in whatever case, and by whichever usual name.
 pub(super) fn parse_function(name: &Arc<str>) -> Function {
     let name = normalize_name(name);
     match &*name {

@@ -27,7 +27,7 @@ enum RowKind {
     Operation,
 }
 
-/// What rows are if these are the columns; none if they are none that we know.
+/// The kind of rows under these columns; none if they are none that we know.
 fn row_of<'n>(names: impl Iterator<Item = &'n str> + Clone) -> Option<RowKind> {
     let has = |wanted: &str| names.clone().any(|name| name.trim().eq_ignore_ascii_case(wanted));
     if has("type") && has("f") {
@@ -114,7 +114,7 @@ fn unreadable(error: &csv::Error) -> FormatError {
     }
 }
 
-/// What a cell holds.
+/// The value of a cell.
 fn parse_cell(text: &str, separator: char) -> Edn {
     match text {
         "" | "NaN" | "nan" | "None" | "null" | "NULL" | "nil" | "NA" | "<NA>" => return Edn::Nil,

@@ -10,7 +10,7 @@ use crate::history::{Event, EventKind, Function, Process, Value};
 pub struct Unwritable {
     /// The event's index.
     pub index: u64,
-    /// What cannot be said in this format.
+    /// The part that this format cannot express.
     pub problem: String,
 }
 

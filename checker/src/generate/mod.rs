@@ -132,7 +132,7 @@ impl Load {
 /// The parameters of a generated history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recipe {
-    /// What the clients do.
+    /// The clients' workload.
     pub load: Load,
     /// Operations in all.
     pub operations: u64,
@@ -201,7 +201,7 @@ struct OpenOperation {
     key: usize,
     argument: Value,
     done: Option<Response>,
-    /// What it has to do in a planted violation.
+    /// The client's step in a planted violation.
     step: Option<SceneStep>,
 }
 
@@ -218,7 +218,7 @@ pub struct Generator {
     time: u64,
     events: VecDeque<Event>,
     recorded: u64,
-    /// What is left of the planted violation.
+    /// The remaining steps of the planted violation.
     scene: VecDeque<SceneStep>,
     /// Whether it has begun.
     on_stage: bool,
@@ -400,7 +400,7 @@ impl Generator {
         self.begin(process, f, key, argument, None);
     }
 
-    /// What a client asks for next.
+    /// A client's next request.
     fn next_request(&mut self, process: u64, key: usize) -> (Function, Value) {
         let choice = self.rng.random_range(0..100);
         let load = self.recipe.load;

@@ -16,7 +16,7 @@ pub(super) const LEASE: i64 = 2_000_000;
 pub(super) struct Object {
     /// Its value; of queues, stacks and sets a list.
     pub state: Value,
-    /// Who holds the lock or the lease.
+    /// The holder of the lock or the lease.
     pub holder: Option<u64>,
     /// The last version, token or id.
     pub number: i64,
@@ -131,7 +131,7 @@ impl Object {
         done
     }
 
-    /// What a queue or a stack hands out next.
+    /// The next value out of a queue or a stack.
     fn take_next(&mut self, load: Load) -> Response {
         let held = elements(&self.state);
         let place = match load {

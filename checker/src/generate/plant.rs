@@ -79,7 +79,7 @@ impl Plant {
         }
     }
 
-    /// What happens, in order.
+    /// The steps of the scene, in order.
     pub(super) fn build_scene(self, load: Load) -> VecDeque<SceneStep> {
         let grows = load.counts() || matches!(load, Load::AppendList | Load::Set | Load::LinearizableSet);
         match self {
@@ -168,7 +168,7 @@ pub(super) enum SceneStep {
 }
 
 impl Generator {
-    /// Who does what in a step, and with which argument.
+    /// The client, function and argument of a step.
     pub(super) fn invocation(&mut self, step: SceneStep) -> (u64, Function, Value) {
         let process = self.new_process();
         let load = self.recipe.load;
@@ -228,7 +228,7 @@ impl Generator {
         }
     }
 
-    /// What a step does to the object, and how it completes.
+    /// Applies a step to the object, and returns its completion.
     pub(super) fn perform_step(&mut self, chosen: usize, step: SceneStep) -> Response {
         let argument = self.open[chosen].argument.clone();
         let load = self.recipe.load;

@@ -31,7 +31,7 @@ impl HistoryBuilder {
         Ok(())
     }
 
-    /// What keeps an event from being the next, if anything does.
+    /// The reason why an event cannot be the next, if there is one.
     pub(crate) fn find_problem(&self, event: &Event) -> Option<Problem> {
         if self.last_index.is_some_and(|last| event.index <= last) {
             return Some(Problem::IndexDoesNotRise);
@@ -190,7 +190,7 @@ pub struct HistoryError {
     pub index: u64,
     /// Its process.
     pub process: Process,
-    /// What is wrong.
+    /// The problem.
     pub problem: Problem,
 }
 

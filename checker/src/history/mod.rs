@@ -304,7 +304,7 @@ pub struct Event {
     pub index: u64,
     /// Nanoseconds since the start, on the recorder's monotonic clock.
     pub time: u64,
-    /// Who acted.
+    /// The acting process.
     pub process: Process,
     /// The node that was asked (invocation) or that answered (completion), where there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -312,7 +312,7 @@ pub struct Event {
     /// Invocation, or how it completed.
     #[serde(rename = "type")]
     pub kind: EventKind,
-    /// What the operation does.
+    /// The operation's function.
     pub f: Function,
     /// The key it acts on; none for models of a single object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -333,7 +333,7 @@ pub struct Event {
     /// The store's own version of the value, where the system tells.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// Which replicas took part, where the system tells.
+    /// The replicas that took part, where the system reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Arc<Quorum>>,
 }
@@ -375,11 +375,11 @@ pub struct Completion {
     pub value: Value,
     /// Why it did not succeed, or why nothing is known.
     pub error: Option<Arc<str>>,
-    /// What a failed compare-and-set saw.
+    /// The value that a failed compare-and-set saw.
     pub observed: Option<Value>,
     /// The store's own version of the value.
     pub version: Option<u64>,
-    /// Which replicas took part.
+    /// The replicas that took part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Arc<Quorum>>,
     /// The node that answered.
@@ -409,11 +409,11 @@ pub struct Operation {
     pub id: usize,
     /// The client's process.
     pub process: u64,
-    /// What it does.
+    /// The operation's function.
     pub f: Function,
     /// The key it acts on.
     pub key: Option<Key>,
-    /// What it was invoked with.
+    /// The argument of its invocation.
     pub argument: Value,
     /// The node it was first sent to.
     pub node: Option<Arc<str>>,

@@ -11,7 +11,7 @@ pub struct Tag(
     pub u64,
     /// The node that gave it out: it breaks ties.
     pub u16,
-    /// Which life of that node gave it out: it keeps versions apart.
+    /// The life of that node in which it was given out: it keeps versions apart.
     pub u32,
 );
 

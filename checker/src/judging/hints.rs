@@ -162,7 +162,7 @@ fn was_given_up(operation: &Operation) -> bool {
         && GIVEN_UP.iter().any(|word| said.contains(word))
 }
 
-/// What an operation found.
+/// The value that an operation found.
 fn observed_value(operation: &Operation) -> Option<&Value> {
     match (&operation.f, &operation.argument) {
         (Function::Read, _) => Some(&operation.completion.value),

@@ -99,10 +99,10 @@ const STATES: u64 = 100_000;
 const BYTES: u64 = 32 << 20;
 /// The most operations of a key that are looked at.
 const MOST: usize = 200_000;
-/// What all levels of all keys may take together. The verdict is known by then, and waits for them.
+/// The time limit of all levels of all keys together. The verdict is known by then, and waits for them.
 const TIME: Duration = Duration::from_millis(300);
 
-/// What looking for weaker properties may cost, given the budget of the verdict.
+/// The budget for weaker properties, given that of the verdict.
 pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
     of_verdict.side_budget(STATES, BYTES, TIME)
 }
@@ -154,7 +154,7 @@ fn in_sequence<M: Model>(
     sequential::of_register(register).unwrap_or_else(|| sequential::by_search(model, operations, budget))
 }
 
-/// What the search may cost where sequential consistency is all that was promised.
+/// The search's budget where only sequential consistency was promised.
 fn search_budget(budget: &Budget) -> Budget {
     const BYTES: u64 = 256 << 20;
     budget

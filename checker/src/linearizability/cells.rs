@@ -187,7 +187,7 @@ impl CellSpec {
         self.acts[op.class as usize]
     }
 
-    /// Which operations may be left out: optional writes and compare-and-sets of values that nothing required
+    /// The operations that may be left out: optional writes and compare-and-sets of values that nothing required
     /// finds, neither itself nor by way of other optional ones. Leaving them out of a legal order keeps it
     /// legal, since what follows there is another write. Not so where appends take up whatever they find (then
     /// the answer is none), nor where something must find the value *not* to be another.

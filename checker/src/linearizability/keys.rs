@@ -17,7 +17,7 @@ use crate::history::{History, Key, Operation};
 use crate::models::{Decision, Model, Refutation, Unsupported};
 use crate::verdict::{Finding, Witness};
 
-/// What explaining violations may cost, whatever deciding did: the verdict waits for it.
+/// The time limit for explaining violations, whatever deciding took: the verdict waits for it.
 const EXPLANATION_TIME: Duration = Duration::from_millis(500);
 const EXPLANATION_BYTES: u64 = 64 << 20;
 

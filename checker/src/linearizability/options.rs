@@ -7,11 +7,11 @@ use crate::budget::Budget;
 /// How to check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What the check may cost.
+    /// The budget of the check.
     pub budget: Budget,
     /// Keys that are checked at the same time. The finding does not depend on it.
     pub threads: NonZero<usize>,
-    /// Which method decides.
+    /// The method that decides.
     pub method: Method,
     /// Keys for which a violation is explained by a witness; further ones are counted.
     pub witnesses: usize,

@@ -63,7 +63,7 @@ pub(crate) struct NumberedModel<'m, M: Model> {
     states: Vec<M::State>,
     numbers: FxHashMap<M::State, u32>,
     transitions: FxHashMap<(u32, u32), Option<u32>>,
-    /// What the states hold, in bytes.
+    /// The size of the states, in bytes.
     held: usize,
 }
 

@@ -100,7 +100,7 @@ pub trait Model: Sync {
     /// The state before the first operation.
     fn init(&self) -> Self::State;
 
-    /// What an operation claims; none if it constrains nothing (it failed, or it is a read whose result is not
+    /// The claim of an operation; none if it constrains nothing (it failed, or it is a read whose result is not
     /// known). An operation whose outcome is `info` may be left out of the order; every other action that is
     /// returned must have its place in it.
     ///
@@ -192,7 +192,7 @@ pub struct Refutation {
 pub struct Unsupported {
     /// The operation's id.
     pub operation: usize,
-    /// What is wrong with it.
+    /// The problem.
     pub reason: String,
 }
 

@@ -262,7 +262,7 @@ fn without_nil_reads(history: &History, nil_read: NilRead) -> Cow<'_, History> {
 pub struct ModelOptions {
     /// The initial value, where the model has one; its own default otherwise.
     pub initial: Option<Value>,
-    /// What a read of `nil` says.
+    /// The meaning of a read of `nil`.
     pub nil_read: NilRead,
 }
 

@@ -68,7 +68,7 @@ pub trait NondeterministicModel: Sync {
     /// The states in which the object may begin.
     fn init(&self) -> Vec<Self::State>;
 
-    /// What an operation claims; see [`Model::action`].
+    /// The claim of an operation; see [`Model::action`].
     ///
     /// # Errors
     /// If the operation is not one of this object's.

@@ -48,7 +48,7 @@ impl Default for VersionedRegister {
 /// An operation on the value, with the version that it reported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct VersionedAction {
-    /// What it does to the value.
+    /// The effect on the value.
     pub action: CellAction,
     /// The version that it saw or made.
     pub version: Option<u64>,

@@ -144,7 +144,7 @@ fn join(names: &[String]) -> String {
     }
 }
 
-/// What is wrong with an operation, looked at alone.
+/// The violation in an operation, looked at alone.
 fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Option<String> {
     let brief = || words::capitalize(&words::name_operation(operation));
     let of: BTreeSet<u16> = quorum.of.iter().copied().collect();

@@ -12,7 +12,7 @@ use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// So many operations are looked at, all in all, to make one witness smaller.
+/// The most operations that are looked at to make one witness smaller.
 const EFFORT: usize = 20_000_000;
 
 /// Whether for every key one order explains all results and agrees with the order in which each process asked (Lamport,

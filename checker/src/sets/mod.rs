@@ -256,7 +256,7 @@ impl SetAnomalies {
     }
 }
 
-/// What a read shows; an absent set is empty.
+/// The elements that a read shows; an absent set is empty.
 fn shown_elements(read: &Operation) -> Option<&[Value]> {
     match &read.completion.value {
         Value::List(elements) => Some(elements),

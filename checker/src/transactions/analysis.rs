@@ -20,7 +20,7 @@ use super::versions::{Edges, ListOrders, Writers};
 /// An anomaly that was found, and how often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Phenomenon {
-    /// What went wrong.
+    /// The anomaly.
     pub anomaly: Anomaly,
     /// The order that a cycle needs besides its dependencies.
     pub order: Order,
@@ -45,7 +45,7 @@ impl Phenomenon {
 pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
     pub(super) writers: Writers,
-    /// What is wrong with single reads, and the weakest level at which that follows.
+    /// The anomalies of single reads, each with the weakest level at which it follows.
     pub(super) oddities: Vec<(Anomaly, Level, Oddities)>,
     /// Cycles, and the weakest level at which all their edges follow.
     pub(super) families: Vec<(Level, Family)>,
@@ -99,7 +99,7 @@ fn analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
     analysis
 }
 
-/// What makes a history useless.
+/// The defect that makes a history useless.
 fn find_defect(transactions: &Transactions, writers: &Writers) -> Option<String> {
     if transactions.is_mixed() {
         return Some("some transactions append to lists, others write registers".to_owned());
@@ -379,7 +379,7 @@ impl Analysis<'_> {
             .unwrap_or(NONE)
     }
 
-    /// What refutes a level, or shows that it is not the strongest: the plainest first.
+    /// The evidence that refutes a level, or shows that it is not the strongest: the plainest first.
     pub fn evidence(&self, level: Level) -> Vec<Evidence> {
         let single = self
             .oddities

@@ -8,7 +8,7 @@ use crate::words;
 /// The promises of a bank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank {
-    /// What all accounts hold together; none for what the first read saw.
+    /// The total of all accounts; none for what the first read saw.
     pub total: Option<i64>,
     /// Whether an account may hold less than nothing.
     pub overdrafts: bool,
@@ -165,7 +165,7 @@ impl Watch for BankWatch {
     }
 }
 
-/// What a read saw of the accounts.
+/// The balances that a read saw.
 fn read_balances<'a>(f: &Function, value: &'a Value) -> Option<Vec<(&'a Value, i64)>> {
     let Value::List(parts) = value else {
         return None;

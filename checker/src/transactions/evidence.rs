@@ -13,7 +13,7 @@ use super::record::{MicroOp, NONE};
 /// A few transactions that show an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
-    /// What they show.
+    /// The anomaly.
     pub anomaly: Anomaly,
     /// The order that a cycle needs besides its dependencies.
     pub order: Order,
@@ -21,7 +21,7 @@ pub struct Evidence {
     pub members: Vec<Member>,
     /// Why each has to come before the next; none if no cycle is needed.
     pub legs: Vec<Leg>,
-    /// What is wrong, where no cycle is needed; otherwise what follows from the legs.
+    /// The violation, where no cycle is needed; otherwise what follows from the legs.
     pub conclusion: String,
     /// Whether the conclusion says all that the legs say.
     pub is_whole: bool,
@@ -49,11 +49,11 @@ pub struct Member {
     /// The number of its operation.
     pub operation: usize,
     pub(super) number: u32,
-    /// What it is called here: `T1`.
+    /// The transaction's label in the proof: `T1`.
     pub label: String,
-    /// Who ran it, where and when.
+    /// The process that ran it, its node and its times.
     pub run: String,
-    /// What it did, in its own order, as far as that matters.
+    /// The steps that matter, in their order.
     pub steps: Vec<String>,
 }
 

@@ -62,7 +62,7 @@ impl Anomaly {
         }
     }
 
-    /// What it is called among people.
+    /// The common name.
     pub fn plain(self) -> &'static str {
         match self {
             Anomaly::GarbageRead => "a value that nobody wrote",
@@ -163,7 +163,7 @@ pub struct Level {
     pub order: Order,
 }
 
-/// What may be asked for, weaker levels first.
+/// The levels that may be asked for, weaker ones first.
 const LEVELS: [(&str, Isolation, Order); 14] = [
     ("read-uncommitted", Isolation::ReadUncommitted, Order::Free),
     (

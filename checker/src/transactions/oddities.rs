@@ -83,7 +83,7 @@ fn describe_step(teller: &mut Teller, number: u32, step: MicroOp) -> String {
     }
 }
 
-/// What a transaction did with a key, step by step.
+/// A transaction's steps on a key.
 fn steps_with(teller: &Teller, number: u32, key: u32) -> Vec<MicroOp> {
     let about = |step: &&MicroOp| matches!(**step, MicroOp::Read { key: k, .. } | MicroOp::Write { key: k, .. } if k == key);
     let steps = teller.analysis.transactions.steps(number);

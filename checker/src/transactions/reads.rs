@@ -213,7 +213,7 @@ impl OwnView {
     }
 }
 
-/// What is wrong with the lists that were read, whoever read them.
+/// Finds anomalies in the lists that were read, whoever read them.
 fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut FoundOddities) {
     // By value: the last chain that had it.
     let mut seen = vec![NONE; writers.values()];

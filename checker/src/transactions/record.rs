@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use crate::history::{Completion, Function, History, Moment, Operation, Outcome, Value};
 
-/// What stands for "none" among numbers.
+/// The number that stands for "none".
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Values, numbered in the order in which they came up. Small integers are found without hashing.
@@ -155,7 +155,7 @@ impl Transactions {
         self.frames.is_empty()
     }
 
-    /// What they write and read; lists if nothing shows it.
+    /// The kind of object that they write and read; lists if nothing shows it.
     pub fn object(&self) -> Object {
         self.object.unwrap_or(Object::Lists)
     }
@@ -360,7 +360,7 @@ impl Transactions {
         Ok(transactions)
     }
 
-    /// What a read returned.
+    /// The version that a read returned.
     pub(super) fn intern_version(&self, key: u32, chain: u32, len: u32) -> Value {
         let record = &self.keys[key as usize];
         match (self.object(), len) {

@@ -104,12 +104,12 @@ impl Writers {
         self.base[key as usize] + value as usize
     }
 
-    /// Who wrote a value; [`NONE`] if nobody did.
+    /// The writer of a value; [`NONE`] if nobody did.
     pub(super) fn find_writer(&self, key: u32, value: u32) -> u32 {
         self.writer[self.at(key, value)]
     }
 
-    /// Who wrote a value, if that took effect.
+    /// The writer of a value, if it took effect.
     pub(super) fn committed_writer(&self, key: u32, value: u32) -> Option<u32> {
         let writer = self.find_writer(key, value);
         (writer != NONE && self.committed[writer as usize]).then_some(writer)

@@ -404,7 +404,7 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    /// What is made of a cluster without a majority.
+    /// Shows how a cluster without a majority is understood.
     fn try_without_majority(&mut self) -> Result<(), Trouble> {
         let left = self.nodes[0];
         let majority = self.nodes.len() / 2 + 1;
@@ -464,7 +464,7 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    /// What stands at a key once the cluster serves again.
+    /// The value of a key once the cluster serves again.
     fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, Trouble> {
         let patience = self.description.patience.unwrap_or(super::description::PATIENCE);
         let began = std::time::Instant::now();

@@ -89,7 +89,7 @@ impl Layout {
         self.processes.iter().filter(move |process| process.node == node)
     }
 
-    /// What a process's templates are filled in with.
+    /// The context of a process's templates.
     pub fn build_context(&self, description: &Description, process: &Process) -> Value {
         let mut context = self.shared_context(description, process.group, Viewpoint::ByNodes);
         let others = self
@@ -102,7 +102,7 @@ impl Layout {
         Value::from_pairs(context)
     }
 
-    /// What clients' templates are filled in with when they ask this node.
+    /// The context of clients' templates for this node.
     pub fn client_context(&self, description: &Description, node: Node) -> Value {
         let asked = description.client_port();
         let group = description
@@ -144,7 +144,7 @@ impl Layout {
         Value::from_object(Nodes(nodes.collect()))
     }
 
-    /// What a process is called, with all ports of its node.
+    /// The names of a process, with all ports of its node.
     fn process_fields(&self, process: &Process, seen: Viewpoint) -> BTreeMap<String, Value> {
         let mut fields = BTreeMap::from([
             ("name".to_owned(), Value::from(process.name.as_str())),

@@ -38,11 +38,11 @@ pub struct MaelstromConfig {
     pub command: Vec<String>,
     /// How many nodes there are.
     pub nodes: u16,
-    /// What clients do.
+    /// The clients' workload.
     pub dialect: Dialect,
-    /// What was set.
+    /// The settings given by `--set`.
     pub settings: Settings,
-    /// What the network and the services draw from.
+    /// The seed of the network and the services.
     pub seed: u64,
     /// Where the nodes' logs go.
     pub folder: PathBuf,
@@ -354,7 +354,7 @@ fn is_client(name: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// What is known of a fault's effect.
+/// The known effect of the fault.
 fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,

@@ -9,11 +9,11 @@ pub type Body = Map<String, Value>;
 /// One line from or to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Message {
-    /// Who sent it: `n1`, `c1`, `lin-kv`.
+    /// The sender: `n1`, `c1`, `lin-kv`.
     pub src: String,
     /// To whom.
     pub dest: String,
-    /// What it says.
+    /// The body.
     pub body: Body,
 }
 

@@ -217,13 +217,13 @@ impl Network {
         self.under_way.pop().map(|Reverse(next)| next.message)
     }
 
-    /// What passed between nodes.
+    /// The messages that passed between nodes.
     pub fn into_messages(self) -> Messages {
         self.messages
     }
 }
 
-/// What becomes of one message, and after how much longer it, or its copy, arrives.
+/// The fate of one message, and the extra delay of it or its copy.
 fn draw_fate(packets: Packets, rng: &mut ChaCha8Rng) -> Option<(Fate, u64)> {
     let mut percent = |share: u8| rng.random_range(0..100) < share;
     if percent(packets.loss_percent) {

@@ -17,7 +17,7 @@ use crate::host::{command, spawn};
 /// How long a node whose output has ended may take to exit.
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
-/// What is shown of what a node wrote before it ended.
+/// The most bytes that are shown of a node's last output.
 const LAST_BYTES: u64 = 2_000;
 
 /// The variable that tells a node its own directory, which outlives its crashes but not the test.

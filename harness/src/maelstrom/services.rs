@@ -50,7 +50,7 @@ impl Services {
         }
     }
 
-    /// What a service answers; none if there is none of this name.
+    /// A service's answer; none if there is none of this name.
     pub fn answer_request(&mut self, service: &str, from: &str, asked: &Body) -> Option<Body> {
         let kind = asked.get("type").and_then(Value::as_str).unwrap_or_default();
         Some(match service {

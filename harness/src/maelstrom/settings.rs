@@ -25,7 +25,7 @@ pub struct Settings {
     pub availability: Option<f64>,
     /// Whom `topology` names as neighbours, in the workload `broadcast`.
     pub topology: Topology,
-    /// What is asked of efficiency.
+    /// The goals for efficiency.
     pub goals: Goals,
 }
 

@@ -90,7 +90,7 @@ impl Faults {
         Some(gone.counts.hits())
     }
 
-    /// What a fault has done so far.
+    /// The packets that a fault has hit so far.
     pub fn count_hits(&self, id: u32) -> Option<Hits> {
         let active = self.lock();
         let fault = active.iter().find(|active| active.id == id)?;

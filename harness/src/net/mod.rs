@@ -65,7 +65,7 @@ impl LinkFault {
 
 /// A network of nodes. Dropping it heals and removes whatever it made.
 pub trait Net: Send {
-    /// What it is, for a person: `loopback`, `proxies`, `namespaces`.
+    /// The name, for a person: `loopback`, `proxies`, `namespaces`.
     fn name(&self) -> &'static str;
 
     /// Where a node's port of this name is; always the same for the same question.

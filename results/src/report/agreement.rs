@@ -209,7 +209,7 @@ fn speaker(from: Node, through: &[Node]) -> String {
     }
 }
 
-/// What was said to one general; several orders where a traitor said both.
+/// The messages to one general; several orders where a traitor said both.
 fn render_cell(to: Node, told: &[&ReportedMessage]) -> Cell {
     let heard: Vec<&&ReportedMessage> = told.iter().filter(|one| one.to == to).collect();
     let words: Vec<String> = heard

@@ -27,7 +27,7 @@ pub(crate) struct Availability {
     /// `CP`, `AP`, …; empty if nothing was partitioned, or nobody asked those who were cut off.
     pub word: &'static str,
     pub sentence: String,
-    /// What each side answered during partitions.
+    /// The answers of each side during partitions.
     pub sides: Table,
     /// How soon after each heal somebody answered again.
     pub heals: Table,

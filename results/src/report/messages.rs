@@ -25,7 +25,7 @@ pub(crate) struct Diagram {
     a: Vec<u16>,
     b: Vec<u16>,
     k: Vec<u8>,
-    /// What became of it: 0 delivered, 1 dropped, 2 delayed, 3 a second copy.
+    /// The fate: 0 delivered, 1 dropped, 2 delayed, 3 a second copy.
     f: Vec<u8>,
 }
 

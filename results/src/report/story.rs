@@ -25,7 +25,7 @@ const PRELUDE: u64 = 300_000_000;
 pub(crate) struct Sentence {
     /// When, in words.
     pub when: String,
-    /// What kind of sentence: `op`, `lie`, `fault`, `heal`, `leader`, `died`; `trace`, `breach` for what a node
+    /// The kind of sentence: `op`, `lie`, `fault`, `heal`, `leader`, `died`; `trace`, `breach` for what a node
     /// wrote down of itself.
     pub kind: &'static str,
     /// The text in pieces, some of which are links.
@@ -176,7 +176,7 @@ fn traced_steps<'e>(evidence: &'e Evidence, witness: &Witness) -> &'e [TracedSte
     breach_of(witness, evidence.verdict.as_ref()).map_or(&[], |breach| &breach.steps)
 }
 
-/// What the nodes wrote down, for a witness that has no operations: the last of it broke the rule.
+/// The nodes' recorded steps, for a witness that has no operations: the last of it broke the rule.
 fn trace_sentences(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
     let mut traces: Vec<_> = steps
         .iter()

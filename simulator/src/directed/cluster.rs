@@ -24,7 +24,7 @@ use crate::run::Violation;
 use crate::systems::Simulated;
 use crate::world::Invariants;
 
-/// What comes to rest does so within so many messages.
+/// The most messages until a cluster comes to rest.
 const RESTLESS: usize = 10_000;
 
 /// A healthy majority serves within so many rounds of everybody's timers.

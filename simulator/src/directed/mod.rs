@@ -101,9 +101,9 @@ enum Directive {
 pub struct ScheduleOutcome {
     /// Everything that is wrong, what the history proves first.
     pub violations: Vec<Violation>,
-    /// What became of the planted mistake.
+    /// The counts of the planted bug.
     pub mutant: MutantCounts,
-    /// What happened, a sentence each.
+    /// The story, a sentence a step.
     pub told: Vec<String>,
 }
 

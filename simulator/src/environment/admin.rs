@@ -27,13 +27,13 @@ const REPAIR: u64 = 500 * MILLISECOND;
 /// An attempt that is not answered by then is made again.
 const ANSWER_WITHIN: u64 = 2_500 * MILLISECOND;
 
-/// So many in a hundred join in the place of another node.
+/// The percentage of joins that replace another node.
 const REPLACE_PERCENT: u64 = 35;
 
-/// So many in a hundred that left receive the log all the same.
+/// The percentage of leavers that go on receiving the log.
 const LEARN_PERCENT: u64 = 40;
 
-/// So many in a hundred requests go to whoever claims to lead.
+/// The percentage of requests that go to any claimed leader.
 const ANY_CLAIMANT_PERCENT: u64 = 30;
 
 /// One change of one node.

@@ -83,7 +83,7 @@ pub(crate) struct Environment<R: Replica> {
     rng: ChaCha8Rng,
     script: Option<Script>,
     clients: Clients,
-    /// What befalls requests is drawn from.
+    /// The seed of the requests' latency and loss.
     noise: u64,
     triggers: Vec<crate::world::Trigger>,
     active: BTreeMap<u32, ActiveFault>,
@@ -105,9 +105,9 @@ pub(crate) struct Environment<R: Replica> {
     actions: Vec<Action>,
     pub(crate) leadership: Leadership,
     pub(crate) step_counts: StepCounts<R::Trace>,
-    /// Which triggers struck whom, and when.
+    /// The triggers that struck, with node and time.
     pub(crate) struck: Vec<(usize, Node, u64)>,
-    /// Whoever wants to know what the runner tells.
+    /// The runner's notices, if they are kept.
     pub(crate) notices: Vec<Notice>,
     keeps_notices: bool,
     /// When whom the operator asked what, if somebody wants to know.

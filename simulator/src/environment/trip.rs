@@ -10,7 +10,7 @@ use crate::world::{MILLION, exponential_of, hash_uniform};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trip {
     pub(super) client: u64,
-    /// Which of the client's requests.
+    /// The number of the client's request.
     pub(super) number: u64,
     pub(super) back: bool,
 }

@@ -41,7 +41,7 @@ struct OperationState {
     attempts: u8,
     /// How many of them were refused.
     refused: u8,
-    /// What came of it; none while that is open.
+    /// The outcome; none while that is open.
     told: Option<ClientResult>,
     /// The operations that were over before this one began: all that real time tells.
     after: u8,
@@ -121,7 +121,7 @@ impl Table {
         ((id.0 - 1) % ATTEMPT) as usize
     }
 
-    /// What an answer tells; none if it tells nothing.
+    /// The result in an answer; none if it tells nothing.
     pub(super) fn result_of(&self, id: RequestId, response: Response) -> Option<ClientEvent> {
         let operation = self.operation_of(id);
         let told = match conclude(&self.calls[operation], response) {

@@ -16,7 +16,7 @@ pub(super) type Judged = Result<u32, u32>;
 const MOST_RECENT: usize = 1 << 11;
 
 impl<R: Explored> Tables<R> {
-    /// What the nodes did together before anything happened.
+    /// The nodes' joint history at the start.
     pub(super) fn shared_at_first(&mut self) -> Result<Judged, Asymmetric> {
         let count = self.symmetry.len();
         let mut numbers = Vec::with_capacity(count);
@@ -35,7 +35,7 @@ impl<R: Explored> Tables<R> {
         Ok(Ok(numbers[0]))
     }
 
-    /// What the nodes did together after a step; `locals` are the nodes' states before it.
+    /// The nodes' joint history after a step; `locals` are the nodes' states before it.
     #[inline]
     pub(super) fn shared_after(
         &mut self,
@@ -96,7 +96,7 @@ impl<R: Explored> Tables<R> {
         Ok(Ok(numbers[0]))
     }
 
-    /// What there is to be seen of a step. The same ones are judged again and again, each time after another past.
+    /// The observable parts of a step. The same ones are judged again and again, each time after another past.
     fn observed_steps(&mut self, local: u32, what: NodeEvent) -> Rc<[ReplicaSnapshot<R>]> {
         let key = pair(local, what.number());
         if let Some(known) = self.recent.get(&key) {

@@ -70,9 +70,9 @@ pub struct Exploration {
 /// When an exploration stops although there is more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// So many states were seen.
+    /// The number of states seen.
     pub states: u64,
-    /// So many bytes are allocated for states and tables.
+    /// The bytes allocated for states and tables.
     pub bytes: u64,
 }
 
@@ -153,7 +153,7 @@ pub struct ExploreResult {
 pub struct Violation {
     /// The property: `R-I1`, or `linearizability`.
     pub property: String,
-    /// What was seen.
+    /// The observation.
     pub what: String,
     /// Every step, in words.
     pub steps: Vec<String>,

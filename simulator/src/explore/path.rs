@@ -15,7 +15,7 @@ pub(super) fn describe_path<R: Explored>(search: &Search<R>, path: &[Transition]
         .collect()
 }
 
-/// What happens to the node, what it does, what it sends, and what it answers.
+/// A transition in words: the event, and the node's steps, messages and answers.
 fn describe_transition<R: Explored>(search: &Search<R>, step: &Transition) -> String {
     let tables = &search.tables;
     let me = node_id(step.node);

@@ -40,7 +40,7 @@ impl State {
 pub(super) struct Transition {
     /// The node to which something happens.
     pub(super) node: usize,
-    /// What happens.
+    /// The event.
     pub(super) what: NodeEvent,
     /// The message stays on its way, to be delivered again.
     pub(super) again: bool,
@@ -48,7 +48,7 @@ pub(super) struct Transition {
     /// The state that it leads to, before nodes are renamed.
     pub(super) next: State,
     hash: u64,
-    /// What it breaks.
+    /// The broken property.
     pub(super) broken: Option<BrokenProperty>,
 }
 

@@ -23,11 +23,11 @@ pub enum Pace {
 /// One step of one node, as it is to be judged.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedStep<'a, R: Simulated> {
-    /// Which node.
+    /// The node.
     pub node: NodeId,
     /// As it is after the step.
     pub replica: &'a R,
-    /// What it recorded in the step.
+    /// The traces of the step.
     pub traces: &'a [R::Trace],
     /// How far its write-ahead log is durable.
     pub durable: Lsn,
@@ -47,7 +47,7 @@ pub trait Explored: Simulated {
     /// If a setting that was given cannot be explored, with the reason.
     fn hold_still(settings: &mut BTreeMap<String, String>) -> Result<(), ConfigError>;
 
-    /// What a timer is for; none for one that never runs out while time stands still.
+    /// The purpose of a timer; none for one that never runs out while time stands still.
     fn pace(timer: Self::Timer) -> Option<Pace>;
 
     /// Writes everything that tells this node's state from others.

@@ -223,7 +223,7 @@ impl<R: Explored> Tables<R> {
         Ok(boots)
     }
 
-    /// What follows when something happens to a node.
+    /// The successor of a node's state after an event.
     #[inline]
     pub(super) fn successor_of(&mut self, local: u32, what: NodeEvent) -> Result<u32, Asymmetric> {
         if self.memo

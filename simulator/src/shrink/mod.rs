@@ -72,7 +72,7 @@ impl Size {
 pub struct Shrunk {
     /// The run.
     pub setup: Setup,
-    /// What it came to.
+    /// The outcome.
     pub outcome: Outcome,
     /// The property that it breaks, as the one that it was made of.
     pub property: String,

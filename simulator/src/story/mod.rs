@@ -27,7 +27,7 @@ const CONTEXT: usize = 4;
 /// The most steps that are told of one transaction.
 const TRANSACTION_STEPS: usize = 20;
 
-/// So many kinds of lines that are left out are counted apart.
+/// The most kinds of omitted lines that are counted apart.
 const KINDS: usize = 5;
 
 /// One sentence of a story.
@@ -35,7 +35,7 @@ const KINDS: usize = 5;
 pub struct Sentence {
     /// When, in nanoseconds since the start.
     pub at_ns: u64,
-    /// What.
+    /// The text.
     pub text: String,
 }
 

@@ -37,7 +37,7 @@ fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<
     triggers
 }
 
-/// Whom a cut leaves on the struck node's side: mostly nobody, else a few, up to just about half of the cluster.
+/// The nodes that a cut leaves on the struck node's side: mostly nobody, else a few, up to just about half of the cluster.
 fn draw_beside(nodes: u16, strike: Strike, rng: &mut ChaCha8Rng) -> Vec<Node> {
     if !matches!(strike, Strike::CutOff | Strike::CutOffLeader) || chance_percent(rng, 50) {
         return Vec::new();

@@ -60,7 +60,7 @@ pub(crate) enum Event {
 /// Moments of one kind: at which promises are made, or relied upon.
 #[derive(Debug)]
 pub(crate) struct Moment {
-    /// What planted bugs call it.
+    /// The name by which planted bugs ask for it.
     pub(crate) name: &'static str,
     /// When to strike, and how.
     pub(crate) strikes: &'static [(Event, Strike)],

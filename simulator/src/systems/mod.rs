@@ -47,9 +47,9 @@ pub trait Simulated: Replica {
 
 /// A system that campaigns draw runs of.
 pub trait Drawn: Simulated {
-    /// What they draw.
+    /// The choices that campaigns draw for the system.
     const DRAWING: DrawTable;
-    /// What an operation may cost.
+    /// The system's budgets.
     const BUDGETS: &'static [Budget] = &[];
 
     /// Whether the cluster's settings promise all that a workload checks, besides what its registers promise.
@@ -88,7 +88,7 @@ pub(crate) fn simpler_settings(system: &str) -> &'static [(&'static str, &'stati
     with_system!(system, R => R::SIMPLER).unwrap_or_default()
 }
 
-/// What a system promises of a register under these settings, as the checkers have it. One that is not bundled is held to
+/// A system's promise about registers under these settings, in the checkers' terms. One that is not bundled is held to
 /// linearizability.
 pub fn promise_for(system: &str, cluster: &Cluster) -> judged::Promise {
     with_system!(system, R => promise_of::<R>(cluster)).unwrap_or_default()
@@ -114,7 +114,7 @@ pub(crate) fn agrees_within_ms_as<R: Replica>(cluster: &Cluster) -> u64 {
     R::agrees_within(cluster).map_or(0, |within| within.as_millis() as u64)
 }
 
-/// What campaigns draw of a system.
+/// The choices that campaigns draw for the system.
 ///
 /// # Errors
 /// If there is no such system; the error lists those that there are.
@@ -132,7 +132,7 @@ pub(crate) fn can_pass(system: &str, cluster: &Cluster, workload: &str) -> bool 
     with_system!(system, R => R::can_pass(cluster, workload)).unwrap_or(true)
 }
 
-/// What an operation of a system may cost.
+/// The system's budgets.
 pub(crate) fn budgets(system: &str) -> &'static [Budget] {
     with_system!(system, R => R::BUDGETS).unwrap_or_default()
 }

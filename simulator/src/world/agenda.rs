@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// So many of the next things are kept in order; when there is no room for one more, the later half goes to the others.
+/// The number of next events that are kept in order; when there is no room for one more, the later half goes to the others.
 const NEAR: usize = 128;
 
 /// A place among them is looked for in steps of so many, and then one by one.

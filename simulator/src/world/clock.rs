@@ -7,7 +7,7 @@ use perjury_systems::driver::Clocks;
 
 use super::chance::{MILLION, mul_div};
 
-/// What wall clocks show when a run starts, since the Unix epoch.
+/// The wall clock at the start of a run, since the Unix epoch.
 const WALL_AT_START: u64 = 1_700_000_000 * 1_000_000_000;
 
 /// A monotonic and a wall clock that are off in their own ways. All times in nanoseconds.
@@ -66,7 +66,7 @@ impl Clock {
         self.strobe = None;
     }
 
-    /// What both clocks show.
+    /// The readings of both clocks.
     pub(crate) fn read(&self, now: u64) -> Clocks {
         let run = self.run(now);
         let mut ahead_ms = self.offset_ms;

@@ -169,7 +169,7 @@ impl<R: Replica> Disk<R> {
         };
     }
 
-    /// What a node that starts finds.
+    /// The state that a starting node finds.
     pub(crate) fn read(&self) -> Durable<R::Record> {
         Durable {
             snapshot: self.snapshot.clone(),

@@ -52,7 +52,7 @@ pub(super) enum PlannedEvent<A> {
         timer: usize,
         node: u16,
     },
-    /// What befalls a machine in a script.
+    /// A scripted fault of a machine.
     Befall {
         node: u16,
         what: ScriptedFaultKind,
@@ -103,7 +103,7 @@ pub(crate) enum Note {
 pub(crate) enum EventResult<A> {
     /// A node did something.
     Stepped(Node),
-    /// Whoever watches is called.
+    /// An alarm of the environment.
     Alarm(A),
     /// Nothing that concerns anybody.
     Nothing,

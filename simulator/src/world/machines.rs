@@ -82,7 +82,7 @@ impl<R: Replica, A> World<R, A> {
         self.machine(node).dead
     }
 
-    /// Who votes, in each configuration that any node knows of.
+    /// The voters of each configuration that any node knows of.
     pub(crate) fn configurations(&self) -> BTreeSet<Vec<Node>> {
         let known = |node| self.configurations_known_to(node);
         self.nodes().flat_map(known).collect()
@@ -123,7 +123,7 @@ impl<R: Replica, A> World<R, A> {
         recovered.ok().map(|driver| see(driver.replica()))
     }
 
-    /// What keeps a node from serving, as far as anybody can see.
+    /// The obstacle that keeps a node from serving, as far as it is known.
     pub(crate) fn obstacle(&self, node: Node) -> Option<String> {
         let machine = self.machine(node);
         match &machine.driver {
@@ -177,7 +177,7 @@ impl<R: Replica, A> World<R, A> {
         self.end_process(place, kept);
     }
 
-    /// What befalls a machine in a script.
+    /// Applies a scripted fault to a machine.
     pub(super) fn apply_scripted_fault<B>(
         &mut self,
         place: usize,
@@ -300,7 +300,7 @@ impl<R: Replica, A> World<R, A> {
         machine.disk.corrupt_record(&mut machine.rng)
     }
 
-    /// What rotted on a node's disk can be read again.
+    /// Makes the rotten record of a node's disk readable again.
     pub(crate) fn restore_disk(&mut self, node: Node) {
         self.machine_mut(node).disk.restore();
     }

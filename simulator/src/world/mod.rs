@@ -84,9 +84,9 @@ pub(crate) struct Taps {
     pub(crate) transcript: Option<Transcript>,
     /// The messages between nodes, if somebody wants them.
     pub(crate) messages: Option<Box<MessageLog>>,
-    /// What a script could be made of, if somebody wants it.
+    /// The material for a script, if it is kept.
     pub(crate) recording: Option<Recording>,
-    /// What processes can be led through, if somebody wants to.
+    /// The turns that processes can be led through, if they are kept.
     pub(crate) turn_log: Option<TurnLog>,
 }
 
@@ -97,12 +97,12 @@ pub(crate) struct World<R: Replica, A> {
     seed: u64,
     cluster: Cluster,
     weather: Weather,
-    /// What it is in peace.
+    /// The weather without faults.
     calmed: Weather,
     calm: bool,
     agenda: Agenda<PlannedEvent<A>>,
     machines: Vec<Machine<R>>,
-    /// What came for a node while it was frozen.
+    /// The events that came for a node while it was frozen.
     held: Vec<Vec<PlannedEvent<A>>>,
     network: Network,
     /// The messages under way.
@@ -112,7 +112,7 @@ pub(crate) struct World<R: Replica, A> {
     pub(crate) triggers: Triggers,
     /// Since the world was last asked.
     pub(crate) notes: Vec<Note>,
-    /// What the node that stepped recorded, in this event.
+    /// The traces of the current event.
     pub(crate) traces: Vec<R::Trace>,
     watch: Box<dyn Invariants<R>>,
     /// The first invariant that was found broken.
@@ -211,7 +211,7 @@ impl<R: Replica, A> World<R, A> {
         self.replica(node).is_some()
     }
 
-    /// Who claims to lead in the highest term in which somebody does; frozen nodes claim nothing.
+    /// The node that claims to lead the highest term; frozen nodes claim nothing.
     pub(crate) fn leader(&self) -> Option<(Node, u64)> {
         let claims = self
             .nodes()
@@ -230,7 +230,7 @@ impl<R: Replica, A> World<R, A> {
         claims.map(|(node, _)| node).collect()
     }
 
-    /// What became of the planted mistake, over all nodes and incarnations.
+    /// The counts of the planted bug, over all nodes and incarnations.
     pub(crate) fn mutant_counts(&self) -> MutantCounts {
         let mut sum = MutantCounts::default();
         for machine in &self.machines {

@@ -60,7 +60,7 @@ impl Line {
         )
     }
 
-    /// What a packet takes besides the least.
+    /// A packet's delay beyond the least.
     fn extra_delay(&self, rng: &mut ChaCha8Rng, mean: u64) -> u64 {
         if self.heavy {
             heavy_tailed(rng, mean)
@@ -94,7 +94,7 @@ pub(crate) struct Network {
     nodes: usize,
     lines: Vec<Line>,
     weather: Weather,
-    /// What it is in peace.
+    /// The weather without faults.
     calmed: Weather,
     /// Nodes talk over connections.
     pub(crate) connected: bool,
@@ -134,7 +134,7 @@ impl Network {
         }
     }
 
-    /// What becomes of packets is drawn anew from now on; how slow each link is stays.
+    /// Draws the fates of packets anew from now on; how slow each link is stays.
     pub(crate) fn reseed(&mut self, seed: u64) {
         self.rng = stream(seed, "network/anew");
     }

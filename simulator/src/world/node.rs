@@ -43,7 +43,7 @@ pub(crate) struct Machine<R: Replica> {
     pub(crate) claim: Option<u64>,
     /// Steps since its clock was last bent or mended.
     pub(crate) steps_on_clock: u64,
-    /// What became of the planted mistake in earlier incarnations.
+    /// The counts of the planted bug in earlier incarnations.
     pub(crate) counts: MutantCounts,
     /// The marks that earlier incarnations reached.
     marks: Marks,
@@ -117,7 +117,7 @@ impl<R: Replica> Machine<R> {
         self.marks.and(now.unwrap_or_default())
     }
 
-    /// What became of the planted mistake so far.
+    /// The counts of the planted bug.
     pub(crate) fn mutant_counts(&self) -> MutantCounts {
         let now = self
             .driver

@@ -1,6 +1,6 @@
 //! Things that are kept until they are wanted.
 
-/// So many things may be kept at a time.
+/// The most things that are kept at a time.
 const MOST: usize = 1 << 24;
 
 /// Things, each in a slot of its own until it is taken out: it is moved in and out, and nothing else moves it about.

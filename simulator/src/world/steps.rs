@@ -364,7 +364,7 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    /// What is worth telling of the run though it breaks nothing.
+    /// A sentence about measurements that break nothing.
     pub(crate) fn measured(&self) -> Option<String> {
         self.watch.measured()
     }

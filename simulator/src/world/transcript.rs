@@ -25,7 +25,7 @@ pub struct Line {
     pub at_ns: u64,
     /// Where.
     pub node: Node,
-    /// What it is about.
+    /// The topic.
     pub topic: Topic,
     /// The message or the event in words; empty for a step.
     pub text: String,

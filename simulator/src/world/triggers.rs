@@ -17,10 +17,10 @@ const TRIGGER_FAULTS: u32 = 1 << 31;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
-    /// Whose doing counts; none for whoever does it.
+    /// The node whose action counts; none for whoever does it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Node>,
-    /// What it has to do.
+    /// The action that sets it off.
     pub on: TriggerOn,
     /// How often it may do so first, counted from when the trigger is armed.
     #[serde(default)]
@@ -28,9 +28,9 @@ pub struct Trigger {
     /// When the trigger is armed, in milliseconds since the main phase began. It strikes once.
     #[serde(default)]
     pub after_ms: u64,
-    /// What happens then.
+    /// The fault that follows.
     pub strike: Strike,
-    /// Whom a cut leaves on the node's side.
+    /// The nodes that a cut leaves on the struck node's side.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<Node>,
     /// After how long it is healed, in milliseconds.

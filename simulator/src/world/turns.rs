@@ -15,9 +15,9 @@ use super::RollingHash;
 /// A run, to be done again by others. Times are in nanoseconds since the start.
 #[derive(Debug, Default)]
 pub struct TurnLog {
-    /// What happens, in order, and when.
+    /// The events with their times, in order.
     pub events: Vec<(u64, LockstepEvent)>,
-    /// What real processes cannot do of it.
+    /// The part that real processes cannot repeat.
     pub obstacle: Option<&'static str>,
     /// Attempts that a node has answered, and whose client was not told yet.
     replied: BTreeSet<u64>,
@@ -48,9 +48,9 @@ pub enum LockstepEvent {
 /// One turn of a node.
 #[derive(Debug)]
 pub struct Turn {
-    /// Who.
+    /// The node.
     pub node: Node,
-    /// What its monotonic and its wall clock show.
+    /// The readings of its monotonic and its wall clock.
     pub clocks: Clocks,
     /// Why it does something.
     pub what: TurnKind,
@@ -69,7 +69,7 @@ pub enum TurnKind {
     Boot,
     /// A message arrives.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: Node,
         /// Its name.
         name: &'static str,
@@ -87,12 +87,12 @@ pub enum TurnKind {
     Request {
         /// The runner's attempt, or a number that no attempt has.
         ticket: u64,
-        /// What it is asked.
+        /// The request.
         request: Request,
     },
     /// Its connection with another node broke.
     Disconnected {
-        /// Whom it was connected with.
+        /// The peer.
         peer: NodeId,
     },
 }

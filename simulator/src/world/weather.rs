@@ -10,9 +10,9 @@ pub struct Weather {
     /// How many times as long as usual everything takes that is not said here: what faults, the operator and whoever
     /// puts the cluster on trial wait for.
     pub slowness: u32,
-    /// What every packet takes at least, in microseconds.
+    /// The least latency of a packet, in microseconds.
     pub latency_us: u64,
-    /// What it takes besides on average, in microseconds; about exponential.
+    /// The mean further delay, in microseconds; about exponential.
     pub jitter_us: u64,
     /// Links differ: the slowest is this many times as slow as the fastest.
     pub spread: u32,
@@ -37,9 +37,9 @@ pub struct Weather {
     pub clog_every_ms: u32,
     /// The longest that a link is clogged, in milliseconds.
     pub clog_ms: u32,
-    /// What an fsync takes at least, in microseconds.
+    /// The least duration of an fsync, in microseconds.
     pub fsync_us: u64,
-    /// What it takes besides on average, in microseconds; heavy-tailed.
+    /// The mean further delay, in microseconds; heavy-tailed.
     pub fsync_jitter_us: u64,
     /// Fsyncs that stall, in a million.
     pub stall_ppm: u32,
@@ -49,7 +49,7 @@ pub struct Weather {
     pub drift_ppm: u32,
     /// Wall clocks are ahead or behind by at most this much, in milliseconds.
     pub offset_ms: u32,
-    /// What a client's request or its answer takes on average, in microseconds.
+    /// The mean latency of a client's request or answer, in microseconds.
     pub client_us: u64,
     /// Clients' requests and answers lost, in a million each.
     pub client_loss_ppm: u32,

@@ -45,14 +45,14 @@ enum Vote {
 }
 
 impl Commit {
-    /// Whose a row is: the number that its name ends in says so; without one the first participant's.
+    /// The owner of a row: the number that its name ends in says so; without one the first participant's.
     pub(super) fn owner_of(&self, key: &str) -> NodeId {
         let name = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
         let number: usize = key[name.len()..].parse().unwrap_or(0);
         self.participants[number % self.participants.len()]
     }
 
-    /// What each participant is to do, in the order in which they first come up.
+    /// The parts of each participant, in the order in which they first come up.
     pub(super) fn steps_by_participant(&self, parts: &[MicroOp]) -> Steps {
         let mut steps: Steps = Vec::new();
         for part in parts {
@@ -255,7 +255,7 @@ impl Commit {
         }
     }
 
-    /// What the client is told; or that the transaction is worth another attempt.
+    /// The answer to the client; or that the transaction is worth another attempt.
     fn conclude_transaction(
         &self,
         open: Undecided,
@@ -329,7 +329,7 @@ pub(super) fn refusal(because: Because) -> Option<Failure> {
     }
 }
 
-/// What was in the way, in words.
+/// The hindrance, in words.
 pub(super) fn describe_hindrance(because: Because) -> &'static str {
     match because {
         Because::Refused(..) => "another transaction has one of the rows in use",

@@ -279,7 +279,7 @@ impl Commit {
         }
     }
 
-    /// What it must remember.
+    /// The durable state.
     pub fn state(&self) -> &State {
         &self.state
     }

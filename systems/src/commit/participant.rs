@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 use crate::skeleton::rules::Gate;
 
 impl Commit {
-    /// What it means to prepare these parts.
+    /// The kind of branch that prepares these parts.
     fn branch_kind(&self, parts: &[MicroOp]) -> Kind {
         let reads = parts.iter().all(|part| matches!(part, MicroOp::Read { .. }));
         match self.settings.scheme {
@@ -113,7 +113,7 @@ impl Commit {
         }
     }
 
-    /// What the parts come to, if nobody is in the way.
+    /// The results of the parts, if nobody is in the way.
     fn prepare(&self, parts: Vec<MicroOp>, participants: Vec<NodeId>) -> Result<Branch, Refusal> {
         let kind = self.branch_kind(&parts);
         if kind == Kind::Hold && self.settings.isolates() {
@@ -154,7 +154,7 @@ impl Commit {
         })
     }
 
-    /// It is told what was decided.
+    /// Takes the decision.
     pub(super) fn on_outcome(&mut self, tx: Tx, commit: bool, parts: Vec<MicroOp>, cx: &mut Cx) {
         if self.me == self.coordinator {
             if self.has_broker() {

@@ -18,7 +18,7 @@ use crate::replica::{NodeId, RequestId};
 /// A saga under way.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
-    /// Who waits for an answer; none once answered.
+    /// The client that waits for an answer; none once answered.
     client: Option<RequestId>,
     parts: usize,
     /// When the participant that is at it is told again.

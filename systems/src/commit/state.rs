@@ -204,7 +204,7 @@ impl State {
             .map(|(tx, _)| tx)
     }
 
-    /// What a row holds; frozen money is still there.
+    /// The value of a row; frozen money is still there.
     pub(super) fn read_row(&self, key: &Key) -> Value {
         match (self.rows.get(key), self.frozen.get(key)) {
             (Some(Value::Int(free)), Some(frozen)) => Value::Int(free + frozen),
@@ -218,7 +218,7 @@ impl State {
     }
 }
 
-/// What parts take out of accounts.
+/// The amounts that parts take out of accounts.
 fn withdrawals(parts: &[MicroOp]) -> impl Iterator<Item = (&Key, i64)> {
     parts.iter().filter_map(|part| match part {
         MicroOp::Add {

@@ -123,7 +123,7 @@ pub enum Message {
     /// A producer tells of an event.
     Publish {
         tx: Tx,
-        /// Who has to do what.
+        /// The participants, each with its parts.
         steps: Steps,
     },
     /// The broker has the event.
@@ -131,7 +131,7 @@ pub enum Message {
     /// A producer tells of an event that may not happen.
     Half {
         tx: Tx,
-        /// Who would have to do what.
+        /// The participants, each with its parts.
         steps: Steps,
     },
     /// The broker has that.
@@ -198,7 +198,7 @@ pub struct Event {
     pub tx: Tx,
     /// The place of its row in the table.
     pub row: u64,
-    /// Who has to do what.
+    /// The participants, each with its parts.
     pub steps: Steps,
 }
 
@@ -271,7 +271,7 @@ pub enum Record {
     /// The broker keeps an event that may not happen.
     Half {
         tx: Tx,
-        /// Who would have to do what.
+        /// The participants, each with its parts.
         steps: Steps,
     },
     /// Every participant has done as was decided.
@@ -356,7 +356,7 @@ pub enum Trace {
     /// The coordinator asks for votes, or the broker has an event to deliver.
     Began {
         tx: Tx,
-        /// Whom it asks.
+        /// The participants.
         participants: Vec<NodeId>,
     },
     /// A participant voted yes: what it prepared is held until it knows the outcome.

@@ -36,7 +36,7 @@ pub(super) fn evaluate_parts(parts: &[MicroOp], row: impl Fn(&Key) -> Value) -> 
     Ok(worked)
 }
 
-/// What one part makes of a row; none if the row cannot be changed like this.
+/// A row's value after one part; none if the row cannot be changed like this.
 fn apply_part(part: &MicroOp, found: Value) -> Option<Value> {
     Some(match (part, found) {
         (MicroOp::Read { .. }, found) => found,

@@ -53,7 +53,7 @@ impl Gossip {
         doubted
     }
 
-    /// What this node believes of a member.
+    /// This node's opinion of a member.
     pub fn health_of(&self, node: NodeId) -> Health {
         self.doubts.get(&node).map_or(Health::Alive, |doubt| doubt.health)
     }

@@ -459,7 +459,7 @@ impl Gossip {
         self.entries.iter().map(|(key, held)| (key, &held.entry))
     }
 
-    /// What it holds of a key.
+    /// The entry of a key.
     pub fn entry(&self, key: &str) -> Option<&Entry> {
         self.entries.get(key).map(|held| &held.entry)
     }

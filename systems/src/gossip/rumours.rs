@@ -13,7 +13,7 @@ use crate::replica::NodeId;
 #[derive(Clone, Debug)]
 pub(super) struct Rumour {
     tag: Tag,
-    /// Who told it: who is not told in turn.
+    /// The sender: who is not told in turn.
     from: Option<NodeId>,
     /// How many of those that were told had known it.
     knew: u32,

@@ -159,7 +159,7 @@ pub enum Record {
     Entry {
         /// The key.
         key: Arc<str>,
-        /// What.
+        /// The entry.
         entry: Entry,
     },
     /// A removal was kept for long enough.
@@ -204,7 +204,7 @@ pub enum Trace {
         value: u64,
         /// Whether the key is removed.
         removes: bool,
-        /// Who told it; none for a client.
+        /// The sender; none for a client.
         from: Option<NodeId>,
     },
     /// It kept its own version of a key instead of another one.

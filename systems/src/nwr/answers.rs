@@ -131,7 +131,7 @@ impl Nwr {
         );
     }
 
-    /// It makes no sense.
+    /// Refuses a request that makes no sense.
     pub(super) fn refuse_request(&self, id: RequestId, reason: &str, cx: &mut Cx) {
         let reason = reason.to_owned();
         self.fail(id, Failure::Invalid { reason }, cx);
@@ -147,7 +147,7 @@ impl Nwr {
     }
 }
 
-/// What a reader is shown of what stands side by side: all elements of sets, or else the newest value.
+/// The value that a reader is shown of siblings: all elements of sets, or else the newest value.
 fn shown_value(cell: &[Version]) -> Value {
     let set = |version: &Version| matches!(version.value, Value::List(_) | Value::Nil);
     match cell {

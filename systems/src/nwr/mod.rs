@@ -297,7 +297,7 @@ impl Nwr {
         }
     }
 
-    /// What a step leaves to be done: messages to itself whose time has come, timers, a snapshot.
+    /// The work at the end of every step: messages to itself whose time has come, timers, a snapshot.
     fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);

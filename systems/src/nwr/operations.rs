@@ -57,7 +57,7 @@ pub(super) struct Operation {
     pub(super) r: usize,
     pub(super) w: usize,
     pub(super) stage: OperationStage,
-    /// Who answered, in the order of counting.
+    /// The replicas that answered, in the order of counting.
     pub(super) answers: Vec<CountedReplica>,
     /// What each has forgotten that answered.
     pub(super) forgotten: BTreeMap<NodeId, Forgotten>,
@@ -65,9 +65,9 @@ pub(super) struct Operation {
     pub(super) forgotten_before: BTreeMap<NodeId, Forgotten>,
     /// The newest removal among their answers that all replicas hold, or have forgotten since.
     pub(super) known_to_all: Option<Tag>,
-    /// Who stored, in the order of counting.
+    /// The replicas that stored, in the order of counting.
     pub(super) stored: Vec<CountedReplica>,
-    /// What is stored: what is written, or what was read.
+    /// The versions: what is written, or what was read.
     pub(super) cell: Cell,
     /// Under which view that was chosen.
     pub(super) chosen: Epoch,

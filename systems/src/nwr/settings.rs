@@ -94,7 +94,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// What the ring is made of.
+    /// The parameters of the ring.
     pub fn shape(&self) -> Shape {
         Shape {
             virtual_nodes: self.virtual_nodes,

@@ -108,7 +108,7 @@ pub enum Message {
         ticket: Ticket,
         /// Under which view it was asked.
         epoch: Epoch,
-        /// What is held.
+        /// The versions.
         cell: Cell,
         /// Whether it is a removal that all replicas hold, or have forgotten since.
         known_to_all: bool,
@@ -174,7 +174,7 @@ pub enum Message {
         key: Arc<str>,
         /// When it was asked.
         forgets: u64,
-        /// What is held; nothing for a removal that all replicas hold, or have forgotten since.
+        /// The versions; nothing for a removal that all replicas hold, or have forgotten since.
         cell: Cell,
     },
     /// Who the members are, as the sender knows.
@@ -185,7 +185,7 @@ pub enum Message {
         ticket: Ticket,
         change: Reconfigure,
     },
-    /// What came of it.
+    /// The outcome.
     Changed {
         /// Names the request.
         ticket: Ticket,
@@ -228,7 +228,7 @@ pub enum Message {
         disk: Disk,
         /// Whether no other one is known.
         first: bool,
-        /// Who the members are.
+        /// The view of the members.
         view: View,
     },
     /// Hashes of what both of us have to hold, at this place of the tree (0: the branches; i + 1: the leaves of branch i).
@@ -256,7 +256,7 @@ pub enum Message {
 pub enum Record {
     /// This disk.
     Identity(Identity),
-    /// Who the members are.
+    /// The view of the members.
     View(View),
     /// What is held of a key.
     Cell {
@@ -333,7 +333,7 @@ pub enum Trace {
     Began {
         id: RequestId,
         key: Arc<str>,
-        /// What it does.
+        /// The kind of operation.
         kind: Kind,
     },
     /// It chose a version for a write.
@@ -363,7 +363,7 @@ pub enum Trace {
     Done {
         id: RequestId,
         key: Arc<str>,
-        /// What it did.
+        /// The kind of operation.
         kind: Kind,
         epoch: Epoch,
         of: Vec<NodeId>,

@@ -44,7 +44,7 @@ impl<K> Default for Ledger<K> {
 }
 
 impl<K: Ord + Clone + Display> Ledger<K> {
-    /// What is chosen.
+    /// The chosen value.
     pub(crate) fn chosen(&self, key: &K) -> Option<u64> {
         self.instances.get(key)?.chosen.map(|(_, value)| value)
     }
@@ -175,7 +175,7 @@ impl<T> AfterDisk<T> {
         waiting.pop_front().map(|(_, what)| what)
     }
 
-    /// What the node has not said yet it will not say.
+    /// Drops a node's statements that were not durable.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.waiting.remove(&node);
     }

@@ -27,7 +27,7 @@ pub struct Operation {
     pub timestamp: Timestamp,
     /// The client waits for no request before this one.
     pub oldest_open: Timestamp,
-    /// What to execute.
+    /// The request.
     pub request: Request,
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// What there is to tell of it, the log being durable up to `durable`.
+    /// The tally's fingerprint, the log being durable up to `durable`.
     pub(super) fn fingerprint(&self, durable: Lsn) -> String {
         let own = self.own.map(|lsn| lsn.0.saturating_sub(durable.0));
         format!("{:?} {own:?}", self.grants)
@@ -110,7 +110,7 @@ impl Raft {
         }
     }
 
-    /// Who keeps a candidate from being elected.
+    /// Names the nodes that keep a candidate from being elected.
     pub(super) fn lacks_votes(&self, tally: &Tally) -> String {
         let (mut refused, mut silent) = (Vec::new(), Vec::new());
         for (node, _) in self.electorate() {
@@ -128,7 +128,7 @@ impl Raft {
         format!("it cannot be elected in term {}: {}", self.term, told.join("; "))
     }
 
-    /// Whom to ask, and the disk by which each is known.
+    /// The voters to ask, and the disk by which each is known.
     fn electorate(&self) -> Vec<(NodeId, Option<Disk>)> {
         let config = self.configs.latest();
         let disk = |node: NodeId| (node, config.disks.get(&node).copied());

@@ -62,7 +62,7 @@ impl Raft {
         None
     }
 
-    /// What a change comes to: nothing, or a first configuration and what is to follow it.
+    /// The plan of a change: nothing, or a first configuration and what is to follow it.
     fn plan(&self, change: Reconfigure) -> Result<Option<Plan>, String> {
         let config = self.configs.latest();
         let known = |node: NodeId| {

@@ -331,7 +331,7 @@ impl Raft {
         }
     }
 
-    /// What follows from a step, whatever it was: apply, answer, carry on with changes.
+    /// The work at the end of every step: apply, answer, carry on with changes.
     fn finish_step(&mut self, cx: &mut Cx) {
         self.take_read_indexes(cx);
         self.apply_committed(cx);
@@ -355,7 +355,7 @@ impl Raft {
         self.term
     }
 
-    /// Whom it voted for in that term.
+    /// The vote in that term.
     pub fn vote(&self) -> Option<NodeId> {
         self.vote
     }
@@ -403,7 +403,7 @@ impl Raft {
         self.image.as_ref()
     }
 
-    /// What it knows of its followers, while it leads.
+    /// The followers' progress, while it leads.
     pub fn progress(&self) -> Option<&NodeMap<Progress>> {
         match &self.state {
             State::Leader(leader) => Some(&leader.progress),

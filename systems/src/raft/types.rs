@@ -57,7 +57,7 @@ impl From<Payload> for Arc<Sealed> {
 pub struct Entry {
     /// Its term and place.
     pub at: Position,
-    /// What it does.
+    /// The payload.
     pub payload: Arc<Sealed>,
 }
 
@@ -121,7 +121,7 @@ pub enum Message {
     /// AppendEntries (paper, figure 2); a heartbeat if it has no entries.
     Append {
         term: Term,
-        /// What stands right before the entries.
+        /// The position right before the entries.
         prev: Position,
         entries: Vec<Entry>,
         /// The leader's commit index.
@@ -134,7 +134,7 @@ pub enum Message {
         term: Term,
         /// The round that is answered.
         round: u64,
-        /// What came of it.
+        /// The outcome.
         outcome: AppendOutcome,
         disk: Disk,
         /// Whether the follower may use its vote with that disk.
@@ -237,7 +237,7 @@ impl Message {
 pub enum Record {
     /// The persistent state of figure 2 besides the log.
     HardState(HardState),
-    /// Which disk this is.
+    /// The identity of this disk.
     Identity(Identity),
     /// An entry: at the end of the log, or in place of one.
     Entry(Entry),
@@ -255,7 +255,7 @@ pub enum Record {
 pub struct HardState {
     /// The latest term that the node has seen.
     pub term: Term,
-    /// Whom it voted for in that term.
+    /// The vote in that term.
     pub vote: Option<NodeId>,
 }
 

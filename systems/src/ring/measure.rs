@@ -31,7 +31,7 @@ pub fn balance(ring: &Ring, keys: u32) -> Balance {
     }
 }
 
-/// Which share of `keys` keys has another owner on another ring.
+/// The share of `keys` keys that has another owner on another ring.
 pub fn moved_share(before: &Ring, after: &Ring, keys: u32) -> f64 {
     let moved = (0..keys)
         .map(|number| format!("key-{number}"))

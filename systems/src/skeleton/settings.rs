@@ -10,11 +10,11 @@ use crate::replica::ConfigError;
 pub struct Setting {
     /// Its name.
     pub name: &'static str,
-    /// What values there are, in words.
+    /// The possible values, in words.
     pub values: &'static str,
     /// The value if none is given.
     pub default: &'static str,
-    /// What it does.
+    /// The help text.
     pub help: &'static str,
 }
 

@@ -60,7 +60,7 @@ impl Search {
 }
 
 impl Zab {
-    /// What speaks for this node.
+    /// This node's vote for itself.
     fn own_vote(&self) -> Vote {
         if self.is_voter(self.me) {
             Vote {

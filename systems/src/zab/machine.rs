@@ -130,7 +130,7 @@ impl Machine {
         }
     }
 
-    /// What a command has changed.
+    /// The changes that a command has made.
     fn changes_of(&self, command: &Command, position: u64) -> Vec<(Arc<str>, Value)> {
         let mut keys: Vec<&Arc<str>> = match command {
             Command::Write { key, .. } | Command::Cas { key, .. } | Command::Delete { key } => vec![key],

@@ -221,7 +221,7 @@ impl Replica for Zab {
     }
 }
 
-/// Who votes: the members but for the last ones, if some are observers.
+/// The voters: the members but for the last ones, if some are observers.
 fn voters(cluster: &Cluster, settings: &Settings) -> Vec<NodeId> {
     let count = cluster.members.len().saturating_sub(settings.observers);
     cluster.members[..count].to_vec()
@@ -261,7 +261,7 @@ impl Zab {
         self.count_own(lsn, cx);
     }
 
-    /// What follows from a step, whatever it was.
+    /// The work at the end of every step.
     fn finish_step(&mut self, cx: &mut Cx) {
         self.apply_committed(cx);
         self.answer_reads(cx);
@@ -342,7 +342,7 @@ impl Zab {
         self.leader().is_some()
     }
 
-    /// Who votes.
+    /// The voters.
     pub fn voters(&self) -> &[NodeId] {
         &self.voters
     }

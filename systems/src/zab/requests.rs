@@ -255,7 +255,7 @@ impl Zab {
 /// Why a server that has no leader does not answer.
 pub(super) const NOT_SERVING: &str = "this server has no leader";
 
-/// It may or may not be applied.
+/// A failure whose request may or may not be applied.
 fn unknown(reason: &str) -> Failure {
     Failure::Indefinite {
         reason: reason.into(),

@@ -65,7 +65,7 @@ pub enum Trace {
     Leading,
     /// It follows.
     Following {
-        /// Whom.
+        /// The leader.
         leader: NodeId,
     },
     /// It agreed to an epoch.
@@ -82,7 +82,7 @@ pub enum Trace {
     Outdated { by: NodeId },
     /// A leader began to synchronise a learner.
     SyncBegun {
-        /// Whom.
+        /// The other node.
         with: NodeId,
         how: SyncMode,
     },
@@ -102,7 +102,7 @@ pub enum Trace {
     },
     /// It followed and does no longer.
     Left {
-        /// Whom it followed.
+        /// The leader.
         leader: NodeId,
         reason: String,
     },

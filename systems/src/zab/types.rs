@@ -84,9 +84,9 @@ pub struct Txn {
     pub origin: (NodeId, u64),
     /// The client's session, if its request takes effect here.
     pub session: Option<Session>,
-    /// What the client is told.
+    /// The answer to the client.
     pub outcome: Result<Reply, Failure>,
-    /// What changes.
+    /// The change.
     pub change: Change,
 }
 
@@ -96,7 +96,7 @@ pub type Shared = Arc<Hashed<Txn>>;
 /// A vote: whom to elect, and what speaks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// Whom.
+    /// The leader.
     pub leader: NodeId,
     /// The last transaction in its log.
     pub zxid: Zxid,

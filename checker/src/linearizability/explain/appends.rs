@@ -25,7 +25,7 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// Who appended an element, or may have.
+    /// The operation that appended an element, or may have.
     pub(crate) fn find_appender(&self, element: &Value) -> Option<&'a Operation> {
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(element.clone()));

@@ -25,7 +25,7 @@ impl Lie {
     }
 }
 
-/// What can be said of any model.
+/// The diagnosis that fits any model.
 pub(crate) fn general_diagnosis(culprit: &Operation) -> Lie {
     let brief = words::name_operation(culprit);
     Lie::new(
@@ -135,7 +135,7 @@ impl<'a> Scene<'a> {
         sources
     }
 
-    /// What went wrong.
+    /// The diagnosis.
     pub(crate) fn lie(&self) -> Lie {
         let culprit = self.culprit;
         let brief = words::name_operation(culprit);

@@ -94,7 +94,7 @@ impl<'a, M: Model> Teller<'a, M> {
             .any(|other| changes(&other))
     }
 
-    /// Who was given a fencing token before, to which that of the culprit does not rise.
+    /// The earlier grant whose fencing token the culprit's does not exceed.
     fn token_before(&self, culprit: &Operation) -> Option<(&'a Operation, Lie)> {
         let token = |operation: &Operation| match operation.completion.value {
             Value::Int(token) if operation.f.name() == "acquire" => Some(token),
@@ -123,7 +123,7 @@ impl<'a, M: Model> Teller<'a, M> {
         })
     }
 
-    /// Which outcomes were considered of operations that had not completed when the culprit did.
+    /// The outcomes that were considered of operations still open when the culprit completed.
     fn describe_unknown_outcomes(&self, culprit: &Operation) -> Option<String> {
         let end = culprit.returned();
         let pending: Vec<&Operation> = self

@@ -282,7 +282,7 @@ impl<S: Decide> Minimiser<'_, S> {
     }
 }
 
-/// What was known when the event at `at` had happened: later invocations are gone, later completions unknown.
+/// The history as it was known after the event at `at`: later invocations are gone, later completions unknown.
 fn prefix_until(ops: &[Op], at: u64) -> Vec<Op> {
     let cut = |op: &Op| {
         if op.returned > at {

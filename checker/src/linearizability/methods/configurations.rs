@@ -139,7 +139,7 @@ impl<const N: usize> Set<N> {
         (self.used, self.stride) = (used, stride);
     }
 
-    /// What a configuration has used.
+    /// The counts that a configuration has used.
     pub(crate) fn used_counts(&self, place: usize) -> &[u16] {
         &self.used[place * self.stride..][..self.stride]
     }

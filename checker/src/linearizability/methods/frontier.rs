@@ -86,7 +86,7 @@ struct PendingClass {
     blind: bool,
     /// Whether they are counted. If not, they may be used as often as it helps.
     counted: bool,
-    /// What using one costs.
+    /// The cost of using one.
     cost: u32,
 }
 
@@ -341,7 +341,7 @@ impl<const N: usize> Frontier<N> {
         }
     }
 
-    /// What follows from an effect by itself.
+    /// Applies the consequences of an effect.
     fn apply_forced_effects<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,

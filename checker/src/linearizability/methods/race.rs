@@ -108,7 +108,7 @@ struct Race<'a, const N: usize> {
     budget: &'a Budget,
     meter: Meter<'a>,
     search: Search<'a, N>,
-    /// Which pending actions are counted.
+    /// The pending actions that are counted.
     counted: Vec<bool>,
 }
 

@@ -42,7 +42,7 @@ pub enum End {
 pub struct FinishedRequest<Tag> {
     /// Names the request.
     pub tag: Tag,
-    /// What became of it.
+    /// The outcome.
     pub end: End,
 }
 

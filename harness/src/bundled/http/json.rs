@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plain(pub Value);
 
-/// What a value may be, for those who sent something else.
+/// The description of valid values, for error messages.
 pub const VALUE_IS: &str = "a value is null, an integer of 64 bits, a text, or a list of values";
 
 impl Serialize for Plain {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct StatusPage {
     /// The system's name.
     pub system: String,
-    /// What the replica says of itself.
+    /// The replica's own status.
     #[serde(flatten)]
     pub status: Status,
     /// How many times the node was started before.
@@ -19,6 +19,6 @@ pub struct StatusPage {
     pub gated: usize,
     /// How far the node's wall clock is ahead of the machine's, in milliseconds: it is bent.
     pub wall_ahead_ms: i64,
-    /// What became of the planted mistake, if there is one.
+    /// The counts of the planted bug.
     pub mutant: MutantCounts,
 }

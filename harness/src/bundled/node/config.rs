@@ -16,9 +16,9 @@ use super::clock::Bends;
 pub struct NodeConfig {
     /// The system's name: `raft`.
     pub system: String,
-    /// Which node this is.
+    /// This node.
     pub me: NodeId,
-    /// What every node knows of the cluster.
+    /// The configuration that every node starts with.
     pub cluster: Cluster,
     /// The test's seed; the node's own stream also depends on its number and incarnation.
     pub seed: u64,
@@ -32,7 +32,7 @@ pub struct NodeConfig {
     pub peers: BTreeMap<NodeId, SocketAddr>,
     /// How its clock is bent from the start.
     pub clock: Bends,
-    /// What is wrong with its disk from the start.
+    /// The disk's fault from the start.
     pub disk: DiskCondition,
     /// Its first turn, if it is led through a run in step: then it does nothing but what it is told with
     /// [`Command::Turn`].
@@ -45,7 +45,7 @@ pub struct NodeConfig {
 pub enum Command {
     /// Bend the clock like this from now on; replaces what was said before.
     Clock(Bends),
-    /// What is wrong with the disk from now on; replaces what was said before. [`Report::Slowed`] follows if an fsync is
+    /// The disk's fault from now on; replaces what was said before. [`Report::Slowed`] follows if an fsync is
     /// slow.
     Disk(DiskCondition),
     /// Stop writing to disk, go on for a moment, report [`Report::Crashing`], and die of SIGKILL.
@@ -72,9 +72,9 @@ pub struct DiskCondition {
 pub struct Turn {
     /// When, since the Unix epoch, for its traces.
     pub at: Duration,
-    /// What its clocks show.
+    /// The readings of both clocks.
     pub clocks: Clocks,
-    /// What it does.
+    /// The action.
     pub what: NodeAction,
     /// Of what follows from it, only the first so many things are done; none for all.
     pub done: Option<u64>,
@@ -98,7 +98,7 @@ pub enum NodeAction {
     Start,
     /// Take the next message of this node; wait for it if it has not come.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
     },
     /// Take the next request; wait for it if it has not come.
@@ -112,7 +112,7 @@ pub enum NodeAction {
     },
     /// Take note that the connection with this node broke.
     Disconnected {
-        /// Which.
+        /// The peer.
         peer: NodeId,
     },
     /// Make durable the first so many writes of those that are not, without taking note of it: it is about to be

@@ -25,7 +25,7 @@ type Ends = (u8, String);
 /// A node in lockstep, with the inputs and outputs that wait for their turn.
 pub(super) struct InStep<R: Replica> {
     pub driver: Driver<R>,
-    /// What it wants done.
+    /// The outputs.
     pub out: Vec<Output<R>>,
     pub peers: Peers,
     pub disk: Disk,

@@ -42,7 +42,7 @@ const GREETING: u8 = u8::MAX;
 /// The longest frame; a longer length field ends the connection.
 pub const MAX_FRAME_BYTES: usize = 64 << 20;
 
-/// What may wait for a peer that does not read; further messages are dropped, as a network would.
+/// The most bytes that wait for a receiver that does not read; further messages are dropped, as a network would.
 const MAX_QUEUE_BYTES: usize = 16 << 20;
 
 const FIRST_BACK_OFF: Duration = Duration::from_millis(5);
@@ -50,7 +50,7 @@ const LONGEST_BACK_OFF: Duration = Duration::from_millis(200);
 
 /// The contents of a frame.
 pub(super) struct Frame<M> {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
     /// The message; none if it only greets.
     pub message: Option<M>,

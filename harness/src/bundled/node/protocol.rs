@@ -25,7 +25,7 @@ use super::trace::TraceFile;
 use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, fail, log, storage};
 use crate::bundled::http::status::StatusPage;
 
-/// What one turn takes from the mailbox at most, so that timers are not kept waiting.
+/// The most mails of one turn, so that timers are not kept waiting.
 const MAILS_PER_TURN: usize = 256;
 
 /// A request that the replica has not answered by then is answered with "unknown".
@@ -195,7 +195,7 @@ fn listen_to_control(obey: &dyn Fn(Command)) {
     std::process::exit(0);
 }
 
-/// What a node shows of itself.
+/// A node's status page.
 pub(super) fn status_page<R: Replica>(
     driver: &Driver<R>,
     incarnation: u64,

@@ -59,7 +59,7 @@ pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(Ser
     }
 }
 
-/// What a client may add to a path: `?w=2&r=2`.
+/// Parses the options behind a path: `?w=2&r=2`.
 fn parse_options(query: Option<&str>) -> Result<RequestOptions, String> {
     let mut wish = RequestOptions::default();
     for part in query

@@ -102,9 +102,9 @@ struct LockstepReplay<'a> {
     step: Step<'a>,
     listener: &'a mut dyn FnMut(&Notice),
     actions: Vec<Action>,
-    /// What the runner asked and no node was asked yet.
+    /// The runner's attempts that no node has got yet.
     attempts: BTreeMap<u64, Attempt>,
-    /// What nodes answered and the runner was not told yet.
+    /// The nodes' answers that the runner has not got yet.
     answers: BTreeMap<u64, Answer>,
     /// How far in the system's order each client has seen it.
     seen: BTreeMap<usize, u64>,

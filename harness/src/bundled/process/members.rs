@@ -106,7 +106,7 @@ pub(super) struct Change {
     asking: bool,
     /// Whether the last answer called the change invalid, as one that is done already may be.
     refused: bool,
-    /// Whom a node named as leader.
+    /// The leader that a node named.
     hint: Option<Node>,
     /// What the last answer said.
     last: String,

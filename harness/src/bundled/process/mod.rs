@@ -236,7 +236,7 @@ impl ProcessEnvironment {
         }
     }
 
-    /// What the node with this token says, if it is a node's.
+    /// Reads the output of the node with this token, if it is a node's.
     fn read_node_output(&mut self, token: Token) -> Vec<(Node, Heard)> {
         let (Some(node), Some(guard)) = (self.nodes.of_token(token), &mut self.guard) else {
             return Vec::new();

@@ -207,7 +207,7 @@ impl Nodes {
         wired
     }
 
-    /// Which node an event's token belongs to.
+    /// The node that an event's token belongs to.
     pub fn of_token(&self, token: Token) -> Option<Node> {
         let node = Node(u16::try_from(token.0.checked_sub(FIRST_TOKEN)?).ok()?);
         self.slots.contains_key(&node).then_some(node)

@@ -131,7 +131,7 @@ impl Watch {
         }
     }
 
-    /// Who is asked to change the members: the leader, or, where nobody ever leads, the node with the newest configuration.
+    /// The node that is asked to change the members: the leader, or, where nobody ever leads, the node with the newest configuration.
     pub fn reconfiguration_target(&self, nodes: &Nodes) -> Option<Node> {
         if !self.leaderless {
             return self.view(nodes).leader.map(|(leader, _)| leader);

@@ -8,13 +8,13 @@ use super::operations::OPERATIONS;
 use super::read::find_nearest;
 use super::{Action, Description, Expression, Group, Problem, Problems, Text};
 
-/// What a node's templates can use besides ports, groups and settings.
+/// The names that a node's templates can use besides ports, groups and settings.
 const NODE_NAMES: &[&str] = &["name", "index", "data", "shared", "all", "others"];
 
-/// What clients' templates can use besides these.
+/// The further names of clients' templates.
 const CLIENT_NAMES: &[&str] = &["name", "index", "all", "key", "version"];
 
-/// What expressions can use.
+/// The names that expressions can use.
 const ANSWER_NAMES: &[&str] = &["status", "json", "text", "headers", "code", "error"];
 
 /// The functions of templates, which look like names.

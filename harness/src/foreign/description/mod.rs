@@ -37,7 +37,7 @@ pub struct Problem {
     pub file: String,
     /// The line, counted from 1; none for the file as a whole.
     pub line: Option<usize>,
-    /// What is wrong, with what would be right.
+    /// The problem, with its remedy.
     pub what: String,
 }
 
@@ -79,7 +79,7 @@ pub struct Text {
 pub struct Action {
     /// `METHOD /path body`; otherwise a program under `[node]`, a statement under `[client]`.
     pub text: Text,
-    /// What the answer means; none for what its kind usually means.
+    /// The meaning of the answer; none for what its kind usually means.
     pub meaning: Option<Expression>,
 }
 
@@ -120,7 +120,7 @@ pub struct Group {
 pub struct Clients {
     /// Where, with the protocol.
     pub url: Option<Text>,
-    /// What is sent with each request.
+    /// The headers of each request.
     pub headers: Vec<(String, Text)>,
     /// A program that carries operations out.
     pub driver: Option<Text>,
@@ -149,11 +149,11 @@ pub struct Description {
     pub text: String,
     /// Where relative paths begin.
     pub folder: PathBuf,
-    /// What it is, in a sentence.
+    /// A description in one sentence.
     pub about: String,
     /// How its programs are installed.
     pub install: Option<String>,
-    /// What the file says that the system promises, if it says anything.
+    /// The promise that the file states, if any.
     pub promise: Option<Promise>,
     /// How long it may take to start, and to serve again.
     pub patience: Option<Duration>,
@@ -163,7 +163,7 @@ pub struct Description {
     pub clients: Clients,
     /// Where nodes run.
     pub placement: Placement,
-    /// What `--set` gave.
+    /// The settings given by `--set`.
     pub settings: BTreeMap<String, String>,
 }
 

@@ -9,7 +9,7 @@ pub struct DescribedOperation {
     pub key: &'static str,
     /// What stands in its template besides `key`.
     pub names: &'static [&'static str],
-    /// What it could look like.
+    /// An example.
     pub example: &'static str,
 }
 

@@ -128,7 +128,7 @@ impl Expression {
         self.source
     }
 
-    /// What it comes to.
+    /// Evaluates the expression.
     ///
     /// # Errors
     /// Why it comes to nothing.

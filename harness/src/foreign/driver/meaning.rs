@@ -29,7 +29,7 @@ pub enum Outcome {
 pub struct Asker<'a> {
     /// The description.
     pub description: &'a Description,
-    /// What its templates are filled in with, for the node that is asked.
+    /// The context of its templates, for the node that is asked.
     pub context: &'a Value,
     /// Where the node is.
     pub to: &'a Destination,
@@ -202,7 +202,7 @@ pub fn answer_context(reply: &Reply) -> Value {
     }
 }
 
-/// What an answer to an operation means.
+/// Interprets the answer to an operation.
 pub fn interpret_answer(
     description: &Description,
     f: &str,

@@ -27,9 +27,9 @@ pub struct Hello {
     pub hello: u32,
     /// Node → the name of a port → where clients reach it.
     pub nodes: BTreeMap<String, BTreeMap<String, String>>,
-    /// What clients will do.
+    /// The clients' workload.
     pub workload: String,
-    /// What the built-in driver goes by.
+    /// The configuration of the built-in driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<DriverConfig>>,
 }
@@ -72,21 +72,21 @@ pub const SETUP: &str = "setup";
 pub struct Request {
     /// Names it in the answer.
     pub id: u64,
-    /// Who asks, counted from 0.
+    /// The client, counted from 0.
     pub client: usize,
-    /// Whom.
+    /// The node that is asked.
     pub node: String,
-    /// What: `read`, `write`, `cas`, `delete`, `append`, `add`, `increment`.
+    /// The operation's function: `read`, `write`, `cas`, `delete`, `append`, `add`, `increment`.
     pub f: String,
     /// On which key.
     pub key: String,
-    /// What is written, appended or added.
+    /// The value that is written, appended or added.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub value: Value,
-    /// What a compare-and-set expects.
+    /// The value that a compare-and-set expects.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub old: Value,
-    /// What it writes then.
+    /// The value that it then writes.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub new: Value,
     /// How long the client waits.
@@ -107,7 +107,7 @@ pub struct Response {
     /// It happened.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ok: bool,
-    /// What was read.
+    /// The value that was read.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub value: Value,
     /// It surely did not happen, and why; [`PRECONDITION`] for a compare-and-set that compared and differed.
@@ -116,7 +116,7 @@ pub struct Response {
     /// Nobody knows, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub info: Option<String>,
-    /// What was sent and answered, if that was wanted.
+    /// The raw exchange, if it was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub raw: Vec<Raw>,
 }
@@ -126,6 +126,6 @@ pub struct Response {
 pub struct Raw {
     /// The request with everything filled in.
     pub sent: String,
-    /// What came of it.
+    /// The outcome.
     pub got: Exchange,
 }

@@ -33,7 +33,7 @@ pub struct Driver {
 /// The output of a driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DriverOutput {
-    /// What came of an operation.
+    /// The outcome of an operation.
     Answer(Response),
     /// It says no more, or what nobody understands.
     Silent(String),

@@ -208,7 +208,7 @@ pub(super) fn says_yes(action: Option<&Action>, response: &Response) -> Result<(
     }
 }
 
-/// What came of a question by HTTP or to a program.
+/// The result of a question by HTTP or to a program.
 pub(super) fn run_exchange(response: &Response) -> &Exchange {
     static NOTHING: Exchange = Exchange::Unknown(String::new());
     response.raw.last().map_or(&NOTHING, |raw| &raw.got)

@@ -34,7 +34,7 @@ struct ActiveFault {
     heal_next: bool,
     /// The keepers were told to undo it.
     healing: bool,
-    /// What it did when it was injected.
+    /// The effect at its injection.
     bite: FaultEffect,
     /// The programs that have to listen again until it is healed, and until when.
     waiting: BTreeSet<usize>,
@@ -43,7 +43,7 @@ struct ActiveFault {
 }
 
 impl Faults {
-    /// What came to its end since the last call.
+    /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
     }
@@ -71,7 +71,7 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
     }
 }
 
-/// What a keeper is told to do for a fault; none if it is not up to keepers.
+/// The keeper's order for a fault; none if it is not up to keepers.
 fn keeper_order(fault: &ResolvedFault) -> Option<Order> {
     match fault {
         ResolvedFault::Kill { crash, .. } => match crash {
@@ -99,7 +99,7 @@ fn keeper_order(fault: &ResolvedFault) -> Option<Order> {
 }
 
 impl ActiveFault {
-    /// What came of what the keepers were told.
+    /// The joint result of the keepers' orders.
     fn combine_reports(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list).unwrap_or_default();
         let (mut bent, mut slowed, mut lost) = (0, 0, Lost::default());

@@ -43,7 +43,7 @@ pub struct ForeignConfig {
     pub description: Description,
     /// How many nodes there are.
     pub nodes: u16,
-    /// What clients will do.
+    /// The clients' workload.
     pub workload: String,
     /// Where the nodes' logs go; created if it is missing.
     pub folder: PathBuf,

@@ -26,7 +26,7 @@ const LAST_LINES: usize = 6;
 pub(super) struct Program {
     /// Where it belongs.
     pub process: Process,
-    /// What its templates are filled in with.
+    /// The context of its templates.
     pub context: Value,
     command: Vec<String>,
     log: PathBuf,
@@ -248,7 +248,7 @@ impl Programs {
 }
 
 impl Program {
-    /// What it is started with, for a person.
+    /// The command line, for a person.
     pub fn line(&self) -> String {
         self.command
             .iter()

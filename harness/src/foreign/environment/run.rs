@@ -142,7 +142,7 @@ fn unknown_answer(why: &str) -> Answer {
     Answer::Unknown { error: why.into() }
 }
 
-/// What a client may conclude from what its driver says.
+/// The conclusion that a client may draw from its driver's response.
 fn conclude_answer(call: &Call, response: Response) -> Answer {
     if response.ok {
         let value = match call.f {
@@ -182,5 +182,5 @@ fn conclude_answer(call: &Call, response: Response) -> Answer {
     }
 }
 
-/// What is said of a node that nobody listens at.
+/// The error of a node at which nobody listens.
 const REFUSED: &str = "connection-refused";

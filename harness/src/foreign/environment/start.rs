@@ -155,7 +155,7 @@ impl ForeignCluster {
         }
     }
 
-    /// What is wrong with a program that runs and does not listen where it was told to.
+    /// Explains why a running program does not listen where it was told to.
     fn explain_not_listening(&self, place: usize) -> String {
         let program = self.programs.get(place);
         let given: Vec<String> = program

@@ -17,7 +17,7 @@ use super::{Connection, Destination, Exchange, Reply, Settings};
 
 const SENTINEL: &str = "redis+sentinel://";
 
-/// What a server answers instead of carrying a command out.
+/// The errors by which a server refuses a command.
 const REFUSALS: [&str; 9] = [
     "ASK",
     "CLUSTERDOWN",

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::host::keeper::{Lost, Tail};
 
-/// What is remembered, and lost, at once.
+/// The unit in which data is remembered and lost.
 const PAGE: u64 = 4096;
 
 /// Disks write whole sectors: what is torn is torn between them.

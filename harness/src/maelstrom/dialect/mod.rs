@@ -56,7 +56,7 @@ impl Dialect {
         })
     }
 
-    /// What a client sends.
+    /// A client's request.
     pub fn build_request(self, call: &Call) -> Body {
         let json = |value: &Value| serde_json::to_value(value).unwrap_or_default();
         let value = json(&call.value);
@@ -86,7 +86,7 @@ impl Dialect {
         }
     }
 
-    /// What a client may conclude from an answer.
+    /// The conclusion that a client may draw from a response.
     pub fn conclude_answer(self, call: &Call, said: &Body) -> Answer {
         let kind = said.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind == "error" {

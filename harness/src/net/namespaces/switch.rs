@@ -176,7 +176,7 @@ impl Switch {
     }
 }
 
-/// Whom an IPv4 packet is for. There are others: IPv6 introduces itself on every wire.
+/// The destination of an IPv4 packet. There are others: IPv6 introduces itself on every wire.
 fn destination(packet: &[u8]) -> Option<Node> {
     let octets: [u8; 4] = packet.get(16..20)?.try_into().ok()?;
     (packet[0] >> 4 == 4).then(|| node_at(octets.into())).flatten()

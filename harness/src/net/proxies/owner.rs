@@ -79,7 +79,7 @@ impl Callers {
         }
     }
 
-    /// Who opened the connection from `caller` to `here`.
+    /// The opener of the connection from `caller` to `here`.
     pub fn who(&mut self, roots: &Roots, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<Caller> {
         let Some(inode) = self.sockets.find_connected(caller, here)? else {
             return Ok(Caller::Gone);

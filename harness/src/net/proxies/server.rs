@@ -42,7 +42,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// What is done to a connection's data, there and back.
+    /// The faults of a connection, there and back.
     fn link_faults(&self, caller: Caller, node: Node) -> [Vec<ActiveFault>; 2] {
         match caller {
             Caller::Node(from) => [self.links.active_on(from, node), self.links.active_on(node, from)],
@@ -95,7 +95,7 @@ pub(super) struct Server {
     doors: BTreeMap<usize, Door>,
     connections: FxHashMap<usize, Connection>,
     next_token: usize,
-    /// Which connections have something to do, and when.
+    /// The connections that have work, and when.
     due: BinaryHeap<Reverse<(Instant, usize)>>,
     rng: ChaCha8Rng,
     scratch: Vec<u8>,

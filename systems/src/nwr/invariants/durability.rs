@@ -15,7 +15,7 @@ pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable"
 /// The durable versions of each node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Durability {
-    /// What was written and is not known to be durable, in order.
+    /// The writes that are not known to be durable, in order.
     written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tag)>>,
     /// The newest version of each key that ever was durable.
     durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,

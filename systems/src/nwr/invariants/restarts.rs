@@ -22,7 +22,7 @@ type Tags = Vec<Tag>;
 #[derive(Clone, Debug)]
 pub(super) struct Restarts {
     settings: Settings,
-    /// What was written and is not known to be durable, in order.
+    /// The writes that are not known to be durable, in order.
     written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tags)>>,
     durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tags>>,
 }

@@ -14,7 +14,7 @@ use crate::replica::NodeId;
 pub struct Acceptor {
     /// The highest ballot that it promised, by answering a Prepare or by accepting.
     pub promised: Ballot,
-    /// What it accepted last.
+    /// The last vote.
     pub accepted: Option<Vote>,
     /// When it was asked last.
     touched: Duration,

@@ -97,7 +97,7 @@ impl Invariants {
         }
     }
 
-    /// What waited for the disk and is durable now.
+    /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((key, ballot, vote)) = self.pending.next(node, durable) {
             let word = self

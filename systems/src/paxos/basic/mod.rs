@@ -89,12 +89,12 @@ impl Instance {
         })
     }
 
-    /// What the acceptor must remember.
+    /// The acceptor's durable state.
     pub fn acceptor(&self) -> &Acceptor {
         &self.acceptor
     }
 
-    /// What the learner knows to be chosen.
+    /// The chosen value, if the learner knows it.
     pub fn chosen(&self) -> Option<&Vote> {
         self.chosen.as_ref()
     }

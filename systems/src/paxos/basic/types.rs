@@ -59,14 +59,14 @@ pub enum Message {
     Accept {
         key: Key,
         ballot: Ballot,
-        /// What to accept.
+        /// The value.
         offer: Offer,
     },
     /// Phase 2b: accepted, said to all learners.
     Accepted {
         key: Key,
         ballot: Ballot,
-        /// What was accepted.
+        /// The value.
         offer: Offer,
     },
     /// This is chosen.
@@ -103,7 +103,7 @@ pub enum Record {
         ballot: Ballot,
         offer: Offer,
     },
-    /// Which disk this is.
+    /// The identity of this disk.
     Identity(Identity),
 }
 
@@ -140,7 +140,7 @@ pub enum Trace {
     PromiseCounted {
         key: Key,
         ballot: Ballot,
-        /// Whose promise.
+        /// The acceptor.
         acceptor: NodeId,
     },
     /// A proposer has the promises of a quorum, and proposes.
@@ -158,7 +158,7 @@ pub enum Trace {
         key: Key,
         ballot: Ballot,
         value: u64,
-        /// Whose vote.
+        /// The acceptor.
         acceptor: NodeId,
     },
     /// A learner knows what is chosen.

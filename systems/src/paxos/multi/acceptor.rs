@@ -15,7 +15,7 @@ use crate::skeleton::identity::Disk;
 pub struct Vote {
     /// The ballot.
     pub ballot: Ballot,
-    /// What.
+    /// The value.
     pub value: Value,
     /// Where it is written.
     pub(crate) at: Lsn,

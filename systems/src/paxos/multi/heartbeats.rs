@@ -233,7 +233,7 @@ impl Paxos {
         self.machine.applied() >= told && self.all_quorums_agree(|node| leader.reports.from.contains(&node))
     }
 
-    /// What is executed.
+    /// The last executed slot.
     pub(super) fn executed(&self) -> Slot {
         self.machine.applied()
     }

@@ -189,7 +189,7 @@ impl Invariants {
         }
     }
 
-    /// What waited for the disk and is durable now.
+    /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
         while let Some((ballot, vote)) = self.pending.next(node, durable) {
             let word = self.durable.entry(node).or_default();
@@ -310,7 +310,7 @@ impl Invariants {
         }
     }
 
-    /// What everybody has promised durably, also on a disk that is lost.
+    /// The durable promises of all nodes, also on lost disks.
     fn promises(&self) -> BTreeMap<NodeId, Ballot> {
         let said = self.durable.iter().map(|(node, word)| (*node, word.promised));
         let mut promises: BTreeMap<NodeId, Ballot> = said.collect();

@@ -127,7 +127,7 @@ impl Paxos {
         next.voters.iter().filter(votes).count() > next.voters.len() / 2
     }
 
-    /// What a change comes to; none if everything is as it wants it already.
+    /// The plan of a change; none if everything is as it wants it already.
     fn plan(&self, config: &Config, change: Reconfigure) -> Result<Option<Plan>, String> {
         let learn = |node: NodeId| {
             let mut next = config.clone();

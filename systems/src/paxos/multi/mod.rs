@@ -281,7 +281,7 @@ impl Paxos {
         }
     }
 
-    /// What follows from a step, whatever it was: hear oneself, choose, execute, propose, carry on with changes, answer.
+    /// The work at the end of every step: hear oneself, choose, execute, propose, carry on with changes, answer.
     fn finish_step(&mut self, cx: &mut Cx) {
         while let Some(message) = self.loopback.pop_ready(cx) {
             self.receive(self.me, message, cx);
@@ -293,12 +293,12 @@ impl Paxos {
         self.answer_reads(cx);
     }
 
-    /// What the acceptor has promised.
+    /// The acceptor's promise.
     pub fn promised(&self) -> Ballot {
         self.promised
     }
 
-    /// What the acceptor has accepted, beyond what is trimmed.
+    /// The acceptor's votes, beyond what is trimmed.
     pub fn accepted(&self) -> &BTreeMap<Slot, Vote> {
         &self.accepted
     }

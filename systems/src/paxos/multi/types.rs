@@ -23,7 +23,7 @@ pub enum Decree {
     Noop,
     /// A client's command.
     Command {
-        /// What the client asks.
+        /// The request.
         request: Request,
         /// Tells it from another one that asks the same: whoever finds it chosen knows whether it is its own.
         token: u64,
@@ -179,10 +179,10 @@ pub enum Record {
         ballot: Ballot,
         /// The slot.
         slot: Slot,
-        /// What was accepted.
+        /// The value.
         value: Value,
     },
-    /// Which disk this is.
+    /// The identity of this disk.
     Identity(Identity),
 }
 

@@ -90,7 +90,7 @@ pub(crate) struct View {
     pub(crate) vote: Option<NodeId>,
     /// Whether both are surely durable.
     pub(crate) promised: bool,
-    /// Which term it leads.
+    /// The term that it leads.
     pub(crate) leads: Option<Term>,
     /// Whether it has run without a break since.
     pub(crate) running: bool,
@@ -246,7 +246,7 @@ impl Invariants {
         }
     }
 
-    /// What is known to be committed.
+    /// The committed log.
     pub fn oracle(&self) -> &Oracle {
         &self.oracle
     }
@@ -285,7 +285,7 @@ const ASKED: u8 = 8;
 /// Anything else: elections, terms, members, snapshots, a start. Everybody looks at that.
 const RARE: u8 = 16;
 
-/// What a step recorded, as bits: most steps record one or two of these, which few of the invariants are about.
+/// The kinds of a step's traces, as bits: most steps record one or two of these, which few of the invariants are about.
 fn trace_kinds(traces: &[Trace]) -> u8 {
     let kind = |trace: &Trace| match trace {
         Trace::Appended { .. } => APPENDED,

@@ -39,11 +39,11 @@ pub struct ClusterHistory {
 /// One step of one node, as it is to be judged.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedStep<'a> {
-    /// Which node.
+    /// The node.
     pub node: NodeId,
     /// As it is after the step.
     pub raft: &'a Raft,
-    /// What it recorded in the step.
+    /// The traces of the step.
     pub traces: &'a [Trace],
     /// How far its write-ahead log is durable.
     pub durable: Lsn,

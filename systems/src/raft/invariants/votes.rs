@@ -41,7 +41,7 @@ impl Votes {
         self.check_counted(step)
     }
 
-    /// What the node itself did before is enough to judge this.
+    /// The checks that need only the node's own past.
     pub(super) fn check_own(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         let (node, term, vote) = (step.node, step.raft.term(), step.raft.vote());
         for trace in step.traces {

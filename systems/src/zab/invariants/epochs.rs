@@ -13,7 +13,7 @@ pub(super) const NAME: (&str, &str) = ("Z-I6", "epochs");
 pub(super) const ADOPTION: (&str, &str) = ("Z-I7", "adopted history");
 const ESTABLISHED: (&str, &str) = ("Z-I1", "one leader an epoch");
 
-/// What the node itself did before is enough to judge this.
+/// The checks that need only the node's own past.
 pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
     let Epochs { accepted, current } = step.zab.epochs();
     let last = step.zab.log().last().epoch;
@@ -58,7 +58,7 @@ pub(super) struct EpochLeaders {
 }
 
 impl EpochLeaders {
-    /// What traces alone decide.
+    /// The checks that need only traces.
     pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         match trace {
             Trace::Established { epoch } => match self.established.insert(*epoch, node) {

@@ -57,7 +57,7 @@ impl Oracle {
         self.txns.binary_search_by_key(&zxid, |txn| txn.zxid).ok()
     }
 
-    /// Which transaction comes after this one in the committed history, if that is known.
+    /// The successor of a transaction in the committed history, if it is known.
     pub(super) fn next_of(&self, zxid: Zxid) -> Option<Zxid> {
         let place = if zxid == Zxid::default() {
             0

@@ -38,7 +38,7 @@ impl States {
         Ok(())
     }
 
-    /// What traces alone decide.
+    /// The checks that need only traces.
     pub(super) fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
         let (what, zxid, hash, whole) = match trace {
             Trace::Applied {

@@ -113,7 +113,7 @@ impl ProcessEnvironment {
     }
 }
 
-/// What a broken disk did.
+/// The effect of a disk fault.
 pub(super) fn bite_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
     let who = list(&active.felt);
     let evidence = match defect {

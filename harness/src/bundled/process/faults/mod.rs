@@ -79,7 +79,7 @@ enum FaultStage {
 }
 
 impl Faults {
-    /// What came to its end since the last call.
+    /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
     }
@@ -509,7 +509,7 @@ fn packets_bite(hits: &[(Link, Hits)]) -> FaultEffect {
     }
 }
 
-/// What a fault did that kills nodes or breaks their disks.
+/// The effect of a fault that kills nodes or breaks their disks.
 fn stopped_bite(active: &ActiveFault) -> FaultEffect {
     let crash = match &active.fault {
         ResolvedFault::Kill { crash, .. } => crash,

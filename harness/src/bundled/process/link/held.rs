@@ -17,9 +17,9 @@ pub type Arrivals = BTreeMap<Nth, Vec<Instant>>;
 /// The schedule that all links share while they hold messages back.
 #[derive(Debug)]
 pub struct HoldSchedule {
-    /// What arrives on each link.
+    /// The arrivals on each link.
     pub arrivals: BTreeMap<Link, Arrivals>,
-    /// What time it is.
+    /// The current time.
     now: Mutex<Instant>,
 }
 

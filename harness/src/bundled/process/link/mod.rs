@@ -142,7 +142,7 @@ impl Links {
         self.log.as_ref().map(|log| log.take(begin))
     }
 
-    /// What passed so far.
+    /// The traffic so far.
     pub fn traffic(&self) -> Vec<LinkTraffic> {
         self.links
             .iter()

@@ -30,7 +30,7 @@ const LISTENER: usize = 0;
 const DOWN: usize = 1;
 const FIRST_UP: usize = 2;
 
-/// What may wait for a receiver that does not read; further packets are dropped.
+/// The most bytes that wait for a receiver that does not read; further packets are dropped.
 const MAX_WAITING_BYTES: usize = 16 << 20;
 
 /// A receiver that refused a connection is tried again with the first packet after this.
