@@ -23,11 +23,14 @@ pub(crate) fn story_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
 
 /// A whole sentence of what an operation did.
 pub(crate) fn describe_operation(operation: &Operation, client: u64, alike: usize) -> String {
+    let at = match operation.invoked.time {
+        // Other tools may record no times.
+        0 => String::new(),
+        time => format!(" at {}", words::moment(time)),
+    };
     format!(
-        "#{} at {}: client {} {}",
+        "#{}{at}: client {client} {}",
         operation.id,
-        words::moment(operation.invoked.time),
-        client,
         predicate(operation, alike)
     )
 }
@@ -73,11 +76,12 @@ pub(crate) fn predicate(operation: &Operation, alike: usize) -> Predicate {
         .unwrap_or_default();
     let after = completion
         .at
-        .map(|at| {
-            format!(
+        .map(|at| match at.time {
+            0 => format!(" at event {}", at.index),
+            time => format!(
                 " after {}",
-                words::duration(at.time.saturating_sub(operation.invoked.time))
-            )
+                words::duration(time.saturating_sub(operation.invoked.time))
+            ),
         })
         .unwrap_or_default();
     let saw = |told: &str, value: &Value, after: &str| Predicate {
