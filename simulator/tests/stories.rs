@@ -45,3 +45,10 @@ fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
 fn stories_are_as_they_were_reviewed() {
     campaigns::assert_stories(STORIES.map(|(bug, _)| bug), "stories.txt");
 }
+
+#[test]
+fn a_digest_has_one_name_in_the_violation_and_in_the_steps() {
+    let story = campaigns::story_of("pbft/second-preprepare-accepted");
+    let digest = story[0].split("digest ").nth(1).expect("a digest");
+    assert!(story[1..].concat().contains(&digest[..8]), "{story:#?}");
+}

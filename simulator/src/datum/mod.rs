@@ -30,7 +30,7 @@ pub enum Datum {
 impl Datum {
     /// Takes a value apart.
     pub fn new(value: &(impl Serialize + ?Sized)) -> Self {
-        let datum = value.serialize(serializer::ToDatum);
+        let datum = value.serialize(serializer::ToDatum::default());
         datum.unwrap_or_else(|_| Datum::Atom("?".to_owned()))
     }
 

@@ -12,7 +12,16 @@ type Result<T = Datum> = std::result::Result<T, Error>;
 /// Numbers from here on are hashes, which are shown in eight digits: no counter or time gets so far.
 const HASHES: u64 = 1 << 53;
 
-pub(super) struct ToDatum;
+#[derive(Default)]
+pub(super) struct ToDatum {
+    /// Hashes stay whole, since they are the halves of a longer one.
+    keeps_hashes: bool,
+}
+
+/// A hash in eight digits, folded so that a change of any bit shows.
+fn fold_hash(hash: u64) -> Datum {
+    Datum::Atom(format!("{:08x}", (hash ^ (hash >> 32)) as u32))
+}
 
 /// The parts of a value so far.
 pub(super) struct Parts {
@@ -41,8 +50,14 @@ impl Parts {
     /// The name of a struct says no more than the field that holds it.
     fn into_struct(self) -> Datum {
         match (self.name, &self.fields[..]) {
-            ("Zxid" | "Ballot" | "Tag" | "Tx" | "Digest", [(_, major), (_, minor), ..]) => {
+            ("Zxid" | "Ballot" | "Tag" | "Tx", [(_, major), (_, minor), ..]) => {
                 Datum::Atom(format!("{major}.{minor}"))
+            }
+            ("Digest", halves) => {
+                let halves = halves
+                    .iter()
+                    .flat_map(|(_, half)| half.to_string().parse::<u64>());
+                fold_hash(halves.fold(0, |all, half| all ^ half))
             }
             _ => Datum::Record("".into(), self.fields),
         }
@@ -97,11 +112,10 @@ impl Serializer for ToDatum {
     }
 
     fn serialize_u64(self, number: u64) -> Result {
-        Ok(Datum::Atom(match number {
-            ..HASHES => number.to_string(),
-            // Folded, so that a change of any bit shows.
-            hash => format!("{:08x}", (hash ^ (hash >> 32)) as u32),
-        }))
+        Ok(match number {
+            HASHES.. if !self.keeps_hashes => fold_hash(number),
+            _ => Datum::Atom(number.to_string()),
+        })
     }
 
     fn serialize_str(self, text: &str) -> Result {
@@ -147,7 +161,8 @@ macro_rules! compounds {
             type Error = Error;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, $($field: Str,)? value: &T) -> Result<()> {
-                self.push([$($field,)? ""][0], value.serialize(ToDatum))
+                let keeps_hashes = self.name == "Digest";
+                self.push([$($field,)? ""][0], value.serialize(ToDatum { keeps_hashes }))
             })+
 
             fn end(self) -> Result {
