@@ -10,7 +10,7 @@ use crate::shapes;
 /// Overlapping faults are well defined because of what is refused here: a node that is killed, frozen, out of the
 /// cluster or stopped by its disk is not hit by a second fault of that sort (nor is one that died by itself), and a
 /// clock that is bent is not bent again, nor is a slow disk slowed down. A fault that would hit nobody resolves to one that [is
-/// empty](Resolved::is_empty) and is not injected.
+/// empty](ResolvedFault::is_empty) and is not injected.
 #[derive(Clone, Debug)]
 pub struct Situation {
     nodes: u16,
