@@ -291,3 +291,8 @@ fn a_campaign_says_which_marks_it_did_not_reach() {
     );
     assert_eq!(tally.unreached_marks(["no-such-place"]).len(), 1);
 }
+
+#[test]
+fn a_slow_state_machine_catches_up() {
+    campaigns::slow_state_machine_catches_up("raft");
+}

@@ -48,3 +48,8 @@ fn planted_bugs_of_every_kind_are_found_within_a_few_runs() {
     ];
     campaigns::found(bugs, 60);
 }
+
+#[test]
+fn a_slow_state_machine_catches_up() {
+    campaigns::slow_state_machine_catches_up("zab");
+}

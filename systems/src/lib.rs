@@ -28,6 +28,7 @@ pub mod replica;
 pub mod ring;
 pub mod sessions;
 pub mod skeleton;
+mod slow_apply;
 mod snapshot_transfer;
 pub mod traitor;
 pub mod wal;

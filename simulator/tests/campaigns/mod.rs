@@ -101,6 +101,22 @@ pub fn same_every_time(system: &str) {
     }
 }
 
+/// A slow state machine that has a long log to apply after a restart serves again in time.
+pub fn slow_state_machine_catches_up(system: &str) {
+    let options = Options {
+        time_limit_ms: 90_000,
+        recovery_limit_ms: 8_000,
+        seed: 3,
+        ..Options::default()
+    };
+    let mut setup = Setup::new(system, "counter", options);
+    setup.settings.insert("apply-delay-us".into(), "20000".into());
+    let kills = "kill".parse().expect("a nemesis");
+    setup.plan = plan(&kills, &Planning::new(5, 90_000), &mut stream(3, "nemesis")).expect("a plan");
+    let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+    assert!(outcome.is_clean(), "{:?}", outcome.violations);
+}
+
 /// Each of these planted bugs fails within so many runs.
 pub fn found<'a>(bugs: impl IntoIterator<Item = &'a str>, runs: u64) {
     let only = std::env::var("PERJURY_TEST_ONLY").unwrap_or_default();

@@ -10,9 +10,7 @@ use super::types::{Timer, Trace};
 use super::{Cx, Raft};
 use crate::atomicity::Atomicity;
 use crate::machine::Conduct;
-
-/// How many entries a slow state machine applies at a time.
-const SLOW_BATCH: usize = 2;
+use crate::slow_apply;
 
 /// The part of a node that applying may see; a correct state machine uses none of it.
 struct ApplyContext<'a> {
@@ -56,7 +54,8 @@ impl Raft {
     /// The slow state machine has finished a batch.
     pub(super) fn apply_batch(&mut self, cx: &mut Cx) {
         self.applying = false;
-        self.apply_up_to(SLOW_BATCH, cx);
+        let backlog = self.apply_limit().saturating_sub(self.machine.applied());
+        self.apply_up_to(slow_apply::batch_size(backlog as usize), cx);
     }
 
     fn apply_limit(&self) -> u64 {

@@ -3,9 +3,7 @@
 use super::marks::Place;
 use super::types::{Timer, Trace, Zxid};
 use super::{Cx, Zab};
-
-/// How many transactions a slow state machine applies at a time.
-const SLOW_BATCH: usize = 2;
+use crate::slow_apply;
 
 impl Zab {
     /// Applies what may be applied, at once or, with a slow state machine, a batch at a time.
@@ -29,7 +27,9 @@ impl Zab {
     /// The slow state machine has finished a batch.
     pub(super) fn apply_batch(&mut self, cx: &mut Cx) {
         self.applying = false;
-        self.apply_up_to(SLOW_BATCH, cx);
+        let unapplied = self.log.after(self.machine.applied());
+        let backlog = unapplied.take_while(|txn| txn.zxid <= self.committed).count();
+        self.apply_up_to(slow_apply::batch_size(backlog), cx);
     }
 
     fn apply_up_to(&mut self, most: usize, cx: &mut Cx) {
