@@ -175,7 +175,8 @@ pub mod transactions;
 pub mod unique_ids;
 pub mod verdict;
 mod versions;
-mod words;
+#[doc(hidden)]
+pub mod words;
 
 pub use history::{
     Completion, Event, EventKind, Function, History, HistoryBuilder, HistoryError, Key, Moment,

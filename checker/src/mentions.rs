@@ -27,28 +27,28 @@ pub enum Span<'a> {
 ///     split_at_processes("by processes 12 and 3, in subprocess 4"),
 ///     [Span::Text("by "), process(12), Span::Text(" and "), process(3), Span::Text(", in subprocess 4")]
 /// );
+/// let value = r#"the write of "\" process 7""#;
+/// assert_eq!(split_at_processes(value), [Span::Text(value)]);
 /// ```
 pub fn split_at_processes(sentence: &str) -> Vec<Span<'_>> {
     let mut spans = Vec::new();
     let mut done = 0;
-    for (at, initial) in sentence.match_indices(['p', 'P']) {
-        let singular = number_after(
-            if initial == "P" { "Process " } else { "process " },
-            &sentence[at..],
-        );
-        let plural = number_after(
-            if initial == "P" {
-                "Processes "
-            } else {
-                "processes "
-            },
-            &sentence[at..],
-        );
+    let (mut quoted, mut escaped) = (false, false);
+    for (at, initial) in sentence.char_indices() {
+        // A value in quotes is the user's text.
+        quoted ^= initial == '"' && !escaped;
+        escaped = initial == '\\' && !escaped;
+        let (singular, plural) = match initial {
+            'p' if !quoted => ("process ", "processes "),
+            'P' if !quoted => ("Process ", "Processes "),
+            _ => continue,
+        };
+        let [singular, plural] = [singular, plural].map(|word| number_after(word, &sentence[at..]));
         let begins_word = !sentence[..at].ends_with(char::is_alphanumeric);
         let Some((number, mut rest)) = singular.or(plural).filter(|_| begins_word) else {
             continue;
         };
-        let capital = initial == "P";
+        let capital = initial == 'P';
         spans.extend([Span::Text(&sentence[done..at]), Span::Process { number, capital }]);
         if let Some((number, further)) = plural.and(number_after(" and ", rest)) {
             let capital = false;

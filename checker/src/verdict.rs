@@ -1,6 +1,6 @@
 //! Verdicts, findings and witnesses.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -148,17 +148,15 @@ impl Witness {
 
     /// Its story, for a program that tells operations in words of its own.
     pub fn lines(&self) -> impl Iterator<Item = StoryLine<'_>> {
-        let accounts = self
-            .operations
-            .iter()
-            .map(|operation| (words::describe_operation(operation), operation));
-        let accounts: BTreeMap<String, &Operation> = accounts.collect();
-        self.story
-            .iter()
-            .map(move |sentence| match accounts.get(sentence) {
-                Some(operation) => StoryLine::Operation(operation),
-                None => StoryLine::Argument(sentence),
-            })
+        let mut untold: VecDeque<&Operation> = self.operations.iter().collect();
+        self.story.iter().map(move |sentence| {
+            let position = untold
+                .iter()
+                .position(|operation| words::is_account_of(sentence, operation));
+            position
+                .and_then(|position| untold.remove(position))
+                .map_or(StoryLine::Argument(sentence), StoryLine::Operation)
+        })
     }
 
     /// The longest legal orders in words, a line each: what took effect, and why nothing can be next.

@@ -6,8 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::FileFormat;
 use perjury_checker::models::{Cell, Model, Unsupported, VersionedRegister};
-use perjury_checker::{Finding, History, HistoryBuilder, Operation, Options, Outcome, Value, Verdict};
-use perjury_checker::{check, counter, models, quorum};
+use perjury_checker::verdict::{StoryLine, Witness};
+use perjury_checker::{
+    Finding, History, HistoryBuilder, Operation, Options, Outcome, Value, Verdict, check, counter, models,
+    quorum,
+};
 
 /// The history of events that are given without their braces and indexes.
 fn history(events: &[&str]) -> History {
@@ -284,5 +287,25 @@ fn a_counter_that_lost_an_increment_early_is_explained_without_all_of_its_reads(
             .witnesses
             .iter()
             .all(|witness| witness.operations.len() < 30)
+    );
+}
+
+#[test]
+fn accounts_are_recognised_however_they_are_worded_and_each_operation_once() {
+    let mut recorder = HistoryBuilder::default();
+    for at in [1_000, 3_000] {
+        recorder.invoke(1, at, "read", "x", Value::Nil).unwrap();
+        recorder.complete(1, at + 1_000, Outcome::Ok, 7).unwrap();
+    }
+    let (account, argument) = (
+        "Process 1 looked (0.0000 s – 0.0000 s) and saw 7.",
+        "Process 1 saw too much.",
+    );
+    let mut witness = Witness::from_story([argument, account, account].map(str::to_owned).into());
+    witness.operations = recorder.finish().operations;
+    let [first, second] = [0, 1].map(|id| StoryLine::Operation(&witness.operations[id]));
+    assert_eq!(
+        Vec::from_iter(witness.lines()),
+        [StoryLine::Argument(argument), first, second]
     );
 }

@@ -129,7 +129,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
         let name = format!(
             "{}{} {}{lied}",
             key.unwrap_or_default(),
-            words::call(operation, 60),
+            words::describe_call(operation, 60),
             words::result(operation, 60, 0)
         );
         let outcome = match completion.outcome {

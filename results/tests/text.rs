@@ -295,9 +295,19 @@ fn a_long_sentence_is_said_once() {
         let text = console::render_summary(&evidence, None, false);
         assert_eq!(text.matches(&finding.sentence).count(), 1, "{text}");
         let last = finding.witnesses[0].story.last().expect("a story");
-        let end = last.rsplit("process").next().expect("its end");
-        let end = end.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit());
-        assert_eq!(text.matches(end).count(), 1, "{text}");
+        let clients = evidence.test.concurrency as u64;
+        let mut renamed = last.clone();
+        for process in finding.witnesses[0]
+            .operations
+            .iter()
+            .map(|operation| operation.process)
+        {
+            renamed = renamed.replace(
+                &format!("process {process} "),
+                &format!("client {} ", process % clients),
+            );
+        }
+        assert_eq!(text.matches(&renamed).count(), 1, "{renamed}\n{text}");
     }
 }
 

@@ -203,7 +203,7 @@ impl Unsupported {
         let others = match &others[..] {
             [] => "no other has it either".to_owned(),
             [one] => format!("{one} has it"),
-            several => format!("{} have it", words::list(several)),
+            several => format!("{} have it", words::join_with_and(several)),
         };
         Unsupported {
             operation: operation.id,

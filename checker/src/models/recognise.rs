@@ -144,7 +144,7 @@ impl Unrecognised {
             Some(function) => format!("no model has an operation `{function}`"),
             None => {
                 let names: Vec<String> = functions.iter().map(|function| format!("`{function}`")).collect();
-                format!("no model has all of {}", words::list(&names))
+                format!("no model has all of {}", words::join_with_and(&names))
             }
         })
     }

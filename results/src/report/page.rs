@@ -374,7 +374,7 @@ fn operation_label(witness: &Witness, id: usize) -> String {
     format!(
         "client {}: {} {}",
         operation.process,
-        words::call(operation, 40),
+        words::describe_call(operation, 40),
         words::result(operation, 40, words::common_prefix_length(&witness.operations))
     )
 }
@@ -394,7 +394,7 @@ fn row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRo
         id: operation.id,
         client: operation.process,
         node: node.map_or_else(|| "–".to_owned(), |node| words::sanitize(node, 40)),
-        call: words::call(operation, 120),
+        call: words::describe_call(operation, 120),
         key: operation
             .key
             .as_deref()

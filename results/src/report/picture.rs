@@ -186,7 +186,7 @@ impl Picture {
 fn label(operation: &Operation, alike: usize) -> String {
     format!(
         "{} {}",
-        words::call(operation, 14),
+        words::describe_call(operation, 14),
         words::result(operation, 34, alike)
     )
 }

@@ -4,13 +4,13 @@
 use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::transactions::{Evidence as Proof, Member};
 use perjury_checker::verdict::StoryLine;
+use perjury_checker::words::{Timing, error_suffix, predicate};
 use perjury_checker::{Function, Operation, Outcome, Value, Witness};
 use perjury_nemesis::Node;
 
 use super::logs::Logs;
 use crate::breach::TracedStep;
 use crate::evidence::Evidence;
-use crate::teller::{error_suffix, predicate};
 use crate::witness::{breach_of, focus_time, time_span};
 use crate::{names, words};
 
@@ -139,7 +139,7 @@ pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
 /// What an operation did, as [`predicate`] tells it; the value that it saw links to the operation that wrote it, if that
 /// one belongs to the witness.
 fn linked_predicate(operation: &Operation, alike: usize, witness: &Witness) -> Vec<Piece> {
-    let told = predicate(operation, alike);
+    let told = predicate(operation, Timing::Latency, alike);
     let seen = match operation.completion.outcome {
         Outcome::Ok => &operation.completion.value,
         _ => operation.completion.observed.as_ref().unwrap_or(&Value::Nil),

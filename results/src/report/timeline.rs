@@ -143,7 +143,7 @@ impl Timeline {
             columns.f.push(names.function(operation));
             columns.n.push(names.node(operation));
             columns.o.push(class(operation.completion.outcome));
-            let asked = words::call(operation, VALUE);
+            let asked = words::describe_call(operation, VALUE);
             columns.a.push(names.intern_string(asked));
             let told = match operation.completion.outcome {
                 Outcome::Info => operation.completion.error.as_deref().map_or_else(

@@ -1,0 +1,165 @@
+//! Values and foreign text, cut to what a sentence has room for.
+
+use std::fmt::{self, Write};
+
+use crate::history::{Function, Operation, Outcome, Value};
+
+/// The longest value that is written out.
+pub(super) const LONGEST: usize = 60;
+
+/// A value, cut where it is long.
+pub(crate) fn short_value(value: &Value) -> String {
+    observed_value(value, LONGEST, 0)
+}
+
+/// Stops writing after some characters, so that a megabyte of a value costs no more than what is shown of it.
+struct LimitedWriter {
+    text: String,
+    left: usize,
+}
+
+impl Write for LimitedWriter {
+    fn write_str(&mut self, piece: &str) -> fmt::Result {
+        for c in piece.chars() {
+            if self.left == 0 {
+                return Err(fmt::Error);
+            }
+            self.left -= 1;
+            self.text.push(c);
+        }
+        Ok(())
+    }
+}
+
+/// Anything's text, cut after `limit` characters with an ellipsis.
+pub fn truncate(value: &impl fmt::Display, limit: usize) -> String {
+    let mut limited = LimitedWriter {
+        text: String::new(),
+        left: limit,
+    };
+    if write!(limited, "{value}").is_err() {
+        limited.text.push('…');
+    }
+    limited.text
+}
+
+/// Text from outside on one line: characters that control the terminal or turn the direction of writing become
+/// visible, and it is cut after `limit` characters.
+pub fn sanitize(text: &str, limit: usize) -> String {
+    let controls = |c: char| {
+        c.is_control()
+            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
+    };
+    let mut tame: String = text
+        .chars()
+        .take(limit)
+        .map(|c| if controls(c) { '\u{fffd}' } else { c })
+        .collect();
+    if text.chars().nth(limit).is_some() {
+        tame.push('…');
+    }
+    tame
+}
+
+/// How many elements all the lists that these operations saw begin with alike; 0 if leaving them out would not
+/// make the difference plainer.
+pub fn common_prefix_length(operations: &[Operation]) -> usize {
+    const WORTH_IT: usize = 4;
+    let lists: Vec<&[Value]> = operations
+        .iter()
+        .filter(|operation| operation.completion.outcome == Outcome::Ok && operation.f == Function::Read)
+        .filter_map(|operation| match &operation.completion.value {
+            Value::List(elements) => Some(&**elements),
+            _ => None,
+        })
+        .collect();
+    let [first, rest @ ..] = lists.as_slice() else {
+        return 0;
+    };
+    let common = rest
+        .iter()
+        .map(|other| first.iter().zip(*other).take_while(|(a, b)| a == b).count())
+        .min()
+        .unwrap_or(0);
+    if common >= WORTH_IT { common } else { 0 }
+}
+
+/// A value, cut after some `limit` characters; of a list or a text that is too long the first and the last elements are
+/// shown, without the `alike` first ones that other lists have too.
+pub fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
+    let whole = truncate(value, limit);
+    let elements = match value {
+        _ if !whole.ends_with('…') => return whole,
+        Value::List(elements) => elements,
+        // Appends to a text differ at its end.
+        Value::Text(text) => {
+            let last = text.char_indices().rev().take(limit / 3).last();
+            let tail = format!("{:?}", &text[last.map_or(text.len(), |(at, _)| at)..]);
+            return truncate(value, limit / 2) + &tail[1..];
+        }
+        _ => return whole,
+    };
+    let alike = alike.min(elements.len());
+    let (mut head, mut tail) = (Vec::new(), Vec::new());
+    let (mut from, mut to) = (alike, elements.len());
+    let mut room = limit.saturating_sub(if alike > 0 { 12 } else { 6 });
+    // The beginning and the end by turns, as far as there is room.
+    while from < to {
+        let first = head.len() <= tail.len();
+        let text = truncate(&elements[if first { from } else { to - 1 }], limit / 2);
+        let letters = text.chars().count() + 1;
+        if letters > room {
+            break;
+        }
+        room -= letters;
+        if first {
+            head.push(text);
+            from += 1;
+        } else {
+            tail.push(text);
+            to -= 1;
+        }
+    }
+    tail.reverse();
+    let mut parts = Vec::new();
+    if alike > 0 {
+        parts.push(format!("({alike} alike)"));
+    }
+    parts.append(&mut head);
+    if from < to {
+        parts.push("…".to_owned());
+    }
+    parts.append(&mut tail);
+    format!("[{}]", parts.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_show_where_they_differ() {
+        let list = |numbers: &[i64]| Value::from(numbers.iter().map(|n| Value::Int(*n)).collect::<Vec<_>>());
+        assert_eq!(observed_value(&list(&[1, 2, 3]), 20, 2), "[1 2 3]");
+        let long: Vec<i64> = (100..140).collect();
+        assert_eq!(observed_value(&list(&long), 30, 0), "[100 101 102 … 137 138 139]");
+        assert_eq!(
+            observed_value(&list(&long), 30, 36),
+            "[(36 alike) 136 137 138 139]"
+        );
+    }
+
+    #[test]
+    fn a_megabyte_of_text_is_cut_and_control_characters_are_shown() {
+        let huge = Value::from("x".repeat(1 << 20).as_str());
+        assert_eq!(
+            observed_value(&Value::from("abcdefghijklmnö"), 9, 0),
+            "\"abc…mnö\""
+        );
+        assert_eq!(truncate(&huge, 5), "\"xxxx…");
+        assert_eq!(
+            sanitize("a\u{1b}[31m\n\u{202e}b", 100),
+            "a\u{fffd}[31m\u{fffd}\u{fffd}b"
+        );
+    }
+}
