@@ -198,6 +198,12 @@ pub struct Tag {
     pub life: u32,
 }
 
+impl std::fmt::Display for Tag {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "version {}.{}", self.counter, self.node)
+    }
+}
+
 /// The replicas that took part in a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {

@@ -16,7 +16,7 @@
 //!
 //! What traces alone decide ([`Facts`]) also judges runs of real processes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ use crate::api::{Tag, Value};
 use crate::invariants::{self, Breach, Judge};
 use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
+use crate::skeleton::Unsynced;
 
 const MONOTONE: (&str, &str) = ("G-I1", "versions never fall");
 const ONE_VALUE: (&str, &str) = ("G-I2", "a version has one value");
@@ -42,10 +43,6 @@ const MEMBERS: (&str, &str) = ("G-I9", "members come from MEETs");
 const NOTHING_LOST: (&str, &str) = ("C-CONV", "nothing is lost, and nothing comes back");
 const CONVERGENCE: (&str, &str) = ("C-CONV", "convergence");
 const DETECTION: (&str, &str) = ("C-FD", "failure detection");
-
-fn describe_tag(tag: Tag) -> String {
-    format!("version {}.{}", tag.counter, tag.node)
-}
 
 /// The steps that nodes recorded so far.
 #[derive(Clone, Debug, Default)]
@@ -89,14 +86,7 @@ impl Judge<Trace> for Facts {
                 }
             }
             Trace::Ignored { key, tag, held } if held < tag => {
-                return broken(
-                    JOIN,
-                    format!(
-                        "it was sent {} of {key}, and kept {}",
-                        describe_tag(*tag),
-                        describe_tag(*held)
-                    ),
-                );
+                return broken(JOIN, format!("it was sent {} of {key}, and kept {}", tag, held));
             }
             Trace::Spread { messages } if *messages > self.settings.fanout as u64 => {
                 return broken(RUMOURS, format!("it sent {messages} messages in one round"));
@@ -130,17 +120,13 @@ impl Judge<Trace> for Facts {
                 let held = self.held.entry(node).or_default();
                 let before = held.insert(Arc::clone(key), *tag);
                 if let Some(before) = before.filter(|before| before >= tag) {
-                    let what = format!(
-                        "it held {} of {key}, and holds {} now",
-                        describe_tag(before),
-                        describe_tag(*tag)
-                    );
+                    let what = format!("it held {} of {key}, and holds {} now", before, tag);
                     return broken(MONOTONE, what);
                 }
                 let version = (Arc::clone(key), *tag);
                 let known = *self.values.entry(version.clone()).or_insert(*value);
                 if known != *value {
-                    let what = format!("{} of {key} has another value than elsewhere", describe_tag(*tag));
+                    let what = format!("{} of {key} has another value than elsewhere", tag);
                     return broken(ONE_VALUE, what);
                 }
                 if from.is_none() {
@@ -186,7 +172,7 @@ impl Judge<Trace> for Facts {
         match invented.min() {
             None => Ok(()),
             Some((key, tag)) => {
-                let what = format!("nobody gave out {} of {key}", describe_tag(*tag));
+                let what = format!("nobody gave out {} of {key}", tag);
                 Err(Breach::new(ONE_VALUE, tag.node, what))
             }
         }
@@ -194,34 +180,30 @@ impl Judge<Trace> for Facts {
 }
 
 /// A client's write: the position of the record, the key, the version, and whether it removes the key.
-type Written = (Lsn, Arc<str>, Tag, bool);
+type Written = (Arc<str>, Tag, bool);
 
 /// The versions in a node's log: G-I1 across restarts, where anti-entropy would soon hide a loss.
 #[derive(Clone, Debug, Default)]
 struct LoggedVersions {
-    unsynced: VecDeque<(Lsn, Arc<str>, Tag)>,
+    unsynced: Unsynced<(Arc<str>, Tag)>,
     durable: BTreeMap<Arc<str>, Tag>,
 }
 
 impl LoggedVersions {
-    fn check(&mut self, replica: &Gossip, trace: &Trace, durable: Lsn) -> Result<(), String> {
-        let synced = self.unsynced.partition_point(|(at, ..)| *at <= durable);
+    fn check(&mut self, node: NodeId, replica: &Gossip, trace: &Trace, durable: Lsn) -> Result<(), String> {
         self.durable
-            .extend(self.unsynced.drain(..synced).map(|(_, key, tag)| (key, tag)));
+            .extend(std::iter::from_fn(|| self.unsynced.pop_durable(node, durable)));
         match trace {
-            Trace::Held { at, key, tag, .. } => self.unsynced.push_back((*at, Arc::clone(key), *tag)),
+            Trace::Held { at, key, tag, .. } => self.unsynced.push(node, *at, (Arc::clone(key), *tag)),
             Trace::Forgot { key, .. } => {
                 self.durable.remove(key);
-                self.unsynced.retain(|(_, other, _)| other != key);
+                self.unsynced.retain(node, |(other, _)| other != key);
             }
             Trace::Recovered { .. } => {
-                self.unsynced.clear();
+                self.unsynced.forget(node);
                 for (key, tag) in &self.durable {
                     if replica.entry(key).is_none_or(|entry| entry.tag < *tag) {
-                        return Err(format!(
-                            "it started without {} of {key}, which was durable",
-                            describe_tag(*tag)
-                        ));
+                        return Err(format!("it started without {} of {key}, which was durable", tag));
                     }
                 }
             }
@@ -246,7 +228,7 @@ pub struct Invariants {
     facts: Facts,
     logs: BTreeMap<NodeId, LoggedVersions>,
     /// What clients wrote and is not known to be durable, in order.
-    written: BTreeMap<NodeId, VecDeque<Written>>,
+    written: Unsynced<Written>,
     /// The newest version of each key that was durable at the node where it was written, and whether it removes the key.
     durable: BTreeMap<Arc<str>, (Tag, bool)>,
 }
@@ -262,7 +244,7 @@ impl Invariants {
             nodes: cluster.nodes.len(),
             facts: Facts::new(cluster),
             logs: BTreeMap::new(),
-            written: BTreeMap::new(),
+            written: Unsynced::default(),
             durable: BTreeMap::new(),
         }
     }
@@ -372,15 +354,16 @@ impl invariants::Invariants<Gossip> for Invariants {
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.check_step(node, replica, trace)?;
-            let logged = self.logs.entry(node).or_default().check(replica, trace, durable);
+            let logged = self
+                .logs
+                .entry(node)
+                .or_default()
+                .check(node, replica, trace, durable);
             logged.map_err(|what| Breach::new(MONOTONE, node, what))?;
         }
-        let written = self.written.entry(node).or_default();
-        while written.front().is_some_and(|(at, ..)| *at <= durable) {
-            if let Some((_, key, tag, removes)) = written.pop_front() {
-                let known = self.durable.entry(key).or_insert((tag, removes));
-                *known = (*known).max((tag, removes));
-            }
+        while let Some((key, tag, removes)) = self.written.pop_durable(node, durable) {
+            let known = self.durable.entry(key).or_insert((tag, removes));
+            *known = (*known).max((tag, removes));
         }
         for trace in traces {
             if let Trace::Held {
@@ -392,14 +375,14 @@ impl invariants::Invariants<Gossip> for Invariants {
                 ..
             } = trace
             {
-                written.push_back((*at, Arc::clone(key), *tag, *removes));
+                self.written.push(node, *at, (Arc::clone(key), *tag, *removes));
             }
         }
         Ok(())
     }
 
     fn stopped(&mut self, node: NodeId) {
-        self.written.remove(&node);
+        self.written.forget(node);
     }
 
     // Others may not have heard of what it wrote.
@@ -432,11 +415,11 @@ impl invariants::Invariants<Gossip> for Invariants {
                 if held >= Some(*tag) || (held.is_none() && *removes) {
                     continue;
                 }
-                let held = held.map_or("nothing".to_owned(), describe_tag);
+                let held = held.map_or("nothing".to_owned(), |tag| tag.to_string());
                 let what = if *removes {
-                    format!("{key} was removed by {}, and it holds {held}", describe_tag(*tag))
+                    format!("{key} was removed by {}, and it holds {held}", tag)
                 } else {
-                    format!("{} of {key} was written, and it holds {held}", describe_tag(*tag))
+                    format!("{} of {key} was written, and it holds {held}", tag)
                 };
                 return Err(Breach::new(NOTHING_LOST, *node, what));
             }
@@ -454,11 +437,8 @@ impl invariants::Invariants<Gossip> for Invariants {
                 if let Some((key, entry)) = differs {
                     let held = there
                         .entry(key)
-                        .map_or("nothing".to_owned(), |entry| describe_tag(entry.tag));
-                    let what = format!(
-                        "it holds {held} of {key}, and another node {}",
-                        describe_tag(entry.tag)
-                    );
+                        .map_or("nothing".to_owned(), |entry| entry.tag.to_string());
+                    let what = format!("it holds {held} of {key}, and another node {}", entry.tag);
                     return Err(Breach::new(CONVERGENCE, *at, what));
                 }
             }

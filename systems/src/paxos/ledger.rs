@@ -1,10 +1,10 @@
 //! The ledger of proposals and votes, seen from outside: what the invariants of both kinds of Paxos are judged by.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use super::Ballot;
-use crate::replica::{Lsn, NodeId};
+use crate::replica::NodeId;
 
 /// P-I1: "only a single value is chosen" (Paxos Made Simple §2.1).
 pub(crate) const AGREEMENT: (&str, &str) = ("P-I1", "agreement");
@@ -142,42 +142,6 @@ impl<K: Ord + Clone + Display> Ledger<K> {
             SAFE,
             format!("no quorum shows that the value proposed for {key} in ballot {ballot} is safe"),
         ))
-    }
-}
-
-/// Statements that count once they are durable: kept back until then.
-#[derive(Clone, Debug)]
-pub(crate) struct AfterDisk<T> {
-    waiting: BTreeMap<NodeId, VecDeque<(Lsn, T)>>,
-}
-
-impl<T> Default for AfterDisk<T> {
-    fn default() -> Self {
-        AfterDisk {
-            waiting: BTreeMap::new(),
-        }
-    }
-}
-
-impl<T> AfterDisk<T> {
-    /// A node says this once its log is durable up to `at`.
-    pub(crate) fn push(&mut self, node: NodeId, at: Lsn, what: T) {
-        self.waiting.entry(node).or_default().push_back((at, what));
-    }
-
-    /// The next thing that is said, if the node's log is durable so far.
-    pub(crate) fn next(&mut self, node: NodeId, durable: Lsn) -> Option<T> {
-        let waiting = self.waiting.get_mut(&node)?;
-        let (at, _) = waiting.front()?;
-        if *at > durable {
-            return None;
-        }
-        waiting.pop_front().map(|(_, what)| what)
-    }
-
-    /// Drops a node's statements that were not durable.
-    pub(crate) fn forget(&mut self, node: NodeId) {
-        self.waiting.remove(&node);
     }
 }
 

@@ -1,14 +1,14 @@
 //! Q-I3: what a coordinator counts as stored is durable at that replica, or was before it lost its disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
 use super::super::types::Trace;
-use super::facts::describe_tag;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
+use crate::skeleton::Unsynced;
 
 pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable");
 
@@ -16,7 +16,7 @@ pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable"
 #[derive(Clone, Debug, Default)]
 pub(super) struct Durability {
     /// The writes that are not known to be durable, in order.
-    written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tag)>>,
+    written: Unsynced<(Arc<str>, Tag)>,
     /// The newest version of each key that ever was durable.
     durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
@@ -24,21 +24,14 @@ pub(super) struct Durability {
 impl Durability {
     /// What it wrote is gone.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
-        self.written.remove(&node);
+        self.written.forget(node);
     }
 
     /// The node's log is durable up to here.
     pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
-        let Some(written) = self.written.get_mut(&node) else {
-            return;
-        };
-        while let Some((lsn, ..)) = written.front()
-            && *lsn <= durable
-        {
-            if let Some((_, key, tag)) = written.pop_front() {
-                let known = self.durable.entry(node).or_default().entry(key).or_insert(tag);
-                *known = (*known).max(tag);
-            }
+        while let Some((key, tag)) = self.written.pop_durable(node, durable) {
+            let known = self.durable.entry(node).or_default().entry(key).or_insert(tag);
+            *known = (*known).max(tag);
         }
     }
 
@@ -46,14 +39,13 @@ impl Durability {
         let (key, tag, replica) = match trace {
             Trace::Wrote { at, key, versions } => {
                 if let Some(tag) = versions.iter().map(|(tag, _)| *tag).max() {
-                    let written = self.written.entry(node).or_default();
-                    written.push_back((*at, Arc::clone(key), tag));
+                    self.written.push(node, *at, (Arc::clone(key), tag));
                 }
                 return Ok(());
             }
             // What a crash kept of the log is durable now; the rest is lost.
             Trace::Recovered { .. } => {
-                self.written.remove(&node);
+                self.written.forget(node);
                 return Ok(());
             }
             Trace::Counted {
@@ -67,7 +59,7 @@ impl Durability {
         }
         Err(format!(
             "it counts {replica} for {} of {key}, where it is not durable",
-            describe_tag(*tag)
+            tag
         ))
     }
 }

@@ -105,7 +105,7 @@ impl Facts {
         for (tag, digest) in versions {
             let known = *self.values.entry((Arc::clone(key), *tag)).or_insert(*digest);
             if known != *digest {
-                let what = format!("{key} has two values under {}", describe_tag(*tag));
+                let what = format!("{key} has two values under {}", tag);
                 return Err(Breach::new(FUNCTION, node, what));
             }
         }
@@ -116,11 +116,7 @@ impl Facts {
         let held = self.held.entry(node).or_default();
         match held.insert(Arc::clone(key), newest) {
             Some(before) if before > newest => {
-                let what = format!(
-                    "its version of {key} fell from {} to {}",
-                    describe_tag(before),
-                    describe_tag(newest)
-                );
+                let what = format!("its version of {key} fell from {} to {}", before, newest);
                 Err(Breach::new(MONOTONE, node, what))
             }
             _ => Ok(()),
@@ -201,8 +197,8 @@ impl Facts {
         if newest != *tag {
             return Err(format!(
                 "a read of {key} returned {}, and the newest answer was {}",
-                tag.map_or("nothing".to_owned(), describe_tag),
-                newest.map_or("nothing".to_owned(), describe_tag)
+                tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
+                newest.map_or("nothing".to_owned(), |tag| tag.to_string())
             ));
         }
         if let Some(tag) = tag
@@ -212,7 +208,7 @@ impl Facts {
             if holders.len() < self.settings.w {
                 return Err(format!(
                     "an atomic read of {key} returned {} when {} of {} replicas were known to hold it",
-                    describe_tag(*tag),
+                    tag,
                     holders.len(),
                     self.settings.w
                 ));
@@ -242,10 +238,6 @@ fn check_distinct(trace: &Trace, settings: &Settings) -> Result<(), String> {
         ));
     }
     Ok(())
-}
-
-pub(super) fn describe_tag(tag: Tag) -> String {
-    format!("version {}.{}", tag.counter, tag.node)
 }
 
 fn names(nodes: &[NodeId]) -> String {

@@ -13,7 +13,6 @@ use rustc_hash::FxHashMap;
 use super::super::Settings;
 use super::super::settings::{ReadMode, Versions};
 use super::super::types::{Kind, Trace};
-use super::facts::describe_tag;
 use crate::api::Tag;
 use crate::replica::{NodeId, RequestId};
 
@@ -95,8 +94,8 @@ impl Freshness {
                     };
                     return Err(format!(
                         "an operation on {key} {did} {}, though {} was done before it began",
-                        tag.map_or("nothing".to_owned(), describe_tag),
-                        describe_tag(floor)
+                        tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
+                        floor
                     ));
                 }
                 if let Some(tag) = tag

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::super::types::{Trace, is_removed, newest_tag};
 use super::super::{Nwr, Settings};
-use super::facts::describe_tag;
 use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::invariants::Breach;
@@ -149,7 +148,7 @@ impl Rest {
             if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
                 let what = format!(
                     "{keeper} kept {} of {} for it, and it holds {}",
-                    describe_tag(kept.tag),
+                    kept.tag,
                     kept.key,
                     version(newest_tag(&held))
                 );
@@ -161,5 +160,5 @@ impl Rest {
 }
 
 fn version(tag: Option<Tag>) -> String {
-    tag.map_or("nothing".to_owned(), describe_tag)
+    tag.map_or("nothing".to_owned(), |tag| tag.to_string())
 }

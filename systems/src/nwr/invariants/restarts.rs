@@ -2,18 +2,18 @@
 //!
 //! What it had let go of is not looked for: the record of that may have been lost, or not.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
 use super::super::types::{Trace, newest_tag};
 use super::super::{Nwr, Settings};
-use super::facts::describe_tag;
 use super::placement::Places;
 use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
+use crate::skeleton::Unsynced;
 
 /// The versions of a key at a replica: one, or siblings.
 type Tags = Vec<Tag>;
@@ -23,7 +23,7 @@ type Tags = Vec<Tag>;
 pub(super) struct Restarts {
     settings: Settings,
     /// The writes that are not known to be durable, in order.
-    written: BTreeMap<NodeId, VecDeque<(Lsn, Arc<str>, Tags)>>,
+    written: Unsynced<(Arc<str>, Tags)>,
     durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tags>>,
 }
 
@@ -31,24 +31,19 @@ impl Restarts {
     pub(super) fn new(settings: &Settings) -> Self {
         Restarts {
             settings: settings.clone(),
-            written: BTreeMap::new(),
+            written: Unsynced::default(),
             durable: BTreeMap::new(),
         }
     }
 
     pub(super) fn on_wiped(&mut self, node: NodeId) {
-        self.written.remove(&node);
+        self.written.forget(node);
         self.durable.remove(&node);
     }
 
     /// The node's log is durable up to here.
     pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
-        let Some(written) = self.written.get_mut(&node) else {
-            return;
-        };
-        while written.front().is_some_and(|(at, ..)| *at <= durable)
-            && let Some((_, key, tags)) = written.pop_front()
-        {
+        while let Some((key, tags)) = self.written.pop_durable(node, durable) {
             self.durable.entry(node).or_default().insert(key, tags);
         }
     }
@@ -64,8 +59,7 @@ impl Restarts {
         match trace {
             Trace::Wrote { at, key, versions } if !versions.is_empty() => {
                 let tags = versions.iter().map(|(tag, _)| *tag).collect();
-                let written = self.written.entry(node).or_default();
-                written.push_back((*at, Arc::clone(key), tags));
+                self.written.push(node, *at, (Arc::clone(key), tags));
             }
             Trace::Forgot { key, .. } => self.let_go(node, |other| other == key),
             // A node lets go of nothing else, and of all that when it loses its disk.
@@ -84,7 +78,7 @@ impl Restarts {
                 }
             }
             Trace::Recovered { .. } => {
-                self.written.remove(&node);
+                self.written.forget(node);
                 self.holds(node, nwr, siblings, "when it started")?;
             }
             _ => {}
@@ -99,8 +93,8 @@ impl Restarts {
             if let Some(tag) = tags.iter().find(|tag| siblings.lacks_version(key, &held, **tag)) {
                 return Err(format!(
                     "{when} its version of {key} had fallen from {} to {}",
-                    describe_tag(*tag),
-                    newest_tag(&held).map_or("nothing".to_owned(), describe_tag)
+                    tag,
+                    newest_tag(&held).map_or("nothing".to_owned(), |tag| tag.to_string())
                 ));
             }
         }
@@ -111,8 +105,6 @@ impl Restarts {
         if let Some(durable) = self.durable.get_mut(&node) {
             durable.retain(|key, _| !gone(key));
         }
-        if let Some(written) = self.written.get_mut(&node) {
-            written.retain(|(_, key, _)| !gone(key));
-        }
+        self.written.retain(node, |(key, _)| !gone(key));
     }
 }

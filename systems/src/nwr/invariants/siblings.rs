@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::super::Settings;
 use super::super::settings::Versions;
 use super::super::types::{Kind, Trace, Version};
-use super::facts::{describe_tag, keep_own};
+use super::facts::keep_own;
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -89,7 +89,7 @@ impl Siblings {
                     if held.is_some_and(|held| !self.descends_from(key, held, *tag)) {
                         return Err(format!(
                             "{} of {key} is done, and {replica}, which counts for it, neither holds it nor what knew of it",
-                            describe_tag(*tag)
+                            tag
                         ));
                     }
                 }
@@ -121,10 +121,7 @@ impl Siblings {
                         && !self.descends_from(key, &now, *tag)
                 });
                 if let Some(lost) = lost {
-                    let what = format!(
-                        "{} of {key} was acknowledged, and went without a trace",
-                        describe_tag(lost)
-                    );
+                    let what = format!("{} of {key} was acknowledged, and went without a trace", lost);
                     return Err(what);
                 }
             }

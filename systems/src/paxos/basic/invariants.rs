@@ -10,10 +10,9 @@ use super::BasicPaxos;
 use super::types::{Key, Trace};
 use crate::invariants::{self, Breach, Judge};
 use crate::paxos::Ballot;
-use crate::paxos::ledger::{
-    ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority,
-};
+use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Lsn, NodeId};
+use crate::skeleton::Unsynced;
 
 /// An acceptor's promise and vote for a register.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,7 +34,7 @@ pub struct Invariants {
     durable: BTreeMap<Key, BTreeMap<NodeId, Commitments>>,
     /// What it has said in this incarnation, by register.
     current: BTreeMap<NodeId, BTreeMap<Key, Commitments>>,
-    pending: AfterDisk<Said>,
+    pending: Unsynced<Said>,
     /// What was promised on disks that are lost: their nodes are silent from then on.
     lost: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
 }
@@ -92,14 +91,14 @@ impl Invariants {
             requested: BTreeMap::new(),
             durable: BTreeMap::new(),
             current: BTreeMap::new(),
-            pending: AfterDisk::default(),
+            pending: Unsynced::default(),
             lost: BTreeMap::new(),
         }
     }
 
     /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
-        while let Some((key, ballot, vote)) = self.pending.next(node, durable) {
+        while let Some((key, ballot, vote)) = self.pending.pop_durable(node, durable) {
             let word = self
                 .durable
                 .entry(key.clone())

@@ -16,10 +16,9 @@ use super::types::{Slot, Trace};
 use crate::api::Session;
 use crate::invariants::{self, Breach, Judge};
 use crate::paxos::Ballot;
-use crate::paxos::ledger::{
-    ACCEPTORS, AGREEMENT, AfterDisk, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority,
-};
+use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Cluster, Lsn, NodeId, RequestId};
+use crate::skeleton::Unsynced;
 
 /// P-I6 for whole replicas: a gap-free prefix of the same decrees, and so equal states (PMMC §2).
 const EXECUTION: (&str, &str) = ("P-I6", "equal executions");
@@ -125,7 +124,7 @@ pub struct Invariants {
     /// What each acceptor has said durably, and in this incarnation.
     durable: BTreeMap<NodeId, Commitments>,
     current: BTreeMap<NodeId, Commitments>,
-    pending: AfterDisk<Said>,
+    pending: Unsynced<Said>,
     /// What was promised on disks that are lost, by nodes that have not joined again since: they are silent.
     lost: BTreeMap<NodeId, Ballot>,
     executions: Executions,
@@ -180,7 +179,7 @@ impl Invariants {
             requested: BTreeSet::new(),
             durable: BTreeMap::new(),
             current: BTreeMap::new(),
-            pending: AfterDisk::default(),
+            pending: Unsynced::default(),
             lost: BTreeMap::new(),
             executions: Executions::default(),
             leader: (Ballot::NONE, None),
@@ -191,7 +190,7 @@ impl Invariants {
 
     /// Counts the statements that have become durable.
     fn promote_durable(&mut self, node: NodeId, durable: Lsn) -> Result<(), Broken> {
-        while let Some((ballot, vote)) = self.pending.next(node, durable) {
+        while let Some((ballot, vote)) = self.pending.pop_durable(node, durable) {
             let word = self.durable.entry(node).or_default();
             word.promised = word.promised.max(ballot);
             if let Some((slot, value)) = vote {
