@@ -5,6 +5,16 @@ use std::fmt::Write as _;
 
 use crate::fault::{ClockFault, Crash, DiskFault, Link, Node, Packets, ResolvedFault};
 
+/// `n1, n3`, or `nobody`.
+pub fn list_nodes(nodes: &BTreeSet<Node>) -> String {
+    let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
+    if names.is_empty() {
+        "nobody".to_owned()
+    } else {
+        names.join(", ")
+    }
+}
+
 /// A fault in a few words: `{n1,n2} | {n3,n4,n5}`, `kill n3 (leader)`. `nodes` is how many the
 /// cluster has.
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {

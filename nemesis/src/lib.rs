@@ -26,7 +26,7 @@ pub mod situation;
 pub mod streams;
 
 pub use catalogue::{Entry, MENU, Nemesis, NemesisError, Part};
-pub use describe::describe;
+pub use describe::{describe, list_nodes};
 pub use draw::Class;
 pub use fault::{
     ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, ResolvedFault, Shape, Target, kinds,

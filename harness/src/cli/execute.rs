@@ -187,10 +187,9 @@ pub fn promise_of(record: &TestRecord) -> Promise {
 
 /// What its clients do, which judges what its system promises them.
 pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, Trouble> {
-    let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &to_setup(record).cluster());
-    let mut options = to_setup(record)
-        .workload
-        .to_options(promise_of(record), agrees_within_ms);
+    let setup = to_setup(record);
+    let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &setup.cluster());
+    let mut options = setup.workload.to_options(promise_of(record), agrees_within_ms);
     if record.maelstrom {
         maelstrom::apply_settings(record, &mut options)?;
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{Crash, Link, Node, ResolvedFault, stream};
+use perjury_nemesis::{Crash, Link, Node, ResolvedFault, list_nodes, stream};
 use perjury_runner::{Answer, Attempt, FaultEffect, Input, Notice, View};
 use serde_json::Value as Json;
 
@@ -363,10 +363,6 @@ fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     }
 }
 
-fn list(nodes: &BTreeSet<Node>) -> String {
-    nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
-}
-
 impl MaelstromCluster {
     fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
         let mistreat = |network: &mut Network, links: &BTreeSet<Link>, how| {
@@ -380,14 +376,14 @@ impl MaelstromCluster {
             } => {
                 let killed = nodes.iter().filter(|node| self.nodes.kill(**node)).count();
                 self.ready.retain(|node| !nodes.contains(node));
-                Ok(fault_effect(killed > 0, format!("killed {}", list(nodes))))
+                Ok(fault_effect(killed > 0, format!("killed {}", list_nodes(nodes))))
             }
             ResolvedFault::Pause { nodes } => {
                 let frozen = nodes
                     .iter()
                     .filter(|node| self.nodes.freeze_node(**node, true))
                     .count();
-                Ok(fault_effect(frozen > 0, format!("froze {}", list(nodes))))
+                Ok(fault_effect(frozen > 0, format!("froze {}", list_nodes(nodes))))
             }
             ResolvedFault::Cut { links } => mistreat(&mut self.network, links, LinkFault::Cut),
             ResolvedFault::Packets { links, packets } => {
@@ -409,14 +405,17 @@ impl MaelstromCluster {
                         self.start_node(*node)?;
                     }
                 }
-                Ok(fault_effect(true, format!("started {} again", list(&nodes))))
+                Ok(fault_effect(
+                    true,
+                    format!("started {} again", list_nodes(&nodes)),
+                ))
             }
             ResolvedFault::Pause { nodes } => {
                 let thawed = nodes
                     .iter()
                     .filter(|node| self.nodes.freeze_node(**node, false))
                     .count();
-                Ok(fault_effect(thawed > 0, format!("froze {}", list(&nodes))))
+                Ok(fault_effect(thawed > 0, format!("froze {}", list_nodes(&nodes))))
             }
             _ => {
                 let links = self.network.heal(id);

@@ -126,7 +126,7 @@ impl Change {
             fault,
             leaving,
             nodes: nodes.iter().copied().collect(),
-            names: nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", "),
+            names: perjury_nemesis::list_nodes(nodes),
             since: now,
             deadline: now + if leaving { LEAVE_LIMIT } else { JOIN_LIMIT },
             next: now,

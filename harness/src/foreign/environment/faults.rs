@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault};
+use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, list_nodes};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ForeignCluster;
@@ -59,10 +59,6 @@ impl Faults {
     }
 }
 
-fn list(nodes: &BTreeSet<Node>) -> String {
-    nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
-}
-
 fn bite(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
@@ -101,7 +97,7 @@ fn keeper_order(fault: &ResolvedFault) -> Option<Order> {
 impl ActiveFault {
     /// The joint result of the keepers' orders.
     fn combine_reports(&self) -> Result<FaultEffect, String> {
-        let nodes = self.fault.nodes().map(list).unwrap_or_default();
+        let nodes = self.fault.nodes().map(list_nodes).unwrap_or_default();
         let (mut bent, mut slowed, mut lost) = (0, 0, Lost::default());
         for report in &self.reports {
             match report {
@@ -165,7 +161,7 @@ impl ForeignCluster {
                 for place in self.programs_of(nodes) {
                     killed += usize::from(self.kill_program(place));
                 }
-                Ok(bite(killed > 0, format!("killed {}", list(nodes))))
+                Ok(bite(killed > 0, format!("killed {}", list_nodes(nodes))))
             }
             ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
             ResolvedFault::Cut { links } => self
@@ -278,7 +274,7 @@ impl ForeignCluster {
         }
         Ok(bite(
             frozen > 0,
-            format!("froze {} ({frozen} processes)", list(nodes)),
+            format!("froze {} ({frozen} processes)", list_nodes(nodes)),
         ))
     }
 
@@ -327,7 +323,7 @@ impl ForeignCluster {
                     .map(|count| {
                         bite(
                             count > 0,
-                            format!("{} stood still for {lasted:.1} s", list(&nodes)),
+                            format!("{} stood still for {lasted:.1} s", list_nodes(&nodes)),
                         )
                     })
                     .map_err(|error| error.to_string())
@@ -435,7 +431,7 @@ impl ForeignCluster {
 
     fn on_restarted(&mut self, id: u32) {
         if let Some(active) = self.faults.active.get(&id) {
-            let nodes = active.fault.nodes().map(list).unwrap_or_default();
+            let nodes = active.fault.nodes().map(list_nodes).unwrap_or_default();
             let lasted = active.since.elapsed().as_secs_f64();
             let (bit, did) = match &active.fault {
                 ResolvedFault::Kill {

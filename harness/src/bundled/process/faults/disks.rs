@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use perjury_nemesis::{Crash, DiskFault, Node};
+use perjury_nemesis::{Crash, DiskFault, Node, list_nodes};
 use perjury_runner::FaultEffect;
 
-use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, bite, list, stopped_bite};
+use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, bite, stopped_bite};
 use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
@@ -31,7 +31,7 @@ impl ProcessEnvironment {
         for &node in &nodes {
             self.nodes.set_disk_fault(node, DiskCondition { slow_ms, full });
         }
-        let told = format!("{word} the disks of {}", list(&nodes));
+        let told = format!("{word} the disks of {}", list_nodes(&nodes));
         active.hit = nodes;
         Some(bite(false, told))
     }
@@ -115,16 +115,16 @@ impl ProcessEnvironment {
 
 /// The effect of a disk fault.
 pub(super) fn bite_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
-    let who = list(&active.felt);
+    let who = list_nodes(&active.felt);
     let evidence = match defect {
         DiskFault::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),
         DiskFault::Full => format!("{who} stopped, since the disk was full"),
         DiskFault::FlippedBit if active.felt.is_empty() => {
-            format!("{} had no record that could be damaged", list(&active.hit))
+            format!("{} had no record that could be damaged", list_nodes(&active.hit))
         }
         DiskFault::FlippedBit => format!(
             "a bit flipped in the log of {who}; {} refused to start from it",
-            list(&active.refused)
+            list_nodes(&active.refused)
         ),
     };
     bite(!active.felt.is_empty(), evidence)

@@ -5,7 +5,7 @@ mod disks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use perjury_nemesis::{ClockFault, Crash, Link, Node, ResolvedFault, kinds};
+use perjury_nemesis::{ClockFault, Crash, Link, Node, ResolvedFault, kinds, list_nodes};
 use perjury_runner::{FaultEffect, Input};
 
 use super::ProcessEnvironment;
@@ -124,13 +124,6 @@ impl Faults {
     }
 }
 
-fn list(nodes: &BTreeSet<Node>) -> String {
-    if nodes.is_empty() {
-        return "nobody".to_owned();
-    }
-    nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ")
-}
-
 fn bite(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
@@ -169,7 +162,7 @@ impl ProcessEnvironment {
                     .collect();
                 result = Some(bite(
                     !active.hit.is_empty(),
-                    format!("froze {}", list(&active.hit)),
+                    format!("froze {}", list_nodes(&active.hit)),
                 ));
             }
             ResolvedFault::Clock { nodes, bend } => {
@@ -180,7 +173,10 @@ impl ProcessEnvironment {
                     .into_iter()
                     .filter(|node| self.nodes.set_clock_fault(*node, id, Some(bend)))
                     .collect();
-                result = Some(bite(false, format!("bent the clocks of {}", list(&active.hit))));
+                result = Some(bite(
+                    false,
+                    format!("bent the clocks of {}", list_nodes(&active.hit)),
+                ));
             }
             ResolvedFault::Disk { nodes, defect } => {
                 result = self.break_disks(&mut active, id, nodes, defect)
@@ -254,7 +250,7 @@ impl ProcessEnvironment {
                     self.faults.report_healed(id, Ok(result));
                 } else {
                     self.faults
-                        .report_healed(id, Err(format!("cannot let {} go on", list(&stuck))));
+                        .report_healed(id, Err(format!("cannot let {} go on", list_nodes(&stuck))));
                 }
             }
             ResolvedFault::Clock { nodes, bend } => {
@@ -426,7 +422,7 @@ impl ProcessEnvironment {
                     active.stage = FaultStage::Injected;
                     self.faults.report_injected(id, Ok(result));
                 } else if now >= *deadline {
-                    let late = list(waiting);
+                    let late = list_nodes(waiting);
                     let limit = RESTART_LIMIT.as_secs();
                     active.stage = FaultStage::Injected;
                     self.faults.report_injected(
@@ -442,7 +438,7 @@ impl ProcessEnvironment {
                     let result = stopped_bite(active);
                     self.faults.report_healed(id, Ok(result));
                 } else if now >= *deadline {
-                    let late = list(waiting);
+                    let late = list_nodes(waiting);
                     let limit = RESTART_LIMIT.as_secs();
                     self.faults.report_healed(
                         id,
@@ -516,7 +512,7 @@ fn stopped_bite(active: &ActiveFault) -> FaultEffect {
         ResolvedFault::Disk { defect, .. } => return disks::bite_of(active, *defect),
         _ => return FaultEffect::default(),
     };
-    let who = list(&active.hit);
+    let who = list_nodes(&active.hit);
     let (lost, torn) = (active.lost_records, active.torn_bytes);
     match crash {
         Crash::Kill => bite(!active.hit.is_empty(), format!("killed {who}")),
