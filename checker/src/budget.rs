@@ -18,12 +18,12 @@ pub struct Budget {
     expired: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
     /// The time since the check began, where the caller measures it.
     clock: Option<Arc<dyn Fn() -> Duration + Send + Sync>>,
-    memory: Option<Memory>,
+    memory: Option<MemoryLimit>,
 }
 
 /// The memory limit of the whole process.
 #[derive(Clone)]
-struct Memory {
+struct MemoryLimit {
     limit: u64,
     held: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
@@ -76,7 +76,7 @@ impl Budget {
     /// from any thread.
     #[must_use]
     pub fn within_memory(mut self, limit: u64, held: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
-        self.memory = Some(Memory {
+        self.memory = Some(MemoryLimit {
             limit,
             held: Arc::new(held),
         });
@@ -101,11 +101,11 @@ impl Budget {
 
     /// Whether the time is up, or the memory.
     pub fn expired(&self) -> bool {
-        self.spent().is_some()
+        self.exhausted_limit().is_some()
     }
 
     /// The shared limit that was reached.
-    pub(crate) fn spent(&self) -> Option<Spent> {
+    pub(crate) fn exhausted_limit(&self) -> Option<Spent> {
         if self.expired.as_ref().is_some_and(|expired| expired()) {
             return Some(Spent::Time);
         }
@@ -163,7 +163,7 @@ const STATES_BETWEEN_CLOCK_READINGS: u64 = 64;
 
 /// Counts what one search spends.
 #[derive(Debug)]
-pub(crate) struct Meter<'a> {
+pub(crate) struct BudgetMeter<'a> {
     budget: &'a Budget,
     states: u64,
     /// Bytes that others hold who share the budget.
@@ -172,9 +172,9 @@ pub(crate) struct Meter<'a> {
     between: u64,
 }
 
-impl<'a> Meter<'a> {
+impl<'a> BudgetMeter<'a> {
     pub(crate) fn new(budget: &'a Budget) -> Self {
-        Meter {
+        BudgetMeter {
             budget,
             states: 0,
             elsewhere: 0,
@@ -197,7 +197,7 @@ impl<'a> Meter<'a> {
         if !self.states.is_multiple_of(self.between) {
             return Ok(());
         }
-        self.budget.spent().map_or(Ok(()), Err)
+        self.budget.exhausted_limit().map_or(Ok(()), Err)
     }
 
     /// Whether so many bytes may be held.
@@ -213,7 +213,7 @@ impl<'a> Meter<'a> {
         self.states += states;
     }
 
-    pub(crate) fn states(&self) -> u64 {
+    pub(crate) fn explored_states(&self) -> u64 {
         self.states
     }
 }
@@ -229,7 +229,7 @@ mod tests {
             states: 3,
             ..Budget::unlimited()
         };
-        let mut meter = Meter::new(&budget);
+        let mut meter = BudgetMeter::new(&budget);
         assert_eq!(
             (0..3)
                 .map(|_| meter.charge_configuration(0))
@@ -247,7 +247,7 @@ mod tests {
         let budget = Budget::unlimited().within(Duration::from_secs(5), move || {
             Duration::from_secs(clock.load(Ordering::Relaxed))
         });
-        let mut meter = Meter::new(&budget);
+        let mut meter = BudgetMeter::new(&budget);
         assert!((0..5000).all(|_| meter.charge_configuration(0).is_ok()));
         ticks.store(6, Ordering::Relaxed);
         assert!((0..5000).any(|_| meter.charge_configuration(0) == Err(Spent::Time)));

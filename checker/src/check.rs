@@ -2,7 +2,7 @@
 
 use crate::history::History;
 use crate::levels;
-use crate::linearizability::{Options, check_keys, in_parallel, partition_by_key};
+use crate::linearizability::{Options, check_keys, map_in_parallel, partition_by_key};
 use crate::models::Model;
 use crate::verdict::Finding;
 
@@ -18,10 +18,10 @@ pub fn check<M: Model>(history: &History, model: &M, options: &Options) -> Findi
     let mut keys = partition_by_key(history, model.partitioned());
     keys.retain(|(key, _)| checked.invalid.binary_search(key).is_ok());
     let budget = levels::side_budget(&options.budget);
-    let judged = in_parallel(options.threads.get(), keys.len(), |place| {
+    let judged = map_in_parallel(options.threads.get(), keys.len(), |place| {
         let (key, operations) = &keys[place];
         let name = key.map(|key| format!("{key}: ")).unwrap_or_default();
-        (name, levels::of_key(operations, model, &budget))
+        (name, levels::judge_key(operations, model, &budget))
     });
     Finding {
         levels: levels::merge(&judged, checked.undecided),

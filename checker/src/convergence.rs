@@ -14,18 +14,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::cap::{missed_writes, reads, written_value};
+use crate::cap::{is_read, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// Keys whose violations are shown, at most.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges what is read of each key when nothing has been written or broken for `rest_ns` nanoseconds. Values were written
 /// once each. O(n log n), but for many writes to one key.
 pub fn check(history: &History, rest_ns: u64) -> Finding {
-    let writes = history.operations.iter().filter(|one| !reads(one));
+    let writes = history.operations.iter().filter(|one| !is_read(one));
     let ended = writes.map(|write| write.completion.at.unwrap_or(write.invoked));
     let (over, ended) = ended.fold((0, 0), |(over, ended), at| {
         (at.index.max(over), at.time.max(ended))
@@ -37,7 +37,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
         let Some(key) = &operation.key else { continue };
         if written_value(operation).is_some() {
             keys.entry(key).or_default().0.push(operation);
-        } else if reads(&operation)
+        } else if is_read(&operation)
             && operation.completion.outcome == Outcome::Ok
             && operation.invoked.index > over
             && operation.invoked.time >= from
@@ -53,7 +53,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
         judged += last.len() as u64;
         if let Some((operations, why)) = find_violation(&writes, &last) {
             broken += 1;
-            if witnesses.len() < WITNESSES {
+            if witnesses.len() < MAX_WITNESSES {
                 let mut story: Vec<String> = operations
                     .iter()
                     .map(|one| words::describe_operation(one))

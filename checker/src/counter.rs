@@ -20,11 +20,11 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// The most witnesses that a finding carries.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges every read of every key's counter, which all begin with `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
-    let mut keys: BTreeMap<Option<&Key>, Counter> = BTreeMap::new();
+    let mut keys: BTreeMap<Option<&Key>, CounterHistory> = BTreeMap::new();
     let mut unknown = Vec::new();
     for operation in &history.operations {
         let counter = keys.entry(operation.key.as_ref()).or_default();
@@ -48,7 +48,7 @@ pub fn check(history: &History, initial: i64) -> Finding {
     let violations = violated.len();
     // Those that it takes few operations to show: since a read there are fewer than since the beginning.
     violated.sort_by_key(|(_, _, read, bound)| (bound.since.is_none(), read.operation.returned()));
-    violated.truncate(WITNESSES);
+    violated.truncate(MAX_WITNESSES);
     let mut witnesses: Vec<Witness> = violated
         .iter()
         .map(|(key, counter, read, bound)| counter.explain(*key, read, bound, initial))
@@ -88,7 +88,7 @@ struct Read<'h> {
 }
 
 #[derive(Default)]
-struct Counter<'h> {
+struct CounterHistory<'h> {
     /// In the order of invocation; those that failed are left out.
     increments: Vec<Increment<'h>>,
     reads: Vec<Read<'h>>,
@@ -103,7 +103,7 @@ struct Counter<'h> {
 }
 
 /// A bound that a read breaks.
-struct Bound<'h> {
+struct ViolatedBound<'h> {
     /// The read since which increments were counted; the beginning otherwise.
     since: Option<(&'h Operation, i128)>,
     low: i128,
@@ -133,7 +133,7 @@ fn running_sums(mut entries: Vec<(u64, i128)>) -> Vec<(u64, [i128; 2])> {
     entries.into_iter().map(add).collect()
 }
 
-impl<'h> Counter<'h> {
+impl<'h> CounterHistory<'h> {
     fn add(&mut self, operation: &'h Operation, initial: i64) -> Result<(), String> {
         match (&operation.f, operation.completion.outcome) {
             (Function::Increment | Function::Add, Outcome::Fail)
@@ -192,11 +192,11 @@ impl<'h> Counter<'h> {
     }
 
     /// The bound that the read breaks, if any.
-    fn violated_bound(&self, read: &Read<'h>, initial: i64) -> Option<Bound<'h>> {
+    fn violated_bound(&self, read: &Read<'h>, initial: i64) -> Option<ViolatedBound<'h>> {
         let sure = sums_before(&self.returned, read.operation.invoked.index);
         let possible = sums_before(&self.invoked, read.operation.returned());
         let start = i128::from(initial);
-        let base = Bound {
+        let base = ViolatedBound {
             since: None,
             low: start + sure[0] + sure[1] + (possible[0] - sure[0]),
             high: start + sure[0] + sure[1] + (possible[1] - sure[1]),
@@ -209,7 +209,7 @@ impl<'h> Counter<'h> {
     }
 
     /// Bounds from the read that ended last before this one began.
-    fn since_last_read(&self, read: &Read<'h>) -> Option<Bound<'h>> {
+    fn since_last_read(&self, read: &Read<'h>) -> Option<ViolatedBound<'h>> {
         let count = self
             .finished
             .partition_point(|(at, _)| *at < read.operation.invoked.index);
@@ -221,7 +221,7 @@ impl<'h> Counter<'h> {
         });
         let old = sums_before(&self.returned, earlier.operation.invoked.index);
         let possible = sums_before(&self.invoked, read.operation.returned());
-        Some(Bound {
+        Some(ViolatedBound {
             since: Some((earlier.operation, earlier.value)),
             low: earlier.value + sums[1] + possible[0] - old[0],
             high: earlier.value + sums[0] + possible[1] - old[1],
@@ -242,7 +242,7 @@ impl<'h> Counter<'h> {
     }
 
     /// The read, and as many sure increments as it takes to break the bound if all others may be left out.
-    fn explain(&self, key: Option<&Key>, read: &Read, bound: &Bound, initial: i64) -> Witness {
+    fn explain(&self, key: Option<&Key>, read: &Read, bound: &ViolatedBound, initial: i64) -> Witness {
         let too_low = read.value < bound.low;
         let mut sure: Vec<&Increment> = match bound.since {
             Some((earlier, _)) => self.increments_between(earlier, read.operation),

@@ -51,7 +51,7 @@ pub enum Effect {
 
 /// The outages since the cluster was last whole for as long as the bound.
 #[derive(Default)]
-struct Episode<'o> {
+struct OutageEpisode<'o> {
     outages: Vec<&'o Outage>,
     until: u64,
     unknown: bool,
@@ -59,10 +59,10 @@ struct Episode<'o> {
     cut_from: BTreeMap<u16, BTreeSet<u16>>,
 }
 
-impl<'o> Episode<'o> {
+impl<'o> OutageEpisode<'o> {
     fn end_before(&mut self, time: u64, detector: &Detector) {
         if self.until.saturating_add(detector.bound_ns) < time {
-            *self = Episode::default();
+            *self = OutageEpisode::default();
         }
     }
 
@@ -131,7 +131,7 @@ pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Opti
             && one.key.as_deref() == Some(MEMBERS_KEY)
             && one.completion.outcome == Outcome::Ok
     });
-    let (mut episode, mut accurate, mut complete) = (Episode::default(), 0, 0);
+    let (mut episode, mut accurate, mut complete) = (OutageEpisode::default(), 0, 0);
     for list in lists {
         while let Some(outage) = outages.next_if(|outage| outage.from <= list.invoked.time) {
             episode.end_before(outage.from, detector);

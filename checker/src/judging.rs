@@ -117,14 +117,14 @@ impl fmt::Display for ReadAs {
 /// # Errors
 /// If no model is asked for, and none fits the operations.
 pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
-    let judgement = by_keys(reading, question, options)?;
+    let judgement = judge_by_keys(reading, question, options)?;
     let Some(in_order) = &reading.in_order else {
         return Ok(judgement);
     };
     if judgement.finding.verdict != Verdict::Valid {
         return Ok(judgement);
     }
-    let strict = by_keys(in_order, question, options)?.finding;
+    let strict = judge_by_keys(in_order, question, options)?.finding;
     Ok(Judgement {
         finding: reconcile_orders(reading, judgement.finding, strict),
         ..judgement
@@ -156,8 +156,12 @@ pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> F
 }
 
 /// Judges a history whose values may begin with keys.
-fn by_keys(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
-    let whole = || Judge::new(reading, &reading.history, question, options);
+fn judge_by_keys(
+    reading: &Reading,
+    question: &Question,
+    options: &Options,
+) -> Result<Judgement, Unrecognised> {
+    let whole = || Interpretation::new(reading, &reading.history, question, options);
     let Some(apart) = reading
         .apart
         .as_ref()
@@ -165,7 +169,7 @@ fn by_keys(reading: &Reading, question: &Question, options: &Options) -> Result<
     else {
         return Ok(whole()?.judge());
     };
-    let mut by_key = Judge::new(reading, apart, question, options)?;
+    let mut by_key = Interpretation::new(reading, apart, question, options)?;
     by_key.keys = Keys::Values;
     let by_key = by_key.judge();
     if question.keys == Some(Keys::Values) {
@@ -198,7 +202,7 @@ fn mark_undecided(judgement: Judgement, sentence: String) -> Judgement {
 }
 
 /// One way to take a history apart, judged by one model.
-struct Judge<'a> {
+struct Interpretation<'a> {
     reading: &'a Reading,
     history: &'a History,
     question: &'a Question,
@@ -207,7 +211,7 @@ struct Judge<'a> {
     keys: Keys,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Interpretation<'a> {
     fn new(
         reading: &'a Reading,
         history: &'a History,
@@ -219,7 +223,7 @@ impl<'a> Judge<'a> {
             None if history.operations.is_empty() => ModelName::Register,
             None => recognise(history)?,
         };
-        Ok(Judge {
+        Ok(Interpretation {
             reading,
             history,
             question,
@@ -241,8 +245,8 @@ impl<'a> Judge<'a> {
         let silent = self.history.operations.iter().filter(|one| saw_nil(one)).count();
         let known = self.question.nil_read.or(self.reading.nil_read);
         let (mut finding, nil_read) = match known {
-            Some(meaning) => (self.by_model(meaning), Some(meaning)),
-            None if silent == 0 => (self.by_model(NilRead::Absent), None),
+            Some(meaning) => (self.judge_by_model(meaning), Some(meaning)),
+            None if silent == 0 => (self.judge_by_model(NilRead::Absent), None),
             None => self.judge_both_meanings(silent),
         };
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
@@ -290,11 +294,11 @@ impl<'a> Judge<'a> {
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
     fn judge_both_meanings(&self, silent: usize) -> (Finding, Option<NilRead>) {
-        let strict = self.by_model(NilRead::Absent);
+        let strict = self.judge_by_model(NilRead::Absent);
         if strict.verdict == Verdict::Valid {
             return (strict, None);
         }
-        let lax = self.by_model(NilRead::Unknown);
+        let lax = self.judge_by_model(NilRead::Unknown);
         if lax.verdict != Verdict::Valid {
             // Whatever is violated although reads of nil say nothing is violated.
             return (lax, Some(NilRead::Unknown));
@@ -318,7 +322,7 @@ impl<'a> Judge<'a> {
     }
 
     /// Judges by the model, or by what may have been promised instead if nobody said.
-    fn by_model(&self, nil_read: NilRead) -> Finding {
+    fn judge_by_model(&self, nil_read: NilRead) -> Finding {
         let meaning = self.model_options(nil_read);
         let finding = self.model.check(self.history, &meaning, self.options);
         let weaker = match self.model {

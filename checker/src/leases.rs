@@ -25,7 +25,7 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// The most witnesses that a finding carries.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges every key's lease.
 pub fn check(history: &History) -> Finding {
@@ -48,7 +48,7 @@ pub fn check(history: &History) -> Finding {
     for (key, lease) in &mut keys {
         for (first, second) in lease.find_overlaps() {
             violations += 1;
-            if witnesses.len() < WITNESSES {
+            if witnesses.len() < MAX_WITNESSES {
                 witnesses.push(explain(*key, &first, &second));
             }
         }
@@ -203,12 +203,12 @@ fn explain(key: Option<&Key>, first: &Grant, second: &Grant) -> Witness {
     story.push(format!(
         "Process {} held the lease from {} until {}, {}; process {} held it from {} until {}: for {} both did.",
         first.operation.process,
-        words::seconds(first.from),
-        words::seconds(first.until),
+        words::format_seconds(first.from),
+        words::format_seconds(first.until),
         end(first),
         second.operation.process,
-        words::seconds(second.from),
-        words::seconds(second.until),
+        words::format_seconds(second.from),
+        words::format_seconds(second.until),
         words::duration(first.until.min(second.until) - second.from),
     ));
     Witness {

@@ -7,7 +7,7 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// The most witnesses that a finding carries.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges all ids that were given out.
 pub fn check(history: &History) -> Finding {
@@ -82,6 +82,6 @@ pub fn check(history: &History) -> Finding {
     };
     Finding::new("unique ids", verdict, sentence, "all of them").with_evidence(
         history.operations.len() as u64,
-        doubled.iter().take(WITNESSES).map(explain).collect(),
+        doubled.iter().take(MAX_WITNESSES).map(explain).collect(),
     )
 }

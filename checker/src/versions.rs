@@ -17,7 +17,7 @@ const BYTES_PER_OPERATION: u64 = 512;
 
 /// The operations that report one version.
 #[derive(Default)]
-struct Cluster<'h> {
+struct VersionOperations<'h> {
     writer: Option<&'h Operation>,
     value: Option<Value>,
     /// The value that its writer compared with.
@@ -46,14 +46,14 @@ pub(crate) fn decide(
 }
 
 fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
-    let mut clusters: BTreeMap<u64, Cluster<'_>> = BTreeMap::new();
+    let mut clusters: BTreeMap<u64, VersionOperations<'_>> = BTreeMap::new();
     let mut pending: Vec<(&Operation, CellAction)> = Vec::new();
     for &operation in operations {
         let Some(step) = model.action(operation).map_err(|_| None)? else {
             continue;
         };
         if operation.completion.outcome == Outcome::Info {
-            if !step.reads() {
+            if !step.is_read() {
                 pending.push((operation, step.action));
             }
             continue;
@@ -70,10 +70,10 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
         }
         let cluster = clusters.entry(step.version.ok_or(None)?).or_default();
         match step.action {
-            CellAction::Read(value) => cluster.see(operation, value)?,
+            CellAction::Read(value) => cluster.record_read(operation, value)?,
             CellAction::Differs(value) => cluster.denials.push((operation, value)),
-            CellAction::Write(value) => cluster.make(operation, value, None)?,
-            CellAction::Cas(expected, value) => cluster.make(operation, value, Some(expected))?,
+            CellAction::Write(value) => cluster.record_write(operation, value, None)?,
+            CellAction::Cas(expected, value) => cluster.record_write(operation, value, Some(expected))?,
             CellAction::Append(_) | CellAction::Contradiction(_) => return Err(None),
         }
     }
@@ -82,11 +82,11 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
     }
     let writers = find_writers(model, &clusters, &pending)?;
     is_chained(model, &clusters, !pending.is_empty())?;
-    in_time(&clusters, &writers)?;
+    check_real_time(&clusters, &writers)?;
     Ok(Decision::Legal)
 }
 
-fn refutation(core: &[&Operation], what: String, sentence: String) -> Option<Refutation> {
+fn build_refutation(core: &[&Operation], what: String, sentence: String) -> Option<Refutation> {
     Some(Refutation {
         core: core.iter().map(|operation| operation.id).collect(),
         what,
@@ -94,15 +94,15 @@ fn refutation(core: &[&Operation], what: String, sentence: String) -> Option<Ref
     })
 }
 
-impl<'h> Cluster<'h> {
-    fn see(&mut self, read: &'h Operation, value: Value) -> Result<(), Option<Refutation>> {
+impl<'h> VersionOperations<'h> {
+    fn record_read(&mut self, read: &'h Operation, value: Value) -> Result<(), Option<Refutation>> {
         self.agrees(read, &value)?;
         self.value = Some(value);
         self.reads.push(read);
         Ok(())
     }
 
-    fn make(
+    fn record_write(
         &mut self,
         write: &'h Operation,
         value: Value,
@@ -110,7 +110,7 @@ impl<'h> Cluster<'h> {
     ) -> Result<(), Option<Refutation>> {
         if let Some(other) = self.writer {
             let (one, other) = (words::name_operation(other), words::name_operation(write));
-            return Err(refutation(
+            return Err(build_refutation(
                 &[self.writer.unwrap_or(write), write],
                 "one version was made twice".to_owned(),
                 format!("{one} and {other} were told that they made the same version."),
@@ -126,7 +126,7 @@ impl<'h> Cluster<'h> {
             return Ok(());
         };
         let other = self.writer.or(self.reads.first().copied()).unwrap_or(operation);
-        Err(refutation(
+        Err(build_refutation(
             &[other, operation],
             format!("one version has two values, {known} and {value}"),
             format!(
@@ -143,7 +143,7 @@ impl<'h> Cluster<'h> {
             let value = self.value.as_ref().ok_or(None)?;
             if value == unwanted {
                 let other = self.writer.or(self.reads.first().copied()).unwrap_or(denial);
-                return Err(refutation(
+                return Err(build_refutation(
                     &[other, denial],
                     format!("{} was told a lie", words::name_operation(denial)),
                     format!(
@@ -173,7 +173,7 @@ impl<'h> Cluster<'h> {
 /// Who made each version that nobody told to have made; the initial one is left out.
 fn find_writers<'h>(
     model: &VersionedRegister,
-    clusters: &BTreeMap<u64, Cluster<'h>>,
+    clusters: &BTreeMap<u64, VersionOperations<'h>>,
     pending: &[(&'h Operation, CellAction)],
 ) -> Result<BTreeMap<u64, &'h Operation>, Option<Refutation>> {
     // The operation that completes first, of those that tell this version or a later one.
@@ -223,13 +223,14 @@ fn find_writers<'h>(
 /// and the initial value was there before the first version only.
 fn from_nowhere<'h>(
     model: &VersionedRegister,
-    clusters: &BTreeMap<u64, Cluster<'h>>,
+    clusters: &BTreeMap<u64, VersionOperations<'h>>,
     made: &BTreeMap<u64, &'h Operation>,
     version: u64,
     late: Option<&'h Operation>,
 ) -> Option<Refutation> {
     let cluster = &clusters[&version];
-    let saw = |cluster: &Cluster<'h>| cluster.reads.iter().copied().min_by_key(|read| read.returned());
+    let saw =
+        |cluster: &VersionOperations<'h>| cluster.reads.iter().copied().min_by_key(|read| read.returned());
     let first = saw(cluster)?;
     let value = cluster.value.as_ref()?;
     let mut core = vec![first];
@@ -259,7 +260,7 @@ fn from_nowhere<'h>(
         1 => ", but for the one that made an earlier version".to_owned(),
         others => format!(", but for the {others} that made earlier versions"),
     };
-    refutation(
+    build_refutation(
         &core,
         format!("{} comes from nowhere", words::name_operation(first)),
         format!(
@@ -272,11 +273,11 @@ fn from_nowhere<'h>(
 /// Whether each compare-and-set found what was there before. Left open where an unknown write may have been.
 fn is_chained(
     model: &VersionedRegister,
-    clusters: &BTreeMap<u64, Cluster<'_>>,
+    clusters: &BTreeMap<u64, VersionOperations<'_>>,
     unknown: bool,
 ) -> Result<(), Option<Refutation>> {
     let initial = model.cell().init();
-    let mut before: Option<&Cluster<'_>> = None;
+    let mut before: Option<&VersionOperations<'_>> = None;
     for cluster in clusters.values() {
         let value = before
             .and_then(|before| before.value.as_ref())
@@ -289,7 +290,7 @@ fn is_chained(
             }
             let other = before.and_then(|before| before.operations().next());
             let core: Vec<&Operation> = other.into_iter().chain([writer]).collect();
-            return Err(refutation(
+            return Err(build_refutation(
                 &core,
                 format!(
                     "{} succeeded although the value differed",
@@ -307,8 +308,8 @@ fn is_chained(
 }
 
 /// Compares the order of the versions with real time.
-fn in_time(
-    clusters: &BTreeMap<u64, Cluster<'_>>,
+fn check_real_time(
+    clusters: &BTreeMap<u64, VersionOperations<'_>>,
     made: &BTreeMap<u64, &Operation>,
 ) -> Result<(), Option<Refutation>> {
     let mut latest: Option<(&Operation, u64)> = None;
@@ -319,7 +320,7 @@ fn in_time(
             return Ok(());
         };
         let (brief, other) = (words::name_operation(operation), words::name_operation(earlier));
-        Err(refutation(
+        Err(build_refutation(
             &[operation, earlier],
             "versions went backwards".to_owned(),
             if told == version {

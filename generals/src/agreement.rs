@@ -7,9 +7,9 @@ use perjury_nemesis::{Node, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::exhaustive::{Exhaustive, ExhaustiveSigned};
-use crate::oral::{self, Oral};
+use crate::oral::{self, OralGeneral};
 use crate::order::Order;
-use crate::rounds::{self, General, Script, Slot, Talk, Traitors};
+use crate::rounds::{self, General, MessageSlot, RoundsResult, ScriptedTraitors, Traitors};
 use crate::rules::Rules;
 use crate::signed::{self, SignedGeneral};
 use crate::traitors::{Liars, OralLiars, SignedLiars, Strategy};
@@ -17,7 +17,7 @@ use crate::traitors::{Liars, OralLiars, SignedLiars, Strategy};
 /// How the generals speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Messages {
+pub enum MessageKind {
     /// Nobody can prove what he was told: OM(m).
     Oral,
     /// Everybody signs: SM(m).
@@ -28,7 +28,7 @@ pub enum Messages {
 #[derive(Clone, Debug)]
 pub struct Agreement {
     /// How the generals speak.
-    pub messages: Messages,
+    pub messages: MessageKind,
     /// How many there are: n1 to n`generals`.
     pub generals: u16,
     /// How many traitors the protocol is set up to bear.
@@ -104,7 +104,7 @@ pub struct ReportedMessage {
 
 /// The outcome of an agreement.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct AgreementOutcome {
     /// The decision of each loyal lieutenant; none for one who waits for ever.
     pub decisions: BTreeMap<Node, Option<Order>>,
     /// Everything that was said.
@@ -117,11 +117,11 @@ pub struct Outcome {
 
 /// The traitors' messages, kept for a replay.
 #[derive(Clone, Debug)]
-pub enum Speech {
+pub enum TraitorMessages {
     /// Oral messages.
-    Oral(BTreeMap<Slot, Vec<oral::Message>>),
+    Oral(BTreeMap<MessageSlot, Vec<oral::Message>>),
     /// Signed messages.
-    Signed(BTreeMap<Slot, Vec<signed::Message>>),
+    Signed(BTreeMap<MessageSlot, Vec<signed::Message>>),
 }
 
 impl Agreement {
@@ -163,12 +163,12 @@ impl Agreement {
     }
 
     /// Carries it out with traitors who follow a strategy.
-    pub fn run(&self, strategy: Strategy) -> (Outcome, Speech) {
+    pub fn run(&self, strategy: Strategy) -> (AgreementOutcome, TraitorMessages) {
         let liars = self.liars(strategy);
         let held = BTreeMap::new();
         match self.messages {
-            Messages::Oral => self.oral(&mut OralLiars { liars, held }),
-            Messages::Signed => {
+            MessageKind::Oral => self.run_oral(&mut OralLiars { liars, held }),
+            MessageKind::Signed => {
                 let held = BTreeMap::new();
                 self.run_signed(&mut SignedLiars { liars, held })
             }
@@ -176,29 +176,29 @@ impl Agreement {
     }
 
     /// Carries it out with traitors who say what they said before.
-    pub fn replay_lies(&self, speech: &Speech) -> (Outcome, Speech) {
+    pub fn replay_lies(&self, speech: &TraitorMessages) -> (AgreementOutcome, TraitorMessages) {
         match speech {
-            Speech::Oral(script) => self.oral(&mut Script(script.clone())),
-            Speech::Signed(script) => self.run_signed(&mut Script(script.clone())),
+            TraitorMessages::Oral(script) => self.run_oral(&mut ScriptedTraitors(script.clone())),
+            TraitorMessages::Signed(script) => self.run_signed(&mut ScriptedTraitors(script.clone())),
         }
     }
 
     /// Carries out one of all agreements that there can be with these traitors.
-    pub fn run_enumerated(&self, traitors: &mut Exhaustive) -> (Outcome, Speech) {
+    pub fn run_enumerated(&self, traitors: &mut Exhaustive) -> (AgreementOutcome, TraitorMessages) {
         match self.messages {
-            Messages::Oral => self.oral(traitors),
-            Messages::Signed => {
+            MessageKind::Oral => self.run_oral(traitors),
+            MessageKind::Signed => {
                 let (liars, held) = (self.liars(Strategy::Contradict), BTreeMap::new());
                 self.run_signed(&mut ExhaustiveSigned(traitors, SignedLiars { liars, held }))
             }
         }
     }
 
-    fn oral(&self, traitors: &mut dyn Traitors<oral::Message>) -> (Outcome, Speech) {
+    fn run_oral(&self, traitors: &mut dyn Traitors<oral::Message>) -> (AgreementOutcome, TraitorMessages) {
         let nodes = self.everyone();
         let general = |me: &Node| {
             let opinion = self.own_opinion(*me);
-            let oral = Oral::new(*me, &nodes, self.commander, opinion, self.bears, self.rules);
+            let oral = OralGeneral::new(*me, &nodes, self.commander, opinion, self.bears, self.rules);
             (*me, oral)
         };
         let mut generals = nodes.iter().map(general).collect();
@@ -208,10 +208,13 @@ impl Agreement {
             (before.unwrap_or_default().to_vec(), message.order)
         };
         let outcome = self.judge(&generals, &talk, through);
-        (outcome, Speech::Oral(talk.script))
+        (outcome, TraitorMessages::Oral(talk.script))
     }
 
-    fn run_signed(&self, traitors: &mut dyn Traitors<signed::Message>) -> (Outcome, Speech) {
+    fn run_signed(
+        &self,
+        traitors: &mut dyn Traitors<signed::Message>,
+    ) -> (AgreementOutcome, TraitorMessages) {
         let nodes = self.everyone();
         let war = (self.instance(), self.seed);
         let general = |me: &Node| {
@@ -228,15 +231,15 @@ impl Agreement {
             (before.unwrap_or_default(), message.order)
         };
         let outcome = self.judge(&generals, &talk, through);
-        (outcome, Speech::Signed(talk.script))
+        (outcome, TraitorMessages::Signed(talk.script))
     }
 
     fn judge<G: General>(
         &self,
         generals: &BTreeMap<Node, G>,
-        talk: &Talk<G::Message>,
+        talk: &RoundsResult<G::Message>,
         through: impl Fn(&G::Message) -> (Vec<Node>, Order),
-    ) -> Outcome {
+    ) -> AgreementOutcome {
         let loyal = |node: &Node| !self.traitors.contains(node);
         let decisions: BTreeMap<Node, Option<Order>> = generals
             .iter()
@@ -283,7 +286,7 @@ impl Agreement {
         if !self.is_economical(messages) {
             broken.push(Condition::Economy);
         }
-        Outcome {
+        AgreementOutcome {
             decisions,
             told,
             broken,
@@ -303,8 +306,8 @@ impl Agreement {
         let others = u64::from(self.generals) - 1;
         let commands = u64::from(loyal(&self.commander));
         match self.messages {
-            Messages::Signed => messages <= commands * others + lieutenants * 2 * others.saturating_sub(1),
-            Messages::Oral => {
+            MessageKind::Signed => messages <= commands * others + lieutenants * 2 * others.saturating_sub(1),
+            MessageKind::Oral => {
                 let relayed = oral::message_count(self.generals, self.bears) - others;
                 // Every lieutenant relays as much as every other.
                 messages == commands * others + lieutenants * relayed / others.max(1)

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_nemesis::{Node, stream};
 use rand::RngExt;
 
-use crate::agreement::{Agreement, Condition, Messages, Outcome, Speech};
+use crate::agreement::{Agreement, AgreementOutcome, Condition, MessageKind, TraitorMessages};
 use crate::exhaustive::Exhaustive;
 use crate::order::Order;
-use crate::rounds::Slot;
+use crate::rounds::MessageSlot;
 use crate::rules::{Mistake, Rules, too_few};
 use crate::traitors::Strategy;
 
@@ -16,7 +16,7 @@ use crate::traitors::Strategy;
 #[derive(Clone, Debug)]
 pub struct Campaign {
     /// How the generals speak.
-    pub messages: Messages,
+    pub messages: MessageKind,
     /// How many there are.
     pub generals: u16,
     /// How many traitors the protocol is set up to bear, and how many there are at most.
@@ -47,12 +47,12 @@ pub struct Counterexample {
     /// How the traitors lied before what was not needed was taken out; none if all they could say was tried.
     pub strategy: Option<Strategy>,
     /// The outcome.
-    pub outcome: Outcome,
+    pub outcome: AgreementOutcome,
 }
 
 /// The results of a campaign.
 #[derive(Clone, Debug, Default)]
-pub struct Tally {
+pub struct AgreementTally {
     /// Agreements that were tried.
     pub agreements: u64,
     /// Of these, how many had all that traitors can say tried, one after the other.
@@ -81,30 +81,33 @@ pub struct CleanAgreement {
     /// How the traitors lied; none if all they could say was tried.
     pub strategy: Option<Strategy>,
     /// The outcome.
-    pub outcome: Outcome,
+    pub outcome: AgreementOutcome,
 }
 
 impl Campaign {
     /// Why the protocol cannot keep its promises with so many traitors; none if it can.
     pub fn too_few(&self) -> Option<String> {
-        too_few(self.messages == Messages::Signed, self.generals, self.traitors)
+        too_few(self.messages == MessageKind::Signed, self.generals, self.traitors)
     }
 
     /// Tries everything that is to be tried, unless `stop` says that it is enough.
-    pub fn run(&self, stop: &dyn Fn() -> bool) -> Tally {
-        let mut tally = Tally::default();
+    pub fn run(&self, stop: &dyn Fn() -> bool) -> AgreementTally {
+        let mut tally = AgreementTally::default();
         let sets = subsets(self.generals, self.traitors);
         let everybody = if self.vector { self.generals } else { 1 };
         let commanders: Vec<Node> = (1..=everybody).map(Node).collect();
         if self.generals <= 5 && self.traitors == 1 && self.strategies.is_empty() {
             for (traitors, order) in pairs(&sets) {
                 for &commander in &commanders {
-                    self.try_all_lies(&self.agreement(commander, order, traitors, self.seed), &mut tally);
+                    self.try_all_lies(
+                        &self.build_agreement(commander, order, traitors, self.seed),
+                        &mut tally,
+                    );
                 }
             }
         }
         let strategies = match &self.strategies[..] {
-            [] => Strategy::of(self.messages == Messages::Signed).collect(),
+            [] => Strategy::applicable_to(self.messages == MessageKind::Signed).collect(),
             chosen => chosen.to_vec(),
         };
         for (traitors, order) in pairs(&sets) {
@@ -113,7 +116,7 @@ impl Campaign {
                     break;
                 }
                 for &commander in &commanders {
-                    let agreement = self.agreement(commander, order, traitors, self.seed);
+                    let agreement = self.build_agreement(commander, order, traitors, self.seed);
                     tally.try_strategy(agreement, strategy);
                 }
             }
@@ -132,7 +135,7 @@ impl Campaign {
                 } else {
                     order
                 };
-                let agreement = self.agreement(commander, order, traitors, seed);
+                let agreement = self.build_agreement(commander, order, traitors, seed);
                 tally.try_strategy(agreement, strategy);
             }
         }
@@ -143,7 +146,13 @@ impl Campaign {
         tally
     }
 
-    fn agreement(&self, commander: Node, order: Order, traitors: &BTreeSet<Node>, seed: u64) -> Agreement {
+    fn build_agreement(
+        &self,
+        commander: Node,
+        order: Order,
+        traitors: &BTreeSet<Node>,
+        seed: u64,
+    ) -> Agreement {
         Agreement {
             messages: self.messages,
             generals: self.generals,
@@ -159,7 +168,7 @@ impl Campaign {
     }
 
     /// Tries everything that the traitors can say.
-    fn try_all_lies(&self, agreement: &Agreement, tally: &mut Tally) {
+    fn try_all_lies(&self, agreement: &Agreement, tally: &mut AgreementTally) {
         let mut next = Some(Exhaustive::default());
         while let Some(mut traitors) = next {
             let (outcome, _) = agreement.run_enumerated(&mut traitors);
@@ -172,17 +181,17 @@ impl Campaign {
     }
 }
 
-impl Tally {
+impl AgreementTally {
     fn try_strategy(&mut self, agreement: Agreement, strategy: Strategy) {
         let (outcome, _) = agreement.run(strategy);
         *self.strategies.entry(strategy).or_default() += 1;
         self.count(&agreement, Some(strategy), outcome);
     }
 
-    fn count(&mut self, agreement: &Agreement, strategy: Option<Strategy>, outcome: Outcome) {
+    fn count(&mut self, agreement: &Agreement, strategy: Option<Strategy>, outcome: AgreementOutcome) {
         self.agreements += 1;
         self.messages += outcome.messages;
-        self.lies += lies(&outcome);
+        self.lies += count_lies(&outcome);
         self.failed += u64::from(!outcome.broken.is_empty());
         let divides =
             strategy == Some(Strategy::SplitHalf) && agreement.traitors.contains(&agreement.commander);
@@ -223,45 +232,49 @@ impl Tally {
     }
 }
 
-fn lies(outcome: &Outcome) -> u64 {
+fn count_lies(outcome: &AgreementOutcome) -> u64 {
     outcome.told.iter().filter(|told| told.lie).count() as u64
 }
 
 impl Counterexample {
     /// Fewer traitors are a smaller story than fewer lies.
     fn size(&self) -> (usize, u64) {
-        (self.agreement.traitors.len(), lies(&self.outcome))
+        (self.agreement.traitors.len(), count_lies(&self.outcome))
     }
 
     /// Lets the traitors be honest wherever the promise is broken all the same.
     fn shrink(&mut self) {
-        let Some(mut speech) = self.speech() else { return };
+        let Some(mut speech) = self.traitor_messages() else {
+            return;
+        };
         loop {
-            let slots: Vec<Slot> = match &speech {
-                Speech::Oral(script) => script.keys().copied().collect(),
-                Speech::Signed(script) => script.keys().copied().collect(),
+            let slots: Vec<MessageSlot> = match &speech {
+                TraitorMessages::Oral(script) => script.keys().copied().collect(),
+                TraitorMessages::Signed(script) => script.keys().copied().collect(),
             };
-            let before = lies(&self.outcome);
+            let before = count_lies(&self.outcome);
             for slot in slots {
                 let mut fewer = speech.clone();
                 match &mut fewer {
-                    Speech::Oral(script) => drop(script.remove(&slot)),
-                    Speech::Signed(script) => drop(script.remove(&slot)),
+                    TraitorMessages::Oral(script) => drop(script.remove(&slot)),
+                    TraitorMessages::Signed(script) => drop(script.remove(&slot)),
                 }
                 let (outcome, _) = self.agreement.replay_lies(&fewer);
-                if outcome.broken.contains(&self.condition) && lies(&outcome) <= lies(&self.outcome) {
+                if outcome.broken.contains(&self.condition)
+                    && count_lies(&outcome) <= count_lies(&self.outcome)
+                {
                     self.outcome = outcome;
                     speech = fewer;
                 }
             }
-            if lies(&self.outcome) == before {
+            if count_lies(&self.outcome) == before {
                 return;
             }
         }
     }
 
     /// The traitors' messages.
-    fn speech(&self) -> Option<Speech> {
+    fn traitor_messages(&self) -> Option<TraitorMessages> {
         match self.strategy {
             Some(strategy) => Some(self.agreement.run(strategy).1),
             None => {

@@ -1,7 +1,7 @@
 //! Traitors who try every combination of lies, one in each agreement.
 
 use crate::order::Order::{self, Attack, Retreat};
-use crate::rounds::{Slot, Traitors};
+use crate::rounds::{MessageSlot, Traitors};
 use crate::traitors::SignedLiars;
 use crate::{oral, signed};
 
@@ -42,7 +42,7 @@ impl Exhaustive {
 }
 
 impl Traitors<oral::Message> for Exhaustive {
-    fn say(&mut self, _: Slot, honest: &[oral::Message]) -> Vec<oral::Message> {
+    fn say(&mut self, _: MessageSlot, honest: &[oral::Message]) -> Vec<oral::Message> {
         let mut said = Vec::new();
         for message in honest {
             for &order in self.choose(ORAL) {
@@ -58,7 +58,7 @@ impl Traitors<oral::Message> for Exhaustive {
 pub(crate) struct ExhaustiveSigned<'a>(pub(crate) &'a mut Exhaustive, pub(crate) SignedLiars<'a>);
 
 impl Traitors<signed::Message> for ExhaustiveSigned<'_> {
-    fn say(&mut self, slot: Slot, honest: &[signed::Message]) -> Vec<signed::Message> {
+    fn say(&mut self, slot: MessageSlot, honest: &[signed::Message]) -> Vec<signed::Message> {
         let mut said = Vec::new();
         for message in honest {
             for &order in self.0.choose(SIGNED) {

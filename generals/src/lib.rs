@@ -30,7 +30,7 @@ pub mod signed;
 mod story;
 pub mod traitors;
 
-pub use agreement::{Agreement, Condition, Messages, Outcome, ReportedMessage};
-pub use campaign::{Campaign, Counterexample, Tally};
+pub use agreement::{Agreement, AgreementOutcome, Condition, MessageKind, ReportedMessage};
+pub use campaign::{AgreementTally, Campaign, Counterexample};
 pub use order::Order;
 pub use traitors::Strategy;

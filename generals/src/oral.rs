@@ -31,7 +31,7 @@ pub struct Message {
 
 /// A general in OM(m).
 #[derive(Clone, Debug)]
-pub struct Oral {
+pub struct OralGeneral {
     me: Node,
     generals: Vec<Node>,
     commander: Node,
@@ -43,7 +43,7 @@ pub struct Oral {
     rules: Rules,
 }
 
-impl Oral {
+impl OralGeneral {
     /// A general who bears `traitors` traitors.
     pub fn new(
         me: Node,
@@ -53,7 +53,7 @@ impl Oral {
         traitors: usize,
         rules: Rules,
     ) -> Self {
-        Oral {
+        OralGeneral {
             me,
             generals: generals.to_vec(),
             commander,
@@ -113,7 +113,7 @@ impl Oral {
     }
 }
 
-impl General for Oral {
+impl General for OralGeneral {
     type Message = Message;
 
     fn speak(&mut self, round: usize) -> Vec<(Node, Message)> {

@@ -5,7 +5,7 @@
 
 use perjury_systems::replica::{Difficulty, MutantInfo};
 
-use crate::agreement::Messages;
+use crate::agreement::MessageKind;
 use crate::rules::Mistake::{self, *};
 
 /// A planted bug with the war in which it shows.
@@ -14,7 +14,7 @@ pub struct PlantedBug {
     /// The description that `list mutants` shows.
     pub info: MutantInfo,
     /// How the generals speak.
-    pub messages: Messages,
+    pub messages: MessageKind,
     /// The mistake.
     pub mistake: Mistake,
     /// How many generals it takes.
@@ -67,9 +67,9 @@ const ROWS: [Row; 20] = [
 const fn from_row(row: &Row) -> PlantedBug {
     let (id, name, mistake, (generals, traitors), change, source, finding, difficulty, core) = *row;
     let messages = if name.as_bytes()[0] == b'o' {
-        Messages::Oral
+        MessageKind::Oral
     } else {
-        Messages::Signed
+        MessageKind::Signed
     };
     PlantedBug {
         info: MutantInfo {

@@ -28,7 +28,7 @@ pub trait General {
 
 /// A sender, a receiver and a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Slot {
+pub struct MessageSlot {
     /// The round, from 1.
     pub round: usize,
     /// The sender.
@@ -41,14 +41,14 @@ pub struct Slot {
 pub trait Traitors<M> {
     /// The traitor's messages to this general, in place of the protocol's. In the round after the last one,
     /// in which loyal generals are silent, it is asked too.
-    fn say(&mut self, slot: Slot, honest: &[M]) -> Vec<M>;
+    fn say(&mut self, slot: MessageSlot, honest: &[M]) -> Vec<M>;
 }
 
 /// A message as it was delivered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeliveredMessage<M> {
     /// When, by whom and to whom.
-    pub slot: Slot,
+    pub slot: MessageSlot,
     /// The message.
     pub message: M,
     /// Whether a traitor says something that the protocol does not have him say.
@@ -57,13 +57,13 @@ pub struct DeliveredMessage<M> {
 
 /// The result of the rounds.
 #[derive(Clone, Debug)]
-pub struct Talk<M> {
+pub struct RoundsResult<M> {
     /// Everything that was said, in the order in which it was heard.
     pub said: Vec<DeliveredMessage<M>>,
     /// What traitors kept to themselves though the protocol has them say it.
     pub withheld: Vec<DeliveredMessage<M>>,
     /// What traitors said, with what they said where they were to be silent: enough to repeat it.
-    pub script: BTreeMap<Slot, Vec<M>>,
+    pub script: BTreeMap<MessageSlot, Vec<M>>,
 }
 
 /// Lets the generals talk for `rounds` rounds, and the traitors for one more.
@@ -72,26 +72,29 @@ pub fn run_rounds<G: General>(
     rounds: usize,
     traitors: &BTreeSet<Node>,
     tongue: &mut dyn Traitors<G::Message>,
-) -> Talk<G::Message> {
-    let mut talk = Talk {
+) -> RoundsResult<G::Message> {
+    let mut talk = RoundsResult {
         said: Vec::new(),
         withheld: Vec::new(),
         script: BTreeMap::new(),
     };
     let nodes: Vec<Node> = generals.keys().copied().collect();
     for round in 1..=rounds + 1 {
-        let mut spoken: BTreeMap<Slot, Vec<G::Message>> = BTreeMap::new();
+        let mut spoken: BTreeMap<MessageSlot, Vec<G::Message>> = BTreeMap::new();
         if round <= rounds {
             for (&from, general) in generals.iter_mut() {
                 for (to, message) in general.speak(round) {
-                    spoken.entry(Slot { round, from, to }).or_default().push(message);
+                    spoken
+                        .entry(MessageSlot { round, from, to })
+                        .or_default()
+                        .push(message);
                 }
             }
         }
         // Traitors are heard first: the worst order that a network can choose.
         for &from in traitors {
             for &to in nodes.iter().filter(|to| **to != from) {
-                let slot = Slot { round, from, to };
+                let slot = MessageSlot { round, from, to };
                 let honest = spoken.remove(&slot).unwrap_or_default();
                 let told = tongue.say(slot, &honest);
                 record(&mut talk, slot, &honest, &told);
@@ -114,13 +117,13 @@ pub fn run_rounds<G: General>(
     talk
 }
 
-fn deliver<G: General>(generals: &mut BTreeMap<Node, G>, slot: Slot, message: G::Message) {
+fn deliver<G: General>(generals: &mut BTreeMap<Node, G>, slot: MessageSlot, message: G::Message) {
     if let Some(general) = generals.get_mut(&slot.to) {
         general.hear(slot.round, slot.from, message);
     }
 }
 
-fn record<M: Clone + PartialEq>(talk: &mut Talk<M>, slot: Slot, honest: &[M], told: &[M]) {
+fn record<M: Clone + PartialEq>(talk: &mut RoundsResult<M>, slot: MessageSlot, honest: &[M], told: &[M]) {
     let said = |message: &M, lie| DeliveredMessage {
         slot,
         message: message.clone(),
@@ -137,10 +140,10 @@ fn record<M: Clone + PartialEq>(talk: &mut Talk<M>, slot: Slot, honest: &[M], to
 
 /// Traitors who say what is written down, and are honest where nothing is.
 #[derive(Clone, Debug)]
-pub struct Script<M>(pub BTreeMap<Slot, Vec<M>>);
+pub struct ScriptedTraitors<M>(pub BTreeMap<MessageSlot, Vec<M>>);
 
-impl<M: Clone> Traitors<M> for Script<M> {
-    fn say(&mut self, slot: Slot, honest: &[M]) -> Vec<M> {
+impl<M: Clone> Traitors<M> for ScriptedTraitors<M> {
+    fn say(&mut self, slot: MessageSlot, honest: &[M]) -> Vec<M> {
         self.0.get(&slot).cloned().unwrap_or_else(|| honest.to_vec())
     }
 }

@@ -14,7 +14,7 @@ use crate::order::Order;
 use crate::rounds::General;
 use crate::rules::{Mistake, Rules};
 
-/// A signature, which everybody can verify and only its owner can make. It stands for a real one: traitors are handed [`Seal`]s of
+/// A signature, which everybody can verify and only its owner can make. It stands for a real one: traitors are handed [`SigningKey`]s of
 /// traitors only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
@@ -25,17 +25,17 @@ pub struct Signature {
 
 /// A general's means to sign.
 #[derive(Clone, Copy, Debug)]
-pub struct Seal {
+pub struct SigningKey {
     owner: Node,
     secret: u64,
 }
 
-impl Seal {
+impl SigningKey {
     /// A general's seal in a war with this secret.
     pub fn of(owner: Node, war: u64) -> Self {
         let mut hasher = FxHasher::default();
         (war, owner.0, "seal").hash(&mut hasher);
-        Seal {
+        SigningKey {
             owner,
             secret: hasher.finish(),
         }
@@ -80,7 +80,7 @@ pub struct Message {
 
 impl Message {
     /// Signs and appends.
-    pub fn signed_by(mut self, seal: Seal) -> Self {
+    pub fn signed_by(mut self, seal: SigningKey) -> Self {
         self.chain.push(seal.sign(self.instance, self.order, &self.chain));
         self
     }
@@ -88,7 +88,7 @@ impl Message {
     /// Whether all signatures are of whom they claim to be, on this order in this instance.
     fn signatures_are_valid(&self, war: u64) -> bool {
         self.chain.iter().enumerate().all(|(place, signature)| {
-            let seal = Seal::of(signature.signer, war);
+            let seal = SigningKey::of(signature.signer, war);
             signature.mark == seal.mark(self.instance, self.order, &self.chain[..place])
         })
     }
@@ -178,7 +178,7 @@ impl General for SignedGeneral {
         }
         let mut spoken = Vec::new();
         for message in relays {
-            let message = message.signed_by(Seal::of(self.me, self.war));
+            let message = message.signed_by(SigningKey::of(self.me, self.war));
             let signed = |node: &Node| message.chain.iter().any(|signature| signature.signer == *node);
             let missing = self.generals.iter().filter(|node| !signed(node));
             spoken.extend(missing.map(|to| (*to, message.clone())));

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use perjury_nemesis::Node;
 
-use crate::agreement::{Agreement, Condition, Outcome, ReportedMessage};
+use crate::agreement::{Agreement, AgreementOutcome, Condition, ReportedMessage};
 use crate::campaign::Counterexample;
 use crate::order::Order;
 
 /// The most lines about messages; what is left out is counted.
-const LINES: usize = 14;
+const MAX_LINES: usize = 14;
 
 impl Counterexample {
     /// One sentence that says what went wrong.
@@ -65,8 +65,11 @@ impl Counterexample {
             }
         )];
         let lines = describe_messages(&self.outcome.told);
-        let all = lines.len() <= LINES;
-        let shown = lines.iter().filter(|(_, matters)| all || *matters).take(LINES);
+        let all = lines.len() <= MAX_LINES;
+        let shown = lines
+            .iter()
+            .filter(|(_, matters)| all || *matters)
+            .take(MAX_LINES);
         story.extend(shown.map(|(line, _)| line.clone()));
         let left_out = (lines.len() + 1).saturating_sub(story.len());
         if left_out > 0 {
@@ -78,7 +81,7 @@ impl Counterexample {
 }
 
 /// `n2 retreats, n3 and n4 attack`.
-fn describe_verdicts(outcome: &Outcome) -> String {
+fn describe_verdicts(outcome: &AgreementOutcome) -> String {
     let mut by_order: BTreeMap<Option<Order>, Vec<Node>> = BTreeMap::new();
     for (node, order) in &outcome.decisions {
         by_order.entry(*order).or_default().push(*node);

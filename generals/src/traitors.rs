@@ -9,8 +9,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::order::Order;
-use crate::rounds::{Slot, Traitors};
-use crate::signed::Seal;
+use crate::rounds::{MessageSlot, Traitors};
+use crate::signed::SigningKey;
 use crate::{oral, signed};
 
 /// A way to lie.
@@ -193,7 +193,7 @@ impl Strategy {
     }
 
     /// The strategies that work with these messages.
-    pub fn of(signed: bool) -> impl Iterator<Item = Strategy> {
+    pub fn applicable_to(signed: bool) -> impl Iterator<Item = Strategy> {
         let works = move |row: &&(Strategy, &str, &str, bool, bool)| if signed { row.4 } else { row.3 };
         Self::ALL.iter().filter(works).map(|row| row.0)
     }
@@ -252,7 +252,7 @@ impl Liars<'_> {
     }
 
     /// The order that replaces this one; none for silence.
-    fn replacement_for(&mut self, slot: Slot, order: Order) -> Option<Order> {
+    fn replacement_for(&mut self, slot: MessageSlot, order: Order) -> Option<Order> {
         let attack_if = |attack: bool| if attack { Order::Attack } else { Order::Retreat };
         Some(match self.strategy {
             Silent => return None,
@@ -282,7 +282,7 @@ pub struct OralLiars<'a> {
 }
 
 impl Traitors<oral::Message> for OralLiars<'_> {
-    fn say(&mut self, slot: Slot, honest: &[oral::Message]) -> Vec<oral::Message> {
+    fn say(&mut self, slot: MessageSlot, honest: &[oral::Message]) -> Vec<oral::Message> {
         let liars = &mut self.liars;
         let mut said = Vec::new();
         for message in honest {
@@ -320,7 +320,7 @@ impl Traitors<oral::Message> for OralLiars<'_> {
 }
 
 /// The opposite of the order, on paths that end with somebody else.
-fn forged_relays(liars: &Liars<'_>, slot: Slot, honest: &[oral::Message]) -> Vec<oral::Message> {
+fn forged_relays(liars: &Liars<'_>, slot: MessageSlot, honest: &[oral::Message]) -> Vec<oral::Message> {
     let order = liars.order.opposite();
     if slot.round == 1 && slot.from != liars.commander && slot.to != liars.commander {
         let path = vec![liars.commander];
@@ -362,12 +362,18 @@ impl SignedLiars<'_> {
             order,
             chain: Vec::new(),
         };
-        let sign = |message: signed::Message, signer| message.signed_by(Seal::of(signer, self.liars.war));
+        let sign =
+            |message: signed::Message, signer| message.signed_by(SigningKey::of(signer, self.liars.war));
         signers.into_iter().fold(blank, sign)
     }
 
     /// What a traitor makes of a message of his: the commander signs another order, anybody else can only spoil it.
-    pub(crate) fn with_order(&self, slot: Slot, message: &signed::Message, order: Order) -> signed::Message {
+    pub(crate) fn with_order(
+        &self,
+        slot: MessageSlot,
+        message: &signed::Message,
+        order: Order,
+    ) -> signed::Message {
         if message.order == order {
             return message.clone();
         }
@@ -381,7 +387,7 @@ impl SignedLiars<'_> {
     }
 
     /// Now and then, an order with a drawn chain of traitors' signatures; half of these chains are as long as is due.
-    fn draw_order(&mut self, slot: Slot) -> Option<signed::Message> {
+    fn draw_order(&mut self, slot: MessageSlot) -> Option<signed::Message> {
         let traitors: Vec<Node> = self.liars.traitors.iter().copied().collect();
         let rng = &mut self.liars.rng;
         if rng.random_range(0..4) > 0 {
@@ -396,7 +402,7 @@ impl SignedLiars<'_> {
     }
 
     /// The traitor's messages besides those of the protocol.
-    fn extra_messages(&self, slot: Slot) -> Option<signed::Message> {
+    fn extra_messages(&self, slot: MessageSlot) -> Option<signed::Message> {
         let liars = &self.liars;
         let (instance, commander, round) = (liars.instance, liars.commander, slot.round);
         let second = liars.order.opposite();
@@ -423,7 +429,7 @@ impl SignedLiars<'_> {
                 Some(self.order_by(instance, second, signers))
             }
             ForgedCommander if slot.from != commander && round <= liars.rounds => {
-                let seal = Seal::of(slot.from, liars.war);
+                let seal = SigningKey::of(slot.from, liars.war);
                 let mut message = self.order_by(instance, second, []);
                 message.chain.push(seal.forge(commander));
                 let accomplices = accomplices
@@ -431,7 +437,7 @@ impl SignedLiars<'_> {
                     .take(round.saturating_sub(2));
                 let signers = accomplices.chain((round > 1).then_some(slot.from));
                 Some(signers.fold(message, |message, signer| {
-                    message.signed_by(Seal::of(signer, liars.war))
+                    message.signed_by(SigningKey::of(signer, liars.war))
                 }))
                 .filter(|message| message.chain.len() == round)
             }
@@ -454,7 +460,7 @@ impl SignedLiars<'_> {
 }
 
 impl Traitors<signed::Message> for SignedLiars<'_> {
-    fn say(&mut self, slot: Slot, honest: &[signed::Message]) -> Vec<signed::Message> {
+    fn say(&mut self, slot: MessageSlot, honest: &[signed::Message]) -> Vec<signed::Message> {
         let mut said = Vec::new();
         for message in honest {
             if let Some(order) = self.liars.replacement_for(slot, message.order) {

@@ -2,9 +2,9 @@
 
 use perjury_generals::oral;
 use perjury_generals::planted::PLANTED;
-use perjury_generals::{Campaign, Condition, Messages, Strategy, Tally};
+use perjury_generals::{AgreementTally, Campaign, Condition, MessageKind, Strategy};
 
-fn campaign(messages: Messages, generals: u16, traitors: usize, agreements: u64) -> Campaign {
+fn campaign(messages: MessageKind, generals: u16, traitors: usize, agreements: u64) -> Campaign {
     Campaign {
         messages,
         generals,
@@ -17,17 +17,17 @@ fn campaign(messages: Messages, generals: u16, traitors: usize, agreements: u64)
     }
 }
 
-fn run(campaign: &Campaign) -> Tally {
+fn run(campaign: &Campaign) -> AgreementTally {
     campaign.run(&|| false)
 }
 
-fn stories(tally: &Tally) -> Vec<String> {
+fn stories(tally: &AgreementTally) -> Vec<String> {
     tally.broken.iter().flat_map(|broken| broken.story()).collect()
 }
 
 #[test]
 fn four_generals_bear_one_traitor_whatever_he_says() {
-    let tally = run(&campaign(Messages::Oral, 4, 1, 0));
+    let tally = run(&campaign(MessageKind::Oral, 4, 1, 0));
     assert_eq!(stories(&tally), Vec::<String>::new());
     // The commander has three messages, each lieutenant two; each is sent with either order or not at all.
     assert_eq!(tally.exhausted, 2 * 27 + 3 * 2 * 9);
@@ -35,7 +35,7 @@ fn four_generals_bear_one_traitor_whatever_he_says() {
 
 #[test]
 fn signed_messages_survive_every_combination_of_lies_of_one_traitor() {
-    let tally = run(&campaign(Messages::Signed, 4, 1, 0));
+    let tally = run(&campaign(MessageKind::Signed, 4, 1, 0));
     assert_eq!((tally.exhausted, tally.failed), (2 * 125 + 3 * 2 * 25, 0));
 }
 
@@ -53,7 +53,7 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
             .iter()
             .find(|planted| planted.info.id == id)
             .expect("planted");
-        let mut campaign = campaign(Messages::Oral, 4, 1, 0);
+        let mut campaign = campaign(MessageKind::Oral, 4, 1, 0);
         campaign.mistake = Some(planted.mistake);
         let tally = run(&campaign);
         assert_eq!((tally.exhausted_failed, tally.exhausted), expected, "{id}");
@@ -62,7 +62,7 @@ fn exhaustive_search_fails_as_often_as_can_be_counted_by_hand() {
 
 #[test]
 fn all_learn_the_same_vector_if_everybody_commands_once() {
-    for (messages, generals, traitors) in [(Messages::Oral, 4, 1), (Messages::Signed, 4, 2)] {
+    for (messages, generals, traitors) in [(MessageKind::Oral, 4, 1), (MessageKind::Signed, 4, 2)] {
         let mut campaign = campaign(messages, generals, traitors, 2_000);
         campaign.vector = true;
         let tally = run(&campaign);
@@ -75,8 +75,8 @@ fn all_learn_the_same_vector_if_everybody_commands_once() {
 fn loyal_generals_agree_wherever_there_are_enough_of_them() {
     let oral = [(4, 1), (5, 1), (6, 1), (7, 2), (8, 2)];
     let signed = [(3, 1), (4, 2), (5, 2), (6, 3), (7, 4)];
-    let wars = oral.map(|war| (Messages::Oral, war)).into_iter();
-    for (messages, (generals, traitors)) in wars.chain(signed.map(|war| (Messages::Signed, war))) {
+    let wars = oral.map(|war| (MessageKind::Oral, war)).into_iter();
+    for (messages, (generals, traitors)) in wars.chain(signed.map(|war| (MessageKind::Signed, war))) {
         let campaign = campaign(messages, generals, traitors, 1_000);
         assert_eq!(campaign.too_few(), None);
         let tally = run(&campaign);
@@ -92,7 +92,7 @@ fn loyal_generals_agree_wherever_there_are_enough_of_them() {
 #[test]
 fn one_traitor_in_three_is_too_many_for_oral_messages() {
     for (generals, traitors) in [(3, 1), (6, 2)] {
-        let campaign = campaign(Messages::Oral, generals, traitors, 500);
+        let campaign = campaign(MessageKind::Oral, generals, traitors, 500);
         assert!(campaign.too_few().is_some());
         let tally = run(&campaign);
         let broken: Vec<Condition> = tally.broken.iter().map(|broken| broken.condition).collect();
@@ -133,7 +133,7 @@ fn every_planted_bug_is_found_with_the_finding_that_it_names() {
 
 #[test]
 fn a_story_is_short_and_ends_with_what_went_wrong() {
-    let mut campaign = campaign(Messages::Oral, 3, 1, 0);
+    let mut campaign = campaign(MessageKind::Oral, 3, 1, 0);
     campaign.strategies = vec![Strategy::Flip];
     let tally = run(&campaign);
     let told = tally

@@ -3,7 +3,7 @@
 use perjury_generals::exhaustive::Exhaustive;
 use perjury_generals::planted::PLANTED;
 use perjury_generals::rules::Rules;
-use perjury_generals::{Agreement, Condition, Messages, Order, Outcome, Strategy};
+use perjury_generals::{Agreement, AgreementOutcome, Condition, MessageKind, Order, Strategy};
 use perjury_nemesis::Node;
 
 const IC1: &[Condition] = &[Condition::Agreement];
@@ -33,7 +33,7 @@ fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition])
             seed: set,
         };
         if bears > 1 {
-            let strategies = Strategy::of(bug.messages == Messages::Signed);
+            let strategies = Strategy::applicable_to(bug.messages == MessageKind::Signed);
             outcomes.extend(strategies.map(|strategy| agreement.run(strategy).0));
             continue;
         }
@@ -43,7 +43,7 @@ fn failure_rate(id: &str, generals: u16, bears: usize, conditions: &[Condition])
             next = traitor.advance();
         }
     }
-    let fails = |outcome: &&Outcome| outcome.broken.iter().any(|one| conditions.contains(one));
+    let fails = |outcome: &&AgreementOutcome| outcome.broken.iter().any(|one| conditions.contains(one));
     100.0 * outcomes.iter().filter(fails).count() as f64 / outcomes.len() as f64
 }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{Usage, UsageWho, getrusage};
 use perjury::{ClusterConfig, ProcessEnvironment};
 use perjury_nemesis::Plan;
-use perjury_results::{Machine, SCHEMA, Store, TestRecord, Timestamp, run_id};
+use perjury_results::{MachineRecord, RunStore, SCHEMA, TestRecord, Timestamp, run_id};
 use perjury_runner::{Notice, Options, Phase, Runner};
 
 struct Case {
@@ -102,7 +102,9 @@ fn measure(case: &Case, time_limit_ms: u64, print: bool) {
     let record = record(case, &options);
     let began = Instant::now();
     let mut runner = Runner::new(options, workload, Plan::default()).expect("a runner");
-    let mut writer = Store::at(folder.path()).create(&record).expect("a run's folder");
+    let mut writer = RunStore::at(folder.path())
+        .create(&record)
+        .expect("a run's folder");
     let mut config = ClusterConfig::new(case.system, case.nodes, writer.folder().path().join("nodes"));
     config.program = Some(PathBuf::from(env!("CARGO_BIN_EXE_perjury")));
 
@@ -205,7 +207,7 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         plan: Plan::default(),
         traitors: Default::default(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
+        machine: MachineRecord::here(),
         started_at,
         command: "cargo bench -p perjury --bench control_plane".to_owned(),
     }

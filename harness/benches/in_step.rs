@@ -11,7 +11,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use perjury_runner::Options;
-use perjury_simulator::{Campaign, Case, Effort, ExpectedOutcome, Setup, Swarm, hunt, run, shrink};
+use perjury_simulator::{
+    Campaign, ExpectedOutcome, ReplayCase, Setup, ShrinkBudget, Swarm, hunt, run, shrink,
+};
 use perjury_systems::registry::SYSTEMS;
 
 /// What is hunted if nothing is said.
@@ -60,10 +62,16 @@ fn main() {
                 missed += 1;
                 continue;
             };
-            let small = shrink(&found.setup, true, Effort::default(), &|| false, &mut |_, _| {})
-                .expect("it can be run")
-                .expect("it fails");
-            let mut case = Case {
+            let small = shrink(
+                &found.setup,
+                true,
+                ShrinkBudget::default(),
+                &|| false,
+                &mut |_, _| {},
+            )
+            .expect("it can be run")
+            .expect("it fails");
+            let mut case = ReplayCase {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 invariants: true,
                 setup: small.setup,
@@ -97,7 +105,7 @@ fn main() {
 }
 
 /// Leads real processes through a run. Gives what was said of the turns, and what came of it.
-fn led(folder: &Path, case: &Case, property: &str) -> (String, Came) {
+fn led(folder: &Path, case: &ReplayCase, property: &str) -> (String, Came) {
     let file = folder.join("small.json");
     std::fs::write(&file, serde_json::to_vec(case).expect("JSON")).expect("it is written");
     let output = Command::new(env!("CARGO_BIN_EXE_perjury"))

@@ -19,7 +19,7 @@ use perjury::foreign::description::Description;
 use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury::foreign::systems;
 use perjury::host::processes;
-use perjury::net::{self, Kind};
+use perjury::net::{self, NetworkKind};
 use perjury::subprocess;
 use perjury_checker::EventKind;
 use perjury_nemesis::Plan;
@@ -59,7 +59,11 @@ fn main() -> ExitCode {
             println!("{} is not installed", described.name);
             continue;
         }
-        for kind in [Kind::Loopback, Kind::Proxies, Kind::Namespaces] {
+        for kind in [
+            NetworkKind::Loopback,
+            NetworkKind::Proxies,
+            NetworkKind::Namespaces,
+        ] {
             match net::start(kind, NODES, 1) {
                 Ok(net) => measure(&described, net, kind, seconds * 1000),
                 Err(why) => println!("no {}: {why}", kind.name()),
@@ -79,7 +83,7 @@ struct Seen {
     clients: Duration,
 }
 
-fn measure(described: &Description, net: Box<dyn net::Net>, kind: Kind, time_limit_ms: u64) {
+fn measure(described: &Description, net: Box<dyn net::Net>, kind: NetworkKind, time_limit_ms: u64) {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options {
         nodes: NODES,
@@ -169,7 +173,7 @@ fn used(who: UsageWho) -> Duration {
 
 /// The same of the process that speaks for the clients.
 fn clients() -> Duration {
-    let all = processes::descendants(std::process::id()).expect("they are known");
+    let all = processes::list_descendants(std::process::id()).expect("they are known");
     let ticks = all.into_iter().filter_map(|process| {
         let words = std::fs::read_to_string(format!("/proc/{process}/cmdline")).ok()?;
         let speaks = words.split('\0').nth(1) == Some(subprocess::CLIENTS);

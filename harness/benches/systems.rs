@@ -27,7 +27,7 @@ use perjury_checker::{EventKind, Function, Outcome};
 use perjury_nemesis::Plan;
 use perjury_runner::{Notice, Options, Phase, Runner};
 use perjury_simulator::{RunOptions, Setup, run};
-use perjury_systems::ring::{Correct, Ring};
+use perjury_systems::ring::{CorrectPlacement, Ring};
 use perjury_systems::{NodeId, nwr};
 
 /// A system, and what it takes in theory.
@@ -78,7 +78,7 @@ const SYSTEMS: &[System] = &[
         replicas: Some(|key, nodes| {
             let settings = nwr::Settings::parse(&BTreeMap::new()).expect("the usual settings");
             let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-            Ring::of(&members, settings.shape()).replicas(key, settings.n, &Correct)
+            Ring::of(&members, settings.shape()).replicas(key, settings.n, &CorrectPlacement)
         }),
     },
 ];

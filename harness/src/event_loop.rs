@@ -6,7 +6,7 @@ use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Action, Answer, Attempt, Input, Notice, View};
+use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice};
 use perjury_workloads::Call;
 
 /// Events handled in a row. Nodes that talk without pause must not keep timers, faults and Ctrl-C from their turn.
@@ -48,7 +48,7 @@ pub(crate) trait Environment {
     /// Does what is due, and returns when more will be.
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
 
-    fn current_view(&mut self) -> View;
+    fn current_view(&mut self) -> ClusterView;
 }
 
 /// The inputs that the runner has yet to get, and the attempts that wait for an answer.

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use perjury_checker::{Function, Outcome};
-use perjury_results::Store;
+use perjury_results::RunStore;
 
 #[test]
 fn a_node_leads_before_the_first_write_is_acknowledged() {
@@ -15,9 +15,9 @@ fn a_node_leads_before_the_first_write_is_acknowledged() {
             .current_dir(store.path())
             .output()
             .expect("perjury runs");
-        let folders = Store::at(store.path()).folders().expect("a store");
+        let folders = RunStore::at(store.path()).list_folders().expect("a store");
         let folder = folders.first().unwrap_or_else(|| panic!("{output:?}"));
-        let evidence = folder.evidence().expect("a run");
+        let evidence = folder.read_evidence().expect("a run");
 
         let elections = &evidence.verdict.as_ref().expect("a verdict").elections;
         let mut writes = evidence

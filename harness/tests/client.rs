@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use mio::{Events, Poll};
-use perjury::bundled::http::answer::conclude;
-use perjury::bundled::http::client::{Connections, End, OutgoingRequest};
+use perjury::bundled::http::answer::interpret_response;
+use perjury::bundled::http::client::{Connections, OutgoingRequest, RequestEnd};
 use perjury::bundled::http::request;
 use perjury_checker::{Function, Value};
 use perjury_runner::Answer;
@@ -61,7 +61,7 @@ impl Client {
     }
 
     /// Writes 7 to x and waits for what comes of it.
-    fn ask(&mut self, address: SocketAddr, limit: Duration) -> (End, Answer) {
+    fn ask(&mut self, address: SocketAddr, limit: Duration) -> (RequestEnd, Answer) {
         let call = Call {
             f: Function::Write,
             key: "x".into(),
@@ -78,7 +78,7 @@ impl Client {
         let mut events = Events::with_capacity(16);
         loop {
             if let Some(ended) = self.connections.take_finished().next() {
-                return (ended.end.clone(), conclude(&call, &ended.end).0);
+                return (ended.end.clone(), interpret_response(&call, &ended.end).0);
             }
             let left = self
                 .connections
@@ -104,7 +104,7 @@ impl Client {
     }
 }
 
-fn ask(address: SocketAddr) -> (End, Answer) {
+fn ask(address: SocketAddr) -> (RequestEnd, Answer) {
     Client::new().ask(address, Duration::from_millis(300))
 }
 
@@ -118,7 +118,7 @@ fn a_refused_connection_surely_did_nothing() {
     let address = listener.local_addr().expect("an address");
     drop(listener);
     let (end, answer) = ask(address);
-    assert_eq!(end, End::NotSent("connection-refused"));
+    assert_eq!(end, RequestEnd::NotSent("connection-refused"));
     assert!(matches!(answer, Answer::Unavailable { .. }));
 }
 
@@ -236,7 +236,7 @@ fn the_answer_to_a_request_that_timed_out_is_not_taken_for_the_answer_to_the_nex
     });
     let mut client = Client::new();
     let (end, _) = client.ask(address, Duration::from_millis(50));
-    assert_eq!(end, End::TimedOut);
+    assert_eq!(end, RequestEnd::TimedOut);
     let (_, answer) = client.ask(address, Duration::from_secs(5));
     assert!(matches!(answer, Answer::Unavailable { .. }), "{answer:?}");
 }

@@ -64,7 +64,7 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
                 .iter()
                 .filter(|(_, cue)| matches!(cue, LockstepEvent::Kill { .. }))
                 .count();
-            let (turns, obstacle) = (lockstep.log.turns(), lockstep.log.obstacle);
+            let (turns, obstacle) = (lockstep.log.count_turns(), lockstep.log.obstacle);
             let (led, finished) = lead(&setup, lockstep, runner, false);
             let named = format!("{}, seed {seed}", system.name);
             let all = LockstepResult {

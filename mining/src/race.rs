@@ -13,10 +13,10 @@ const MINERS: usize = 10;
 
 /// An attacker who is so many blocks behind gives up: he would catch up less than once in ten million races with 45 % of
 /// the power.
-const GIVES_UP: u32 = 81;
+const MAX_DEFICIT: u32 = 81;
 
 /// The most blocks of any race: near one half of the power nobody would ever give up.
-const LONGEST: u32 = 100_000;
+const MAX_BLOCKS: u32 = 100_000;
 
 /// The network between the honest miners. The attacker's own way is never long.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,23 +38,23 @@ impl Network {
 
 /// The longest chain that an honest miner knows. All have the payment but those that build on the attacker's secret block.
 #[derive(Clone, Copy, Debug)]
-struct Tip {
+struct ChainTip {
     height: u32,
     pays: bool,
 }
 
 /// A block on its way to one half of the honest miners.
 #[derive(Clone, Copy, Debug)]
-struct Arrival {
+struct BlockArrival {
     at: f64,
-    tip: Tip,
+    tip: ChainTip,
 }
 
 struct Race<'n> {
     network: &'n Network,
-    tips: [Tip; MINERS],
+    tips: [ChainTip; MINERS],
     /// For each half of the miners, the next to arrive first.
-    under_way: [VecDeque<Arrival>; 2],
+    under_way: [VecDeque<BlockArrival>; 2],
     /// The longest chain without the payment; the attacker knows of every block.
     against: u32,
     /// The longest chain with the payment.
@@ -72,7 +72,7 @@ fn half_of(miner: usize) -> usize {
 /// block already. For each number of confirmations, from 1 on: whether the merchant saw so many, and the attacker's chain
 /// was the longer one then or later, so that all miners take it and the payment is undone.
 pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] {
-    let start = Tip {
+    let start = ChainTip {
         height: 0,
         pays: true,
     };
@@ -87,7 +87,7 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
     };
     let mut now = 0.0;
     race.reveal_chain(now);
-    for _ in 0..LONGEST {
+    for _ in 0..MAX_BLOCKS {
         // The time until the next block is exponentially distributed, whoever finds it.
         now -= (1.0 - rng.random::<f64>()).ln();
         race.deliver(now);
@@ -111,7 +111,7 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
 pub fn punctual_race(share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] {
     // The most that the attacker ever gains afterwards does not depend on when the merchant accepts.
     let (mut gain, mut best_gain) = (0_i64, 0_i64);
-    while gain > -i64::from(GIVES_UP) && best_gain < CONFIRMATIONS as i64 {
+    while gain > -i64::from(MAX_DEFICIT) && best_gain < CONFIRMATIONS as i64 {
         gain += if rng.random::<f64>() < share { 1 } else { -1 };
         best_gain = best_gain.max(gain);
     }
@@ -135,7 +135,7 @@ impl Race<'_> {
     /// While the network is parted, the attacker shows his chain to those whom the merchant does not hear.
     fn reveal_chain(&mut self, now: f64) {
         if self.is_parted(now) {
-            let tip = Tip {
+            let tip = ChainTip {
                 height: self.against,
                 pays: false,
             };
@@ -144,7 +144,7 @@ impl Race<'_> {
     }
 
     /// Half of the miners hear of a chain. Each follows it if it is longer than his own.
-    fn deliver_chain(&mut self, half: usize, tip: Tip) {
+    fn deliver_chain(&mut self, half: usize, tip: ChainTip) {
         for known in &mut self.tips[half * MINERS / 2..(half + 1) * MINERS / 2] {
             if tip.height > known.height {
                 *known = tip;
@@ -190,7 +190,7 @@ impl Race<'_> {
                 // What the partition holds back arrives after what was found later, and nearer.
                 let queue = &mut self.under_way[half];
                 let place = queue.partition_point(|other| other.at <= at);
-                queue.insert(place, Arrival { at, tip });
+                queue.insert(place, BlockArrival { at, tip });
             }
         }
         self.accept();
@@ -214,7 +214,7 @@ impl Race<'_> {
     }
 
     fn is_over(&self, now: f64) -> bool {
-        let hopeless = self.accepted[CONFIRMATIONS - 1] && self.paying > self.against + GIVES_UP;
+        let hopeless = self.accepted[CONFIRMATIONS - 1] && self.paying > self.against + MAX_DEFICIT;
         let nobody_pays = self.tips.iter().all(|tip| !tip.pays);
         !self.is_parted(now) && (hopeless || nobody_pays) || self.undone.iter().all(|undone| *undone)
     }

@@ -8,7 +8,7 @@ use crate::fault::kinds;
 
 /// One sort of fault that a plan may draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Part {
+pub enum FaultSort {
     /// Two halves that do not hear each other.
     PartitionHalves,
     /// One node alone.
@@ -57,38 +57,39 @@ pub enum Part {
     Membership,
 }
 
-impl Part {
+impl FaultSort {
     /// The kind of its faults, as coverage counts it; one of [`kinds::ALL`].
     pub fn kind(self) -> &'static str {
         match self {
-            Part::PartitionHalves
-            | Part::PartitionOne
-            | Part::PartitionLeader
-            | Part::PartitionMinority
-            | Part::PartitionMajoritiesRing
-            | Part::PartitionBridge
-            | Part::PartitionOneWay
-            | Part::PartitionFlapping => kinds::PARTITION,
-            Part::Kill => kinds::KILL,
-            Part::Pause => kinds::PAUSE,
-            Part::ClockJump | Part::ClockDrift | Part::ClockStrobe => kinds::CLOCK,
-            Part::PacketsDelay | Part::PacketsLoss | Part::PacketsDuplicate | Part::PacketsReorder => {
-                kinds::PACKETS
-            }
-            Part::DiskLoseUnsynced
-            | Part::DiskTornWrite
-            | Part::DiskSlow
-            | Part::DiskFull
-            | Part::DiskFlippedBit => kinds::DISK,
-            Part::Membership => kinds::MEMBERSHIP,
+            FaultSort::PartitionHalves
+            | FaultSort::PartitionOne
+            | FaultSort::PartitionLeader
+            | FaultSort::PartitionMinority
+            | FaultSort::PartitionMajoritiesRing
+            | FaultSort::PartitionBridge
+            | FaultSort::PartitionOneWay
+            | FaultSort::PartitionFlapping => kinds::PARTITION,
+            FaultSort::Kill => kinds::KILL,
+            FaultSort::Pause => kinds::PAUSE,
+            FaultSort::ClockJump | FaultSort::ClockDrift | FaultSort::ClockStrobe => kinds::CLOCK,
+            FaultSort::PacketsDelay
+            | FaultSort::PacketsLoss
+            | FaultSort::PacketsDuplicate
+            | FaultSort::PacketsReorder => kinds::PACKETS,
+            FaultSort::DiskLoseUnsynced
+            | FaultSort::DiskTornWrite
+            | FaultSort::DiskSlow
+            | FaultSort::DiskFull
+            | FaultSort::DiskFlippedBit => kinds::DISK,
+            FaultSort::Membership => kinds::MEMBERSHIP,
         }
     }
 
     /// How many nodes the cluster needs for it to mean anything.
     pub fn least_nodes(self) -> u16 {
         match self {
-            Part::PartitionMajoritiesRing | Part::PartitionBridge => 3,
-            Part::Membership => 4,
+            FaultSort::PartitionMajoritiesRing | FaultSort::PartitionBridge => 3,
+            FaultSort::Membership => 4,
             _ if matches!(self.kind(), kinds::PARTITION | kinds::PACKETS) => 2,
             _ => 1,
         }
@@ -97,16 +98,16 @@ impl Part {
 
 /// A nemesis that has a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct NamedNemesis {
     /// The name on the command line.
     pub name: &'static str,
     /// A description in one sentence.
     pub about: &'static str,
     /// The parts that its plans draw from.
-    pub parts: &'static [Part],
+    pub parts: &'static [FaultSort],
 }
 
-impl Entry {
+impl NamedNemesis {
     /// How many nodes the cluster needs for any of it to mean anything.
     pub fn least_nodes(&self) -> u16 {
         let least = self.parts.iter().map(|part| part.least_nodes());
@@ -121,224 +122,228 @@ pub const SWARM: &str = "swarm";
 pub const TRAITORS: &str = "traitors";
 
 /// Every nemesis that has a name, as `list nemeses` shows them.
-pub const MENU: &[Entry] = &[
-    Entry {
+pub const MENU: &[NamedNemesis] = &[
+    NamedNemesis {
         name: "none",
         about: "no faults",
         parts: &[],
     },
-    Entry {
+    NamedNemesis {
         name: "partition",
         about: "links are cut, in a mix of all the shapes below",
         parts: &[
-            Part::PartitionHalves,
-            Part::PartitionOne,
-            Part::PartitionLeader,
-            Part::PartitionMinority,
-            Part::PartitionMajoritiesRing,
-            Part::PartitionBridge,
-            Part::PartitionOneWay,
-            Part::PartitionFlapping,
+            FaultSort::PartitionHalves,
+            FaultSort::PartitionOne,
+            FaultSort::PartitionLeader,
+            FaultSort::PartitionMinority,
+            FaultSort::PartitionMajoritiesRing,
+            FaultSort::PartitionBridge,
+            FaultSort::PartitionOneWay,
+            FaultSort::PartitionFlapping,
         ],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-halves",
         about: "two halves do not hear each other: {a,b} | {c,d,e}",
-        parts: &[Part::PartitionHalves],
+        parts: &[FaultSort::PartitionHalves],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-one",
         about: "one node, drawn at random, is alone: {a} | {b,c,d,e}",
-        parts: &[Part::PartitionOne],
+        parts: &[FaultSort::PartitionOne],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-leader",
         about: "the leader is alone",
-        parts: &[Part::PartitionLeader],
+        parts: &[FaultSort::PartitionLeader],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-minority",
         about: "the leader is with a minority of the others",
-        parts: &[Part::PartitionMinority],
+        parts: &[FaultSort::PartitionMinority],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-majorities-ring",
         about: "each node hears a majority, and no two hear the same one",
-        parts: &[Part::PartitionMajoritiesRing],
+        parts: &[FaultSort::PartitionMajoritiesRing],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-bridge",
         about: "two sides do not hear each other, one node talks to both",
-        parts: &[Part::PartitionBridge],
+        parts: &[FaultSort::PartitionBridge],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-one-way",
         about: "a node is heard but hears nobody, or hears but is not heard",
-        parts: &[Part::PartitionOneWay],
+        parts: &[FaultSort::PartitionOneWay],
     },
-    Entry {
+    NamedNemesis {
         name: "partition-flapping",
         about: "links are cut and mended in quick succession",
-        parts: &[Part::PartitionFlapping],
+        parts: &[FaultSort::PartitionFlapping],
     },
-    Entry {
+    NamedNemesis {
         name: "kill",
         about: "processes are killed and started again; what they had not fsynced is gone",
-        parts: &[Part::Kill],
+        parts: &[FaultSort::Kill],
     },
-    Entry {
+    NamedNemesis {
         name: "pause",
         about: "processes are frozen and go on later",
-        parts: &[Part::Pause],
+        parts: &[FaultSort::Pause],
     },
-    Entry {
+    NamedNemesis {
         name: "clock",
         about: "nodes' clocks jump, drift and strobe (the machine's clock is never touched)",
-        parts: &[Part::ClockJump, Part::ClockDrift, Part::ClockStrobe],
+        parts: &[
+            FaultSort::ClockJump,
+            FaultSort::ClockDrift,
+            FaultSort::ClockStrobe,
+        ],
     },
-    Entry {
+    NamedNemesis {
         name: "clock-jump",
         about: "wall clocks jump forwards or backwards",
-        parts: &[Part::ClockJump],
+        parts: &[FaultSort::ClockJump],
     },
-    Entry {
+    NamedNemesis {
         name: "clock-drift",
         about: "wall and monotonic clocks run fast or slow, within what the system claims to bear",
-        parts: &[Part::ClockDrift],
+        parts: &[FaultSort::ClockDrift],
     },
-    Entry {
+    NamedNemesis {
         name: "clock-strobe",
         about: "wall clocks flip to and fro many times a second",
-        parts: &[Part::ClockStrobe],
+        parts: &[FaultSort::ClockStrobe],
     },
-    Entry {
+    NamedNemesis {
         name: "packets",
         about: "packets between nodes are delayed, lost, doubled and reordered",
         parts: &[
-            Part::PacketsDelay,
-            Part::PacketsLoss,
-            Part::PacketsDuplicate,
-            Part::PacketsReorder,
+            FaultSort::PacketsDelay,
+            FaultSort::PacketsLoss,
+            FaultSort::PacketsDuplicate,
+            FaultSort::PacketsReorder,
         ],
     },
-    Entry {
+    NamedNemesis {
         name: "packets-delay",
         about: "packets are delayed, some for long",
-        parts: &[Part::PacketsDelay],
+        parts: &[FaultSort::PacketsDelay],
     },
-    Entry {
+    NamedNemesis {
         name: "packets-loss",
         about: "packets are lost",
-        parts: &[Part::PacketsLoss],
+        parts: &[FaultSort::PacketsLoss],
     },
-    Entry {
+    NamedNemesis {
         name: "packets-duplicate",
         about: "packets arrive twice",
-        parts: &[Part::PacketsDuplicate],
+        parts: &[FaultSort::PacketsDuplicate],
     },
-    Entry {
+    NamedNemesis {
         name: "packets-reorder",
         about: "packets overtake each other",
-        parts: &[Part::PacketsReorder],
+        parts: &[FaultSort::PacketsReorder],
     },
-    Entry {
+    NamedNemesis {
         name: "disk",
         about: "disks lose or tear what was not fsynced, are slow or full, or rot: all of the below",
         parts: &[
-            Part::DiskLoseUnsynced,
-            Part::DiskTornWrite,
-            Part::DiskSlow,
-            Part::DiskFull,
-            Part::DiskFlippedBit,
+            FaultSort::DiskLoseUnsynced,
+            FaultSort::DiskTornWrite,
+            FaultSort::DiskSlow,
+            FaultSort::DiskFull,
+            FaultSort::DiskFlippedBit,
         ],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-crash",
         about: "killed nodes lose what they had not fsynced, after fsyncs were slowed down, or find their last write torn",
-        parts: &[Part::DiskLoseUnsynced, Part::DiskTornWrite],
+        parts: &[FaultSort::DiskLoseUnsynced, FaultSort::DiskTornWrite],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-lose-unsynced",
         about: "fsyncs are slowed down, then the node is killed and loses what was not fsynced",
-        parts: &[Part::DiskLoseUnsynced],
+        parts: &[FaultSort::DiskLoseUnsynced],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-torn-write",
         about: "the node is killed and finds its last write torn",
-        parts: &[Part::DiskTornWrite],
+        parts: &[FaultSort::DiskTornWrite],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-slow",
         about: "fsyncs take long, and the node goes on",
-        parts: &[Part::DiskSlow],
+        parts: &[FaultSort::DiskSlow],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-full",
         about: "there is no room: the next write is cut short, and the node stops until there is",
-        parts: &[Part::DiskFull],
+        parts: &[FaultSort::DiskFull],
     },
-    Entry {
+    NamedNemesis {
         name: "disk-flipped-bit",
         about: "the node is killed, a bit of its log flips, and it must refuse to start until that is repaired",
-        parts: &[Part::DiskFlippedBit],
+        parts: &[FaultSort::DiskFlippedBit],
     },
-    Entry {
+    NamedNemesis {
         name: "membership",
         about: "nodes leave the cluster by its own means and join again; at least three and a majority stay",
-        parts: &[Part::Membership],
+        parts: &[FaultSort::Membership],
     },
-    Entry {
+    NamedNemesis {
         name: TRAITORS,
         about: "nodes lie to the others; for systems that promise to bear it (pbft, om, sm), and with --unsafe for any",
         parts: &[],
     },
-    Entry {
+    NamedNemesis {
         name: "all",
         about: "everything above, in turn and together",
         parts: ALL_PARTS,
     },
-    Entry {
+    NamedNemesis {
         name: SWARM,
         about: "each run draws a random subset of everything, how often faults come and how long they last",
         parts: ALL_PARTS,
     },
 ];
 
-const ALL_PARTS: &[Part] = &[
-    Part::PartitionHalves,
-    Part::PartitionOne,
-    Part::PartitionLeader,
-    Part::PartitionMinority,
-    Part::PartitionMajoritiesRing,
-    Part::PartitionBridge,
-    Part::PartitionOneWay,
-    Part::PartitionFlapping,
-    Part::Kill,
-    Part::Pause,
-    Part::ClockJump,
-    Part::ClockDrift,
-    Part::ClockStrobe,
-    Part::PacketsDelay,
-    Part::PacketsLoss,
-    Part::PacketsDuplicate,
-    Part::PacketsReorder,
-    Part::DiskLoseUnsynced,
-    Part::DiskTornWrite,
-    Part::DiskSlow,
-    Part::DiskFull,
-    Part::DiskFlippedBit,
-    Part::Membership,
+const ALL_PARTS: &[FaultSort] = &[
+    FaultSort::PartitionHalves,
+    FaultSort::PartitionOne,
+    FaultSort::PartitionLeader,
+    FaultSort::PartitionMinority,
+    FaultSort::PartitionMajoritiesRing,
+    FaultSort::PartitionBridge,
+    FaultSort::PartitionOneWay,
+    FaultSort::PartitionFlapping,
+    FaultSort::Kill,
+    FaultSort::Pause,
+    FaultSort::ClockJump,
+    FaultSort::ClockDrift,
+    FaultSort::ClockStrobe,
+    FaultSort::PacketsDelay,
+    FaultSort::PacketsLoss,
+    FaultSort::PacketsDuplicate,
+    FaultSort::PacketsReorder,
+    FaultSort::DiskLoseUnsynced,
+    FaultSort::DiskTornWrite,
+    FaultSort::DiskSlow,
+    FaultSort::DiskFull,
+    FaultSort::DiskFlippedBit,
+    FaultSort::Membership,
 ];
 
 /// The choice made with `--nemesis`: one name, or several with commas between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Nemesis {
-    entries: Vec<&'static Entry>,
+    entries: Vec<&'static NamedNemesis>,
 }
 
 impl Nemesis {
     /// The parts that its plans draw from.
-    pub fn parts(&self) -> BTreeSet<Part> {
+    pub fn parts(&self) -> BTreeSet<FaultSort> {
         self.entries
             .iter()
             .flat_map(|entry| entry.parts)
@@ -376,7 +381,7 @@ impl Nemesis {
     }
 
     /// What was asked for by name.
-    pub fn entries(&self) -> &[&'static Entry] {
+    pub fn entries(&self) -> &[&'static NamedNemesis] {
         &self.entries
     }
 }
@@ -408,7 +413,7 @@ impl FromStr for Nemesis {
     /// # Errors
     /// A name that is not on the [`MENU`], with the closest one that is; `none` or `swarm` beside other names.
     fn from_str(text: &str) -> Result<Self, NemesisError> {
-        let mut entries: Vec<&'static Entry> = Vec::new();
+        let mut entries: Vec<&'static NamedNemesis> = Vec::new();
         for name in text.split(',').map(str::trim) {
             let entry = MENU
                 .iter()
@@ -473,7 +478,7 @@ mod tests {
         let nemesis: Nemesis = "partition-leader, kill,kill".parse().expect("known names");
         assert_eq!(
             nemesis.parts(),
-            BTreeSet::from([Part::PartitionLeader, Part::Kill])
+            BTreeSet::from([FaultSort::PartitionLeader, FaultSort::Kill])
         );
         assert_eq!(nemesis.to_string(), "partition-leader,kill");
     }
@@ -501,7 +506,7 @@ mod tests {
                 .map(|nemesis| nemesis.parts())
                 .unwrap_or_default()
         };
-        let listed: BTreeSet<Part> = MENU.iter().flat_map(|entry| entry.parts).copied().collect();
+        let listed: BTreeSet<FaultSort> = MENU.iter().flat_map(|entry| entry.parts).copied().collect();
         assert_eq!(parts("all"), listed);
         assert_eq!(
             listed.iter().map(|part| part.kind()).collect::<BTreeSet<_>>(),

@@ -20,7 +20,7 @@ pub fn list_nodes(nodes: &BTreeSet<Node>) -> String {
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
     let name = |set: &BTreeSet<Node>| names(set, leader, nodes);
     match fault {
-        ResolvedFault::Cut { links } => partition(links, leader, nodes),
+        ResolvedFault::Cut { links } => describe_partition(links, leader, nodes),
         ResolvedFault::Kill {
             nodes,
             crash: Crash::Kill,
@@ -39,7 +39,9 @@ pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> Stri
             crash: Crash::TornWrite,
         } => format!("kill {} and tear the last write", name(nodes)),
         ResolvedFault::Pause { nodes } => format!("pause {}", name(nodes)),
-        ResolvedFault::Clock { nodes, bend } => format!("clock of {}: {}", name(nodes), bent(bend)),
+        ResolvedFault::Clock { nodes, bend } => {
+            format!("clock of {}: {}", name(nodes), describe_clock_fault(bend))
+        }
         ResolvedFault::Packets { links, packets } => {
             format!(
                 "packets {}: {}",
@@ -47,7 +49,9 @@ pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> Stri
                 describe_packets(packets)
             )
         }
-        ResolvedFault::Disk { nodes, defect } => format!("disk of {}: {}", name(nodes), defective(*defect)),
+        ResolvedFault::Disk { nodes, defect } => {
+            format!("disk of {}: {}", name(nodes), describe_disk_fault(*defect))
+        }
         ResolvedFault::Leave { nodes } => format!("{} leaves the cluster", name(nodes)),
     }
 }
@@ -63,14 +67,14 @@ fn names(set: &BTreeSet<Node>, leader: Option<Node>, nodes: u16) -> String {
     named.collect::<Vec<_>>().join(", ")
 }
 
-fn group(set: &BTreeSet<Node>) -> String {
+fn describe_group(set: &BTreeSet<Node>) -> String {
     format!(
         "{{{}}}",
         set.iter().map(Node::to_string).collect::<Vec<_>>().join(",")
     )
 }
 
-fn bent(bend: &ClockFault) -> String {
+fn describe_clock_fault(bend: &ClockFault) -> String {
     match bend {
         ClockFault::Jump { offset_ms } => format!("wall clock jumps by {offset_ms:+} ms"),
         ClockFault::Drift { rate_ppm } => format!("runs {:+.1} % off", *rate_ppm as f64 / 10_000.0),
@@ -80,7 +84,7 @@ fn bent(bend: &ClockFault) -> String {
     }
 }
 
-fn defective(defect: DiskFault) -> String {
+fn describe_disk_fault(defect: DiskFault) -> String {
     match defect {
         DiskFault::Slow { fsync_ms } => format!("fsyncs take {fsync_ms} ms longer"),
         DiskFault::Full => "no room left".to_owned(),
@@ -126,14 +130,14 @@ fn isolated_nodes(links: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> S
     if whole.len() == usize::from(nodes) {
         "on all links".to_owned()
     } else if whole.is_empty() {
-        format!("on {}", arrows(links))
+        format!("on {}", describe_arrows(links))
     } else {
         format!("from and to {}", names(&whole, leader, nodes))
     }
 }
 
-fn partition(cut: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> String {
-    let mut text = shape(cut, nodes);
+fn describe_partition(cut: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> String {
+    let mut text = describe_shape(cut, nodes);
     if let Some(leader) = leader
         && cut.iter().any(|link| link.from == leader || link.to == leader)
     {
@@ -142,7 +146,7 @@ fn partition(cut: &BTreeSet<Link>, leader: Option<Node>, nodes: u16) -> String {
     text
 }
 
-fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
+fn describe_shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
     let everyone: BTreeSet<Node> = (1..=nodes).map(Node).collect();
     let symmetric = cut.iter().all(|link| {
         cut.contains(&Link {
@@ -151,7 +155,7 @@ fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
         })
     });
     if !symmetric {
-        return one_way(cut, &everyone).unwrap_or_else(|| describe_reachability(cut, &everyone));
+        return describe_one_way(cut, &everyone).unwrap_or_else(|| describe_reachability(cut, &everyone));
     }
     // A bridge talks to everyone, the rest falls apart without it.
     let touched: BTreeSet<Node> = cut.iter().flat_map(|link| [link.from, link.to]).collect();
@@ -166,9 +170,9 @@ fn shape(cut: &BTreeSet<Link>, nodes: u16) -> String {
     if sides.len() < 2 || !complete {
         return describe_reachability(cut, &everyone);
     }
-    let mut text = sides.iter().map(group).collect::<Vec<_>>().join(" | ");
+    let mut text = sides.iter().map(describe_group).collect::<Vec<_>>().join(" | ");
     if !bridges.is_empty() {
-        let _ = write!(text, ", bridge {}", group(&bridges));
+        let _ = write!(text, ", bridge {}", describe_group(&bridges));
     }
     text
 }
@@ -202,7 +206,7 @@ fn connected_components(cut: &BTreeSet<Link>, nodes: &BTreeSet<Node>) -> Vec<BTr
     components
 }
 
-fn one_way(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> Option<String> {
+fn describe_one_way(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> Option<String> {
     let to: BTreeSet<Node> = cut.iter().map(|link| link.to).collect();
     let from: BTreeSet<Node> = cut.iter().map(|link| link.from).collect();
     if !to.is_disjoint(&from) || cut.len() != to.len() * from.len() || to.len() + from.len() != everyone.len()
@@ -210,7 +214,11 @@ fn one_way(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> Option<String> {
         return None;
     }
     let verb = if to.len() == 1 { "hears" } else { "hear" };
-    Some(format!("{} {verb} nothing from {}", group(&to), group(&from)))
+    Some(format!(
+        "{} {verb} nothing from {}",
+        describe_group(&to),
+        describe_group(&from)
+    ))
 }
 
 fn describe_reachability(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> String {
@@ -225,15 +233,15 @@ fn describe_reachability(cut: &BTreeSet<Link>, everyone: &BTreeSet<Node>) -> Str
         heard.insert(*to, from.copied().collect());
     }
     if cut.len() * 2 < everyone.len() * everyone.len() / 2 {
-        return format!("cut {}", arrows(cut));
+        return format!("cut {}", describe_arrows(cut));
     }
     let parts = heard
         .iter()
-        .map(|(node, from)| format!("{node} hears {}", group(from)));
+        .map(|(node, from)| format!("{node} hears {}", describe_group(from)));
     parts.collect::<Vec<_>>().join("; ")
 }
 
-fn arrows(links: &BTreeSet<Link>) -> String {
+fn describe_arrows(links: &BTreeSet<Link>) -> String {
     links
         .iter()
         .map(|link| format!("{}→{}", link.from, link.to))

@@ -192,7 +192,7 @@ pub enum DiskFault {
 
 impl DiskFault {
     /// Whether the node is down while its disk is like this.
-    pub fn stops(self) -> bool {
+    pub fn stops_node(self) -> bool {
         !matches!(self, DiskFault::Slow { .. })
     }
 }

@@ -25,9 +25,9 @@ pub mod shapes;
 pub mod situation;
 pub mod streams;
 
-pub use catalogue::{Entry, MENU, Nemesis, NemesisError, Part};
+pub use catalogue::{FaultSort, MENU, NamedNemesis, Nemesis, NemesisError};
 pub use describe::{describe, list_nodes};
-pub use draw::Class;
+pub use draw::TargetClass;
 pub use fault::{
     ClockFault, Crash, DiskFault, Fault, Grudge, Link, Node, Packets, ResolvedFault, Shape, Target, kinds,
 };

@@ -15,8 +15,8 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalogue::{Nemesis, NemesisError, Part};
-use crate::draw::{Class, Draw};
+use crate::catalogue::{FaultSort, Nemesis, NemesisError};
+use crate::draw::{FaultGenerator, TargetClass};
 use crate::fault::{Fault, kinds};
 use crate::plan::{Plan, PlanStep, StepKind};
 
@@ -37,13 +37,13 @@ pub struct Options {
     pub duration_ms: Option<u64>,
     /// The targets of faults of processes, clocks and packets; empty for a mix that suits each. (Partitions have
     /// their shapes; from the cluster goes one node at a time.)
-    pub targets: BTreeSet<Class>,
+    pub targets: BTreeSet<TargetClass>,
     /// The kinds that the environment and the system can do; see [`kinds::ALL`].
     pub supported_kinds: BTreeSet<&'static str>,
     /// Sorts of faults that it cannot do, though it can do others of their kind.
-    pub unsupported_parts: BTreeSet<Part>,
+    pub unsupported_parts: BTreeSet<FaultSort>,
     /// The parts that are drawn only if asked for by name: neither by `all` nor by `swarm`.
-    pub unless_named: BTreeSet<Part>,
+    pub unless_named: BTreeSet<FaultSort>,
     /// How fast or slow a clock may run: the error that the system claims to bear.
     pub drift_limit_ppm: u32,
 }
@@ -81,7 +81,7 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
             options.time_limit_ms
         )));
     }
-    let mut pace = Pace::new(options, &parts);
+    let mut pace = FaultTiming::new(options, &parts);
     if nemesis.is_swarm() {
         parts = draw_subset(&parts, rng);
         pace.interval_ms = pace.interval_ms * rng.random_range(40..=160) / 100;
@@ -91,7 +91,7 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
         deck: Deck::new(&parts),
         parts: &parts,
         pace,
-        draw: Draw {
+        draw: FaultGenerator {
             rng,
             nodes: options.nodes,
             classes: &options.targets,
@@ -103,16 +103,16 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
 }
 
 /// The parts that were asked for and can be had.
-fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Part>, NemesisError> {
+fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<FaultSort>, NemesisError> {
     if options.nodes == 0 {
         return Err(NemesisError("a cluster needs at least one node".to_owned()));
     }
-    let left_out = |part: &Part| nemesis.takes_what_there_is() && options.unless_named.contains(part);
-    let can = |part: &Part| {
+    let left_out = |part: &FaultSort| nemesis.takes_what_there_is() && options.unless_named.contains(part);
+    let can = |part: &FaultSort| {
         options.supported_kinds.contains(part.kind()) && !options.unsupported_parts.contains(part)
     };
-    let able = |part: &Part| options.nodes >= part.least_nodes() && can(part) && !left_out(part);
-    let parts: BTreeSet<Part> = nemesis.parts().into_iter().filter(able).collect();
+    let able = |part: &FaultSort| options.nodes >= part.least_nodes() && can(part) && !left_out(part);
+    let parts: BTreeSet<FaultSort> = nemesis.parts().into_iter().filter(able).collect();
     if !nemesis.takes_what_there_is() {
         for entry in nemesis.entries() {
             if entry.parts.is_empty() || entry.parts.iter().any(|part| parts.contains(part)) {
@@ -136,14 +136,14 @@ fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Part
 }
 
 /// About half of the kinds, and about two thirds of the parts of each; at least one.
-fn draw_subset(parts: &BTreeSet<Part>, rng: &mut ChaCha8Rng) -> BTreeSet<Part> {
+fn draw_subset(parts: &BTreeSet<FaultSort>, rng: &mut ChaCha8Rng) -> BTreeSet<FaultSort> {
     let present: BTreeSet<&str> = parts.iter().map(|part| part.kind()).collect();
     let mut kept: Vec<&str> = present.into_iter().collect();
     kept.shuffle(rng);
     let count = rng.random_range(1..=kept.len().div_ceil(2) + 1).min(kept.len());
     let mut chosen = BTreeSet::new();
     for kind in &kept[..count] {
-        let mut own: Vec<Part> = parts
+        let mut own: Vec<FaultSort> = parts
             .iter()
             .filter(|part| part.kind() == *kind)
             .copied()
@@ -158,14 +158,14 @@ fn draw_subset(parts: &BTreeSet<Part>, rng: &mut ChaCha8Rng) -> BTreeSet<Part> {
 
 /// How often and how long.
 #[derive(Clone, Copy)]
-struct Pace {
+struct FaultTiming {
     limit_ms: u64,
     interval_ms: u64,
     duration_ms: u64,
 }
 
-impl Pace {
-    fn new(options: &Options, parts: &BTreeSet<Part>) -> Self {
+impl FaultTiming {
+    fn new(options: &Options, parts: &BTreeSet<FaultSort>) -> Self {
         let kinds = parts
             .iter()
             .map(|part| part.kind())
@@ -181,7 +181,7 @@ impl Pace {
             .duration_ms
             .unwrap_or(interval_ms * 11 / 20)
             .clamp(50, limit_ms / 2);
-        Pace {
+        FaultTiming {
             limit_ms,
             interval_ms,
             duration_ms,
@@ -204,11 +204,11 @@ impl Pace {
 /// Deals parts so that every kind comes up before any comes twice, and within a kind every part.
 struct Deck {
     kinds: Vec<&'static str>,
-    parts: Vec<Part>,
+    parts: Vec<FaultSort>,
 }
 
 impl Deck {
-    fn new(parts: &BTreeSet<Part>) -> Self {
+    fn new(parts: &BTreeSet<FaultSort>) -> Self {
         Deck {
             kinds: Vec::new(),
             parts: Vec::with_capacity(parts.len()),
@@ -216,7 +216,12 @@ impl Deck {
     }
 
     /// The next part, of none of these kinds; none if there is no other.
-    fn next_part(&mut self, all: &BTreeSet<Part>, not: &[&str], rng: &mut ChaCha8Rng) -> Option<Part> {
+    fn next_part(
+        &mut self,
+        all: &BTreeSet<FaultSort>,
+        not: &[&str],
+        rng: &mut ChaCha8Rng,
+    ) -> Option<FaultSort> {
         let allowed: BTreeSet<&'static str> = all
             .iter()
             .map(|part| part.kind())
@@ -230,7 +235,7 @@ impl Deck {
         let place = self.kinds.iter().rposition(|kind| !not.contains(kind))?;
         let kind = self.kinds.remove(place);
         if !self.parts.iter().any(|part| part.kind() == kind) {
-            let mut fresh: Vec<Part> = all.iter().filter(|part| part.kind() == kind).copied().collect();
+            let mut fresh: Vec<FaultSort> = all.iter().filter(|part| part.kind() == kind).copied().collect();
             fresh.shuffle(rng);
             self.parts.extend(fresh);
         }
@@ -240,7 +245,7 @@ impl Deck {
 }
 
 /// A fault in time.
-struct Span {
+struct TimedFault {
     from_ms: u64,
     to_ms: u64,
     fault: Fault,
@@ -248,10 +253,10 @@ struct Span {
 
 struct Rounds<'a> {
     deck: Deck,
-    parts: &'a BTreeSet<Part>,
-    pace: Pace,
-    draw: Draw<'a>,
-    spans: Vec<Span>,
+    parts: &'a BTreeSet<FaultSort>,
+    pace: FaultTiming,
+    draw: FaultGenerator<'a>,
+    spans: Vec<TimedFault>,
 }
 
 impl Rounds<'_> {
@@ -310,11 +315,11 @@ impl Rounds<'_> {
     }
 
     /// Puts a part into this time.
-    fn place_part(&mut self, part: Part, from_ms: u64, lasts_ms: u64) {
+    fn place_part(&mut self, part: FaultSort, from_ms: u64, lasts_ms: u64) {
         let again = match part {
-            Part::PartitionFlapping => self.draw.rng.random_range(3..=6),
+            FaultSort::PartitionFlapping => self.draw.rng.random_range(3..=6),
             // One after the other, as in a rolling restart, or a leader killed as soon as it is elected.
-            Part::Kill | Part::Pause | Part::DiskLoseUnsynced | Part::DiskTornWrite
+            FaultSort::Kill | FaultSort::Pause | FaultSort::DiskLoseUnsynced | FaultSort::DiskTornWrite
                 if lasts_ms > 600 && self.draw.rng.random_bool(0.25) =>
             {
                 self.draw.rng.random_range(2..=3)
@@ -324,19 +329,19 @@ impl Rounds<'_> {
         let slot_ms = lasts_ms / again;
         if again == 1 || slot_ms < 20 {
             let fault = self.draw.draw_fault(part);
-            self.spans.push(Span {
+            self.spans.push(TimedFault {
                 from_ms,
                 to_ms: from_ms + lasts_ms,
                 fault,
             });
             return;
         }
-        let flap = (part == Part::PartitionFlapping).then(|| self.draw.draw_fault(part));
+        let flap = (part == FaultSort::PartitionFlapping).then(|| self.draw.draw_fault(part));
         for turn in 0..again {
             let fault = flap.clone().unwrap_or_else(|| self.draw.draw_fault(part));
             let begin_ms = from_ms + turn * slot_ms;
             let broken_ms = slot_ms * self.draw.rng.random_range(40..=80) / 100;
-            self.spans.push(Span {
+            self.spans.push(TimedFault {
                 from_ms: begin_ms,
                 to_ms: begin_ms + broken_ms,
                 fault,
@@ -510,7 +515,7 @@ mod tests {
             plan.faults().any(flips)
         };
         assert!(all(&options).iter().any(rots));
-        options.unless_named = BTreeSet::from([Part::DiskFlippedBit]);
+        options.unless_named = BTreeSet::from([FaultSort::DiskFlippedBit]);
         assert!(!all(&options).iter().any(rots));
         assert!(rots(&made("disk-flipped-bit", &options, 1)));
     }
@@ -519,7 +524,7 @@ mod tests {
     fn targets_that_were_asked_for_are_the_only_ones() {
         use crate::fault::Target;
         let mut options = Options::new(5, 30_000);
-        options.targets = BTreeSet::from([Class::All]);
+        options.targets = BTreeSet::from([TargetClass::All]);
         for (_, fault) in made("kill", &options, 3).faults() {
             let Fault::Kill {
                 target: Target::Nodes(nodes),
@@ -530,7 +535,7 @@ mod tests {
             };
             assert_eq!(nodes.len(), 5);
         }
-        options.targets = BTreeSet::from([Class::Leader]);
+        options.targets = BTreeSet::from([TargetClass::Leader]);
         assert!(made("pause", &options, 3).faults().all(|(_, fault)| matches!(
             fault,
             Fault::Pause {

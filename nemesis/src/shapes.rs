@@ -17,7 +17,7 @@ pub fn halves(order: &[Node]) -> Vec<BTreeSet<Node>> {
 }
 
 /// The first node alone against the rest. Needs two nodes.
-pub fn one(order: &[Node]) -> Vec<BTreeSet<Node>> {
+pub fn isolate_first(order: &[Node]) -> Vec<BTreeSet<Node>> {
     let (alone, rest) = order.split_at(1.min(order.len()));
     vec![alone.iter().copied().collect(), rest.iter().copied().collect()]
 }
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn two_groups_cannot_talk_in_either_direction() {
         for count in 2..=9 {
-            for groups in [halves(&order(count)), one(&order(count))] {
+            for groups in [halves(&order(count)), isolate_first(&order(count))] {
                 assert_eq!(
                     groups.iter().map(BTreeSet::len).sum::<usize>(),
                     usize::from(count)

@@ -51,7 +51,7 @@ impl Situation {
     }
 
     /// The nodes that ended by themselves.
-    pub fn dead(&self) -> &BTreeSet<Node> {
+    pub fn dead_nodes(&self) -> &BTreeSet<Node> {
         &self.dead
     }
 
@@ -90,7 +90,7 @@ impl Situation {
             },
             Fault::Clock { target, bend } => {
                 let mut taken = self.stopped_nodes();
-                taken.extend(self.hit(|active| matches!(active, ResolvedFault::Clock { .. })));
+                taken.extend(self.affected_nodes(|active| matches!(active, ResolvedFault::Clock { .. })));
                 ResolvedFault::Clock {
                     nodes: self.pick_nodes(target, &taken),
                     bend: *bend,
@@ -98,7 +98,7 @@ impl Situation {
             }
             Fault::Disk { target, defect } => {
                 let mut taken = self.stopped_nodes();
-                taken.extend(self.hit(|active| matches!(active, ResolvedFault::Disk { .. })));
+                taken.extend(self.affected_nodes(|active| matches!(active, ResolvedFault::Disk { .. })));
                 ResolvedFault::Disk {
                     nodes: self.pick_nodes(target, &taken),
                     defect: *defect,
@@ -110,7 +110,7 @@ impl Situation {
             },
             Fault::Leave { target } => {
                 let gone = self
-                    .hit(|active| matches!(active, ResolvedFault::Leave { .. }))
+                    .affected_nodes(|active| matches!(active, ResolvedFault::Leave { .. }))
                     .len();
                 let spare = self.spare_members().saturating_sub(gone);
                 let nodes = self
@@ -125,16 +125,16 @@ impl Situation {
 
     /// The nodes that are killed, frozen, out of the cluster, stopped by their disks, or dead.
     fn stopped_nodes(&self) -> BTreeSet<Node> {
-        let mut nodes = self.hit(|active| match active {
+        let mut nodes = self.affected_nodes(|active| match active {
             ResolvedFault::Kill { .. } | ResolvedFault::Pause { .. } | ResolvedFault::Leave { .. } => true,
-            ResolvedFault::Disk { defect, .. } => defect.stops(),
+            ResolvedFault::Disk { defect, .. } => defect.stops_node(),
             ResolvedFault::Cut { .. } | ResolvedFault::Clock { .. } | ResolvedFault::Packets { .. } => false,
         });
         nodes.extend(&self.dead);
         nodes
     }
 
-    fn hit(&self, which: impl Fn(&ResolvedFault) -> bool) -> BTreeSet<Node> {
+    fn affected_nodes(&self, which: impl Fn(&ResolvedFault) -> bool) -> BTreeSet<Node> {
         self.active
             .values()
             .filter(|active| which(active))

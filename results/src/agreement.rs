@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_generals::{Messages, Order, ReportedMessage};
+use perjury_generals::{MessageKind, Order, ReportedMessage};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub struct AgreementRecord {
     /// The schema's number.
     pub schema: u32,
     /// How the generals speak.
-    pub messages: Messages,
+    pub messages: MessageKind,
     /// How many traitors the protocol is set up to bear.
     pub bears: usize,
     /// The commander.

@@ -15,11 +15,11 @@ use crate::layout::{LOCK, TEST};
 pub(crate) const ENDING: &str = "zip";
 
 /// Files in an archive at most.
-const FILES: usize = 1_000;
+const MAX_FILES: usize = 1_000;
 /// Bytes that an archive may unpack to.
 const BYTES: u64 = 8 << 30;
 /// How deep folders lie in a run's folder: `nodes/n1.log`.
-const DEPTH: usize = 2;
+const MAX_DEPTH: usize = 2;
 
 impl RunFolder {
     /// Whether a path names an archive rather than a run's folder.
@@ -43,14 +43,14 @@ impl RunFolder {
     /// # Errors
     /// If a file cannot be read, or the archive cannot be written.
     pub fn export(&self, out: impl Write + Seek) -> Result<(), StoreError> {
-        self.test()?;
+        self.read_test()?;
         let root = self.path().file_name().unwrap_or_default().to_string_lossy();
         let options = SimpleFileOptions::default()
             .compression_method(CompressionMethod::Deflated)
             .large_file(true)
             .unix_permissions(0o644);
         let mut zip = ZipWriter::new(BufWriter::new(out));
-        for file in list_files(self.path(), DEPTH)? {
+        for file in list_files(self.path(), MAX_DEPTH)? {
             let relative = file.strip_prefix(self.path()).unwrap_or(&file);
             // Names in an archive are parted by slashes, whatever the system.
             let parts: Vec<_> = relative
@@ -116,7 +116,7 @@ fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
 /// Refuses what no run is: several folders, names that lead elsewhere, links, too much. Gives the folder's name.
 fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreError> {
     let refuse = |problem: String| StoreError::new(archive, problem, "`perjury export` writes such archives");
-    if zip.len() > FILES {
+    if zip.len() > MAX_FILES {
         return Err(refuse(format!(
             "holds {} files, more than any run has",
             zip.len()
@@ -140,7 +140,7 @@ fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreErro
             })
             .collect::<Option<_>>()
             .ok_or_else(|| refuse("holds a file with a strange name".to_owned()))?;
-        let plain = !file.is_symlink() && (2..=DEPTH + 1).contains(&parts.len());
+        let plain = !file.is_symlink() && (2..=MAX_DEPTH + 1).contains(&parts.len());
         if !plain && !file.is_dir() || parts[0].starts_with('.') {
             return Err(refuse(format!("holds {path:?}, which is no file of a run")));
         }

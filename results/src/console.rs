@@ -14,7 +14,7 @@ use crate::{teller, words};
 /// The verdict, the story behind it, what was covered, and how to run it again. Understandable without
 /// `colour`; whether there may be any (a terminal, no `NO_COLOR`) is the caller's to know.
 pub fn render_summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: bool) -> String {
-    let paint = Paint { colour };
+    let paint = Styler { colour };
     let mut out = String::new();
     // Writing to a string cannot fail.
     let _ = write_summary(&mut out, evidence, folder, paint);
@@ -22,11 +22,11 @@ pub fn render_summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: b
 }
 
 #[derive(Clone, Copy)]
-struct Paint {
+struct Styler {
     colour: bool,
 }
 
-impl Paint {
+impl Styler {
     fn with(self, style: Style, text: &str) -> String {
         if self.colour {
             format!("{style}{text}{style:#}")
@@ -52,7 +52,7 @@ impl Paint {
         self.with(Style::new().fg_color(Some(colour.into())).bold(), text)
     }
 
-    fn standing(self, standing: Badge, text: &str) -> String {
+    fn badge(self, standing: Badge, text: &str) -> String {
         match standing {
             Badge::Valid => self.verdict(Verdict::Valid, text),
             Badge::Invalid => self.verdict(Verdict::Invalid, text),
@@ -69,14 +69,14 @@ fn write_summary(
     out: &mut String,
     evidence: &Evidence,
     folder: Option<&RunFolder>,
-    paint: Paint,
+    paint: Styler,
 ) -> std::fmt::Result {
     let standing = Badge::of(evidence);
     let word = format!("{} {}", standing.mark(), headline::word(evidence).to_uppercase());
     writeln!(
         out,
         "{}  {}",
-        paint.standing(standing, &word),
+        paint.badge(standing, &word),
         headline::sentence(evidence)
     )?;
     if let Some(circumstances) = headline::describe_circumstances(evidence) {
@@ -116,8 +116,13 @@ fn write_summary(
     write_recorded(out, evidence, paint)?;
     if let Some(folder) = folder {
         writeln!(out, "  {} {}", paint.dim("run      "), folder.path().display())?;
-        if folder.report().exists() {
-            writeln!(out, "  {} {}", paint.dim("report   "), folder.report().display())?;
+        if folder.report_path().exists() {
+            writeln!(
+                out,
+                "  {} {}",
+                paint.dim("report   "),
+                folder.report_path().display()
+            )?;
         }
     }
     if let Some(verdict) = &evidence.verdict {
@@ -138,7 +143,7 @@ fn write_summary(
 }
 
 /// How much there is behind the verdict.
-fn write_recorded(out: &mut String, evidence: &Evidence, paint: Paint) -> std::fmt::Result {
+fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::fmt::Result {
     if let Some(agreement) = &evidence.agreement {
         return writeln!(out, "  {} {}", paint.dim("tried    "), agreement.tried.describe());
     }
@@ -146,7 +151,7 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Paint) -> std::f
     if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
         writeln!(out, "  {} {sides}", paint.dim("coverage "))?;
     }
-    let [ok, fail, info] = evidence.outcomes();
+    let [ok, fail, info] = evidence.count_outcomes();
     let injected = evidence
         .faults
         .iter()
@@ -170,7 +175,7 @@ fn write_finding(
     finding: &Finding,
     test: &TestRecord,
     above: bool,
-    paint: Paint,
+    paint: Styler,
 ) -> std::fmt::Result {
     let sentence = match (above, finding.verdict) {
         (false, _) => format!(": {}", words::sanitize(&finding.sentence, 1_000)),
@@ -202,14 +207,14 @@ fn write_finding(
     Ok(())
 }
 
-fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Paint) -> std::fmt::Result {
+fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Styler) -> std::fmt::Result {
     for sentence in story.iter().take(20) {
         writeln!(out, "      {}", words::sanitize(sentence, 1_000))?;
     }
     if let Some(order) = witness
         .orders
         .iter()
-        .find(|order| crate::witness::says_something(order, witness))
+        .find(|order| crate::witness::is_informative(order, witness))
     {
         let steps: Vec<_> = order
             .steps
@@ -241,7 +246,7 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Pai
     Ok(())
 }
 
-fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Paint) -> std::fmt::Result {
+fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let said = verdict.outcome == RunOutcome::Invalid && verdict.violation().is_none();
     for problem in headline::system_problems(verdict)
         .into_iter()
@@ -254,7 +259,7 @@ fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Paint) -> std:
         )?;
     }
     if let Some(recovery) = verdict.recovery.as_ref().filter(|recovery| recovery.complete())
-        && let Some(slowest) = recovery.slowest()
+        && let Some(slowest) = recovery.slowest_ns()
     {
         writeln!(
             out,
@@ -276,7 +281,7 @@ fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Paint) -> std:
     Ok(())
 }
 
-fn write_coverage(out: &mut String, verdict: &VerdictRecord, paint: Paint) -> std::fmt::Result {
+fn write_coverage(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let said = headline::missing_is_above(verdict);
     for missing in verdict.coverage.missing.iter().skip(usize::from(said)) {
         writeln!(

@@ -50,7 +50,7 @@ pub(crate) fn backdate_leaders(notices: &mut Vec<Notice>, elections: &[Election]
 
 #[cfg(test)]
 mod tests {
-    use perjury_runner::View;
+    use perjury_runner::ClusterView;
 
     use super::*;
 
@@ -59,7 +59,7 @@ mod tests {
         let (old, new) = ((Node(1), 1), (Node(2), 2));
         let view = |at, leader, up| {
             let up = (1..=up).map(Node).collect();
-            let view = View { leader, up };
+            let view = ClusterView { leader, up };
             Notice::View { at, view }
         };
         let mut notices = vec![view(10, Some(old), 3), view(60, None, 2), view(100, Some(new), 2)];

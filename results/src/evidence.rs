@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Outcome};
 use perjury_nemesis::{Node, ResolvedFault};
-use perjury_runner::{FaultRecord, Notice, Phase, View};
+use perjury_runner::{ClusterView, FaultRecord, Notice, Phase};
 
 use crate::agreement::AgreementRecord;
 use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
-use crate::messages::Traffic;
+use crate::messages::StoredMessages;
 use crate::record::{TestRecord, VerdictRecord};
 
 /// Everything that is left of a run.
@@ -30,7 +30,7 @@ pub struct Evidence {
     /// The ends of the nodes' logs.
     pub logs: Vec<NodeLog>,
     /// The messages between nodes, if they were taken down.
-    pub messages: Option<Traffic>,
+    pub messages: Option<StoredMessages>,
     /// How probable its failure had become, if that was estimated.
     pub likelihood: Option<LikelihoodRecord>,
     /// How updates spread and who believed whom dead, if nodes gossip.
@@ -82,7 +82,7 @@ impl Evidence {
     }
 
     /// The views of the cluster, each from the time given.
-    pub fn views(&self) -> impl Iterator<Item = (u64, &View)> + '_ {
+    pub fn views(&self) -> impl Iterator<Item = (u64, &ClusterView)> + '_ {
         self.notices.iter().filter_map(|notice| match notice {
             Notice::View { at, view } => Some((*at, view)),
             _ => None,
@@ -93,7 +93,7 @@ impl Evidence {
     pub(crate) fn stretches_of<T: PartialEq>(
         &self,
         end: u64,
-        of: impl Fn(&View) -> Option<T>,
+        of: impl Fn(&ClusterView) -> Option<T>,
     ) -> Vec<(u64, u64, T)> {
         let mut stretches = Vec::new();
         let mut current: Option<(u64, T)> = None;
@@ -134,7 +134,7 @@ impl Evidence {
     }
 
     /// Operations by outcome: ok, fail, info.
-    pub fn outcomes(&self) -> [u64; 3] {
+    pub fn count_outcomes(&self) -> [u64; 3] {
         let mut counts = [0; 3];
         for operation in &self.history.operations {
             counts[match operation.completion.outcome {

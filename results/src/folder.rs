@@ -68,12 +68,12 @@ impl RunFolder {
     }
 
     /// The report, if it was written.
-    pub fn report(&self) -> PathBuf {
+    pub fn report_path(&self) -> PathBuf {
         self.path.join(REPORT)
     }
 
     /// The JUnit file, if it was written.
-    pub fn junit(&self) -> PathBuf {
+    pub fn junit_path(&self) -> PathBuf {
         self.path.join(JUNIT)
     }
 
@@ -96,7 +96,7 @@ impl RunFolder {
     ///
     /// # Errors
     /// If it is not there, damaged, or of a newer schema.
-    pub fn test(&self) -> Result<TestRecord, StoreError> {
+    pub fn read_test(&self) -> Result<TestRecord, StoreError> {
         read_versioned(&self.path.join(TEST), SCHEMA)
     }
 
@@ -108,7 +108,7 @@ impl RunFolder {
         Ok(self.read_optional(VERDICT)?.map(crate::migration::add_breach))
     }
 
-    fn gossip(&self) -> Result<Option<GossipRecord>, StoreError> {
+    fn read_gossip(&self) -> Result<Option<GossipRecord>, StoreError> {
         match read_versioned(&self.path().join(GOSSIP), SCHEMA) {
             Err(error) if error.is_not_found() => Ok(None),
             read => read.map(Some),
@@ -147,9 +147,9 @@ impl RunFolder {
     ///
     /// # Errors
     /// If the test's record or the history cannot be read at all.
-    pub fn evidence(&self) -> Result<Evidence, StoreError> {
+    pub fn read_evidence(&self) -> Result<Evidence, StoreError> {
         // Its record says best why a folder is no run.
-        self.test()?;
+        self.read_test()?;
         let read = read_history(&self.history())?;
         Ok(Evidence {
             history_problem: read.problem,
@@ -162,9 +162,9 @@ impl RunFolder {
     /// # Errors
     /// If one of the other files cannot be read.
     pub fn evidence_with(&self, history: perjury_checker::History) -> Result<Evidence, StoreError> {
-        let test = self.test()?;
+        let test = self.read_test()?;
         let verdict = self.verdict()?;
-        let (mut notices, told) = self.notices()?;
+        let (mut notices, told) = self.read_notices()?;
         if let Some(verdict) = &verdict {
             crate::elections::backdate_leaders(&mut notices, &verdict.elections);
         }
@@ -180,11 +180,11 @@ impl RunFolder {
             history_problem: None,
             faults,
             notices,
-            logs: self.logs()?,
+            logs: self.read_logs()?,
             messages: crate::messages::read(&self.path.join(MESSAGES))?,
-            likelihood: self.likelihood()?,
-            gossip: self.gossip()?,
-            agreement: self.agreement()?,
+            likelihood: self.read_likelihood()?,
+            gossip: self.read_gossip()?,
+            agreement: self.read_agreement()?,
         }
         .with_client_names())
     }
@@ -193,7 +193,7 @@ impl RunFolder {
     ///
     /// # Errors
     /// If it is there, but damaged or of a newer schema.
-    pub fn likelihood(&self) -> Result<Option<LikelihoodRecord>, StoreError> {
+    pub fn read_likelihood(&self) -> Result<Option<LikelihoodRecord>, StoreError> {
         self.read_optional(LIKELIHOOD)
     }
 
@@ -209,7 +209,7 @@ impl RunFolder {
     ///
     /// # Errors
     /// If it is there, but damaged or of a newer schema.
-    pub fn agreement(&self) -> Result<Option<AgreementRecord>, StoreError> {
+    pub fn read_agreement(&self) -> Result<Option<AgreementRecord>, StoreError> {
         self.read_optional(AGREEMENT)
     }
 
@@ -231,7 +231,7 @@ impl RunFolder {
     }
 
     /// The notices of `cluster.jsonl`, and the faults that they tell of. A torn or unreadable line ends them.
-    fn notices(&self) -> Result<(Vec<Notice>, Vec<FaultRecord>), StoreError> {
+    fn read_notices(&self) -> Result<(Vec<Notice>, Vec<FaultRecord>), StoreError> {
         let path = self.path.join(CLUSTER);
         let mut notices = Vec::new();
         let mut faults: Vec<FaultRecord> = Vec::new();
@@ -255,7 +255,7 @@ impl RunFolder {
     }
 
     /// The ends of the nodes' logs, in the order of their names. What is not UTF-8 is shown as U+FFFD.
-    fn logs(&self) -> Result<Vec<NodeLog>, StoreError> {
+    fn read_logs(&self) -> Result<Vec<NodeLog>, StoreError> {
         let dir = self.path.join(NODES);
         let mut paths = match fs::read_dir(&dir).map_err(StoreError::io(&dir, "list it")) {
             Ok(entries) => entries
@@ -267,11 +267,11 @@ impl RunFolder {
         };
         // n2 before n10.
         paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
-        paths.iter().map(|path| tail(path)).collect()
+        paths.iter().map(|path| read_tail(path)).collect()
     }
 }
 
-fn tail(path: &Path) -> Result<NodeLog, StoreError> {
+fn read_tail(path: &Path) -> Result<NodeLog, StoreError> {
     let read = || {
         let mut file = File::open(path)?;
         let bytes = file.metadata()?.len();

@@ -9,7 +9,7 @@ use crate::headline::{self, Badge};
 use crate::{teller, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
-const LONGEST: usize = 500;
+const MAX_SUMMARY_LENGTH: usize = 500;
 
 /// The verdict as Markdown: what lied and why, what was judged, and the command that repeats the run.
 pub fn render_summary(evidence: &Evidence) -> String {
@@ -21,7 +21,7 @@ pub fn render_summary(evidence: &Evidence) -> String {
 
 /// Characters of an annotation's message, and how many annotations a run makes at most: GitHub shows ten errors a
 /// step, and cuts longer messages.
-const MESSAGE: usize = 2_000;
+const MAX_MESSAGE_CHARS: usize = 2_000;
 const ANNOTATIONS: usize = 10;
 
 /// The verdict as workflow commands: an error for each violation, each system failure, and for trouble in the harness; a
@@ -60,7 +60,10 @@ pub fn render_annotations(evidence: &Evidence) -> String {
     }
     let mut out = String::new();
     for (level, title, message) in told.into_iter().take(ANNOTATIONS) {
-        let message = format!("{}\n{again}", words::sanitize(message.trim_end(), MESSAGE));
+        let message = format!(
+            "{}\n{again}",
+            words::sanitize(message.trim_end(), MAX_MESSAGE_CHARS)
+        );
         // Writing to a string cannot fail.
         let _ = writeln!(
             out,
@@ -95,20 +98,23 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     writeln!(
         out,
         "**{}**\n",
-        escape_markdown(&words::sanitize(&headline::sentence(evidence), LONGEST))
+        escape_markdown(&words::sanitize(
+            &headline::sentence(evidence),
+            MAX_SUMMARY_LENGTH
+        ))
     )?;
     if let Some(circumstances) = headline::describe_circumstances(evidence) {
         writeln!(
             out,
             "{}\n",
-            escape_markdown(&words::sanitize(&circumstances, LONGEST))
+            escape_markdown(&words::sanitize(&circumstances, MAX_SUMMARY_LENGTH))
         )?;
     }
     if let Some(verdict) = &evidence.verdict {
         writeln!(out, "| | | |\n|---|---|---|")?;
         for row in crate::report::judgement_rows(evidence) {
             let [name, word, sentence] = [&row.name, &row.word, &row.sentence]
-                .map(|text| escape_markdown(&words::sanitize(text, LONGEST)));
+                .map(|text| escape_markdown(&words::sanitize(text, MAX_SUMMARY_LENGTH)));
             writeln!(out, "| {name} | {} {word} | {sentence} |", row.mark)?;
         }
         writeln!(out)?;
@@ -119,7 +125,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         if !told.is_empty() {
             writeln!(out, "<details><summary>The story</summary>\n")?;
             for sentence in told.iter().take(20) {
-                writeln!(out, "- {}", escape_markdown(&words::sanitize(sentence, LONGEST)))?;
+                writeln!(
+                    out,
+                    "- {}",
+                    escape_markdown(&words::sanitize(sentence, MAX_SUMMARY_LENGTH))
+                )?;
             }
             writeln!(out, "\n</details>\n")?;
         }

@@ -9,10 +9,10 @@ use crate::witness::{breach_of, culprit};
 use crate::words;
 
 /// Characters of a headline.
-pub(crate) const LONGEST: usize = 1_000;
+pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
 
 /// Characters of a fault in a headline: a partition in which each of seven nodes hears others fits.
-const FAULT: usize = 220;
+const MAX_FAULT_CHARS: usize = 220;
 
 /// How a run presents itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,18 +78,18 @@ pub(crate) fn sentence(evidence: &Evidence) -> String {
             .to_owned();
     };
     match verdict.outcome {
-        RunOutcome::Valid => valid(evidence, verdict),
+        RunOutcome::Valid => describe_valid(evidence, verdict),
         RunOutcome::Invalid => verdict.violation().map_or_else(
-            || fallen(verdict),
+            || describe_system_failure(verdict),
             |finding| match evidence.test.claim().filter(|_| seen_by_clients(finding)) {
-                Some(claim) => format!("{} Refuted: {claim}.", accusation(finding)),
-                None => accusation(finding),
+                Some(claim) => format!("{} Refuted: {claim}.", describe_accusation(finding)),
+                None => describe_accusation(finding),
             },
         ),
         RunOutcome::Unknown => describe_undecided(verdict),
         RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
             || "The harness failed.".to_owned(),
-            |trouble| words::sanitize(trouble, LONGEST),
+            |trouble| words::sanitize(trouble, MAX_HEADLINE_CHARS),
         ),
         RunOutcome::Interrupted => "Interrupted before anything was proven.".to_owned(),
     }
@@ -104,7 +104,7 @@ pub(crate) fn seen_by_clients(finding: &Finding) -> bool {
             .any(|witness| !witness.operations.is_empty())
 }
 
-fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
+fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     if let Some(agreement) = &evidence.agreement {
         return format!("All loyal generals agreed in {}.", agreement.tried.describe());
     }
@@ -149,8 +149,8 @@ fn valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
 }
 
 /// A finding's accusation, in the checker's words.
-fn accusation(finding: &Finding) -> String {
-    words::sanitize(&finding.sentence, LONGEST)
+fn describe_accusation(finding: &Finding) -> String {
+    words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS)
 }
 
 /// Whether the headline is this finding's sentence, so that it need not be said again.
@@ -227,8 +227,12 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
         .map_or(operation.invoked.time, |moment| moment.time);
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let mut sentence = match node {
-        Some(node) => format!("{} answered at {}", words::sanitize(node, 40), words::moment(at)),
-        None => format!("Answered at {}", words::moment(at)),
+        Some(node) => format!(
+            "{} answered at {}",
+            words::sanitize(node, 40),
+            words::format_moment(at)
+        ),
+        None => format!("Answered at {}", words::format_moment(at)),
     };
     if let Some((leader, term)) = evidence.leader_at(at) {
         let led = evidence
@@ -275,7 +279,7 @@ fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<Str
     let active: Vec<_> = evidence
         .faults_during(from, to)
         .take(3)
-        .map(|fault| words::fault(fault, FAULT))
+        .map(|fault| words::describe_fault(fault, MAX_FAULT_CHARS))
         .chain(traitors.map(|(node, lie)| format!("traitor {node} ({lie})")))
         .collect();
     (!active.is_empty()).then(|| {
@@ -284,7 +288,7 @@ fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<Str
     })
 }
 
-fn fallen(verdict: &VerdictRecord) -> String {
+fn describe_system_failure(verdict: &VerdictRecord) -> String {
     let problem = system_problems(verdict).into_iter().next();
     problem.map_or_else(
         || "A violation is proven.".to_owned(),
@@ -301,7 +305,7 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
             let reason = words::sanitize(&failure.reason, 1_000);
             match failure.node.map(|node| node.to_string()) {
                 Some(node) if !reason.starts_with(&node) => {
-                    format!("{node} at {}: {reason}", words::moment(failure.at))
+                    format!("{node} at {}: {reason}", words::format_moment(failure.at))
                 }
                 _ => reason,
             }
@@ -328,12 +332,12 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
 
 fn describe_undecided(verdict: &VerdictRecord) -> String {
     if let Some(finding) = open_question(verdict) {
-        return words::sanitize(&finding.sentence, LONGEST);
+        return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }
     match verdict.coverage.missing.first() {
         Some(missing) => format!(
             "Coverage was too low for a verdict: {}",
-            words::sanitize(missing, LONGEST)
+            words::sanitize(missing, MAX_HEADLINE_CHARS)
         ),
         None if verdict.findings.is_empty() => "Nothing was judged.".to_owned(),
         None => "Undecided.".to_owned(),

@@ -14,7 +14,7 @@ use crate::record::{TestRecord, VerdictRecord};
 use crate::{headline, teller, words};
 
 /// Characters of a description at most.
-const DESCRIPTION: usize = 8_000;
+const MAX_DESCRIPTION_CHARS: usize = 8_000;
 
 /// The JUnit file of a run.
 pub fn render(evidence: &Evidence) -> String {
@@ -33,7 +33,7 @@ pub fn render(evidence: &Evidence) -> String {
     ] {
         suite.add_property(Property::new(name, words::sanitize(&value, 2_000)));
     }
-    let cases = Cases {
+    let cases = CaseBuilder {
         class: format!("perjury.{}", words::sanitize(&test.name, 200)),
         // Files of several runs are shown as one, in which cases of the same name are taken for the same.
         run: match test.is_recorded() {
@@ -56,13 +56,13 @@ pub fn render(evidence: &Evidence) -> String {
                 suite.add_test_case(cases.named_case("properties", status));
             }
             if !verdict.is_check_only() {
-                suite.add_test_case(cases.build_case("coverage", coverage(verdict)));
+                suite.add_test_case(cases.build_case("coverage", coverage_failure(verdict)));
                 suite.add_test_case(cases.build_case("system", system(verdict)));
-                suite.add_test_case(cases.build_case("harness", harness(verdict)));
+                suite.add_test_case(cases.build_case("harness", harness_failure(verdict)));
             }
         }
         None => {
-            let trouble = Trouble {
+            let trouble = CaseFailure {
                 kind: NonSuccessKind::Error,
                 what: "harness",
                 message: "the control node died before it came to a verdict".to_owned(),
@@ -78,7 +78,7 @@ pub fn render(evidence: &Evidence) -> String {
 }
 
 /// The parts that all test cases of a run share.
-struct Cases {
+struct CaseBuilder {
     class: String,
     run: String,
     headline: String,
@@ -86,14 +86,14 @@ struct Cases {
 }
 
 /// Why a case is no success.
-struct Trouble {
+struct CaseFailure {
     kind: NonSuccessKind,
     what: &'static str,
     message: String,
     details: String,
 }
 
-impl Cases {
+impl CaseBuilder {
     fn named_case(&self, name: &str, status: TestCaseStatus) -> TestCase {
         let mut case = TestCase::new(format!("{name}{}", self.run), status);
         case.set_classname(&self.class);
@@ -102,8 +102,8 @@ impl Cases {
 
     /// A case that succeeded if nothing is wrong. Some systems show nothing but the text inside a failure: so it begins with
     /// the headline and ends with the command that repeats the run.
-    fn build_case(&self, name: &str, trouble: Option<Trouble>) -> TestCase {
-        let Some(Trouble {
+    fn build_case(&self, name: &str, trouble: Option<CaseFailure>) -> TestCase {
+        let Some(CaseFailure {
             kind,
             what,
             message,
@@ -118,7 +118,7 @@ impl Cases {
                 text = format!("{text}\n{more}");
             }
         }
-        let text: String = text.chars().take(DESCRIPTION).collect();
+        let text: String = text.chars().take(MAX_DESCRIPTION_CHARS).collect();
         let mut status = TestCaseStatus::non_success(kind);
         status
             .set_type(what)
@@ -128,13 +128,13 @@ impl Cases {
     }
 }
 
-fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
+fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<CaseFailure> {
     let (kind, what) = match finding.verdict {
         Verdict::Valid => return None,
         Verdict::Unknown => (NonSuccessKind::Error, "unknown"),
         Verdict::Invalid => (NonSuccessKind::Failure, "violation"),
     };
-    Some(Trouble {
+    Some(CaseFailure {
         kind,
         what,
         message: finding.sentence.clone(),
@@ -142,8 +142,8 @@ fn trouble_of(finding: &Finding, test: &TestRecord) -> Option<Trouble> {
     })
 }
 
-fn several(kind: NonSuccessKind, what: &'static str, problems: &[String]) -> Option<Trouble> {
-    Some(Trouble {
+fn from_problems(kind: NonSuccessKind, what: &'static str, problems: &[String]) -> Option<CaseFailure> {
+    Some(CaseFailure {
         kind,
         what,
         message: problems.first()?.clone(),
@@ -151,22 +151,22 @@ fn several(kind: NonSuccessKind, what: &'static str, problems: &[String]) -> Opt
     })
 }
 
-fn coverage(verdict: &VerdictRecord) -> Option<Trouble> {
-    several(
+fn coverage_failure(verdict: &VerdictRecord) -> Option<CaseFailure> {
+    from_problems(
         NonSuccessKind::Error,
         "insufficient-coverage",
         &verdict.coverage.missing,
     )
 }
 
-fn system(verdict: &VerdictRecord) -> Option<Trouble> {
-    several(
+fn system(verdict: &VerdictRecord) -> Option<CaseFailure> {
+    from_problems(
         NonSuccessKind::Failure,
         "system-failure",
         &headline::system_problems(verdict),
     )
 }
 
-fn harness(verdict: &VerdictRecord) -> Option<Trouble> {
-    several(NonSuccessKind::Error, "harness", &verdict.troubles)
+fn harness_failure(verdict: &VerdictRecord) -> Option<CaseFailure> {
+    from_problems(NonSuccessKind::Error, "harness", &verdict.troubles)
 }

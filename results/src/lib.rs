@@ -47,11 +47,11 @@ pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
 pub use history::{ReadHistory, read_history};
 pub use jiff::Timestamp;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};
-pub use messages::Traffic;
-pub use prune::{Prune, PrunedRun};
+pub use messages::StoredMessages;
+pub use prune::{PrunePolicy, PrunedRun};
 pub use record::{
-    DescriptionRecord, Machine, MutantSeen, Recovery, RunOutcome, SCHEMA, SystemFailure, TestRecord,
-    VerdictRecord, run_id,
+    DescriptionRecord, MachineRecord, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
+    TestRecord, VerdictRecord, run_id,
 };
 pub use run::RunWriter;
-pub use store::{LATEST, ListedRun, Store};
+pub use store::{LATEST, ListedRun, RunStore};

@@ -16,14 +16,14 @@ use crate::record::{SCHEMA, VerdictRecord};
 use crate::witness::focus_time;
 
 /// Messages in a run's folder at most; at some 30 bytes each this is 2 MB.
-const MOST: usize = 60_000;
+const MAX_MESSAGES: usize = 60_000;
 
 /// Places that messages are kept around, if there are too many of them.
-const CENTRES: usize = 5;
+const MAX_CENTRES: usize = 5;
 
 /// The messages of a run, read back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Traffic {
+pub struct StoredMessages {
     /// The names of the kinds.
     pub kinds: Vec<String>,
     /// How many messages of each kind met each fate, in the order of [`Fate::ALL`]; of the whole run.
@@ -46,7 +46,7 @@ struct Header {
 /// A further line: sent at (in microseconds), under way for (or none), from, to, kind, fate.
 type Line = (u64, Option<u64>, u16, u16, u8, u8);
 
-impl Traffic {
+impl StoredMessages {
     /// How many messages there were.
     pub fn total(&self) -> u64 {
         self.counts.iter().flatten().sum()
@@ -58,7 +58,7 @@ pub(crate) fn focus_times(verdict: Option<&VerdictRecord>) -> Vec<u64> {
     let findings = verdict.iter().flat_map(|verdict| &verdict.findings);
     findings
         .flat_map(|finding| &finding.witnesses)
-        .take(CENTRES)
+        .take(MAX_CENTRES)
         .map(|witness| focus_time(witness, verdict))
         .collect()
 }
@@ -113,9 +113,9 @@ pub(crate) fn write(path: &Path, messages: &Messages, verdict: &VerdictRecord) -
     let ranges = choose_around(
         kept.iter().map(|message| message.at),
         &focus_times(Some(verdict)),
-        MOST,
+        MAX_MESSAGES,
     );
-    let complete = messages.count_forgotten() == 0 && kept.len() <= MOST;
+    let complete = messages.count_forgotten() == 0 && kept.len() <= MAX_MESSAGES;
     let windows = ranges
         .iter()
         .filter(|range| !complete && !range.is_empty())
@@ -143,7 +143,7 @@ pub(crate) fn write(path: &Path, messages: &Messages, verdict: &VerdictRecord) -
 }
 
 /// Reads the messages of a run; none if none were taken down. A torn or unreadable line ends them.
-pub(crate) fn read(path: &Path) -> Result<Option<Traffic>, StoreError> {
+pub(crate) fn read(path: &Path) -> Result<Option<StoredMessages>, StoreError> {
     let file = match File::open(path).map_err(StoreError::io(path, "read it")) {
         Ok(file) => file,
         Err(error) if error.is_not_found() => return Ok(None),
@@ -179,7 +179,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Traffic>, StoreError> {
             fate,
         });
     }
-    Ok(Some(Traffic {
+    Ok(Some(StoredMessages {
         kinds: header.kinds,
         counts: header.counts,
         windows: header.windows,

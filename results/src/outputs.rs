@@ -11,11 +11,11 @@ impl RunFolder {
     /// # Errors
     /// If one of them cannot be written.
     pub fn write_reports(&self, evidence: &Evidence) -> Result<(), StoreError> {
-        let path = self.report();
+        let path = self.report_path();
         let page = crate::report::render(evidence).map_err(|error| {
             StoreError::new(&path, format!("cannot be made: {error}"), "please report this")
         })?;
         write_atomically(&path, page.as_bytes())?;
-        write_atomically(&self.junit(), crate::junit::render(evidence).as_bytes())
+        write_atomically(&self.junit_path(), crate::junit::render(evidence).as_bytes())
     }
 }

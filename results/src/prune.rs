@@ -9,11 +9,11 @@ use jiff::Timestamp;
 use crate::error::StoreError;
 use crate::folder::{RunFolder, RunState};
 use crate::layout::RunLock;
-use crate::store::Store;
+use crate::store::RunStore;
 
 /// The choice of runs to delete. A run that is going on never does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Prune {
+pub struct PrunePolicy {
     /// Keep this many of the newest.
     pub keep: Option<usize>,
     /// Keep those younger than this.
@@ -31,12 +31,12 @@ pub struct PrunedRun {
     pub bytes: u64,
 }
 
-impl Store {
+impl RunStore {
     /// The runs that would go, newest first. Without `keep` and `older_than` none would.
     ///
     /// # Errors
     /// If the store cannot be read.
-    pub fn prunable(&self, prune: &Prune, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
+    pub fn prunable(&self, prune: &PrunePolicy, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
         if prune.keep.is_none() && prune.older_than.is_none() {
             return Ok(Vec::new());
         }
@@ -68,7 +68,7 @@ impl Store {
     ///
     /// # Errors
     /// If the store cannot be read, or a run cannot be removed.
-    pub fn prune(&self, prune: &Prune, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
+    pub fn prune(&self, prune: &PrunePolicy, now: Timestamp) -> Result<Vec<PrunedRun>, StoreError> {
         let mut removed = Vec::new();
         for pruned in self.prunable(prune, now)? {
             let dir = pruned.folder.path();
@@ -84,7 +84,7 @@ impl Store {
             removed.push(pruned);
         }
         if !removed.is_empty() {
-            let newest = self.folders()?.into_iter().next();
+            let newest = self.list_folders()?.into_iter().next();
             let relative = newest
                 .as_ref()
                 .and_then(|folder| folder.path().strip_prefix(self.root()).ok());

@@ -81,7 +81,7 @@ pub struct TestRecord {
     /// The version of perjury that ran it.
     pub version: String,
     /// Where it ran.
-    pub machine: Machine,
+    pub machine: MachineRecord,
     /// When it began.
     pub started_at: Timestamp,
     /// The command that runs it again, as a line for a shell.
@@ -199,7 +199,7 @@ impl DescriptionRecord {
 
 /// The machine that a test ran on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
+pub struct MachineRecord {
     /// The operating system: `linux`.
     pub os: String,
     /// The kernel's release, where it tells.
@@ -212,7 +212,7 @@ pub struct Machine {
     pub memory_bytes: Option<u64>,
 }
 
-impl Machine {
+impl MachineRecord {
     /// This machine.
     pub fn here() -> Self {
         let text = |path: &str| std::fs::read_to_string(path).ok();
@@ -227,7 +227,7 @@ impl Machine {
                 .ok()?
                 .checked_mul(1024)
         };
-        Machine {
+        MachineRecord {
             os: std::env::consts::OS.to_owned(),
             kernel: text("/proc/sys/kernel/osrelease").map(|release| release.trim().to_owned()),
             arch: std::env::consts::ARCH.to_owned(),
@@ -300,7 +300,7 @@ pub struct VerdictRecord {
     /// How long the checkers took, in nanoseconds.
     pub checked_ns: u64,
     /// How the cluster came back after everything was healed; none if it never came to that.
-    pub recovery: Option<Recovery>,
+    pub recovery: Option<RecoveryRecord>,
     /// The system's failures besides lying: nodes that died by themselves.
     pub system_failures: Vec<SystemFailure>,
     /// Failures of the harness itself.
@@ -348,14 +348,14 @@ impl VerdictRecord {
 
 /// How the cluster came back after everything was healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recovery {
+pub struct RecoveryRecord {
     /// How long it may take, in nanoseconds.
     pub limit_ns: u64,
     /// Each node with the time after which it served again, in nanoseconds; none for one that did not.
     pub nodes: BTreeMap<Node, Option<u64>>,
 }
 
-impl Recovery {
+impl RecoveryRecord {
     /// Whether every node served again within the limit.
     pub fn complete(&self) -> bool {
         self.nodes
@@ -364,7 +364,7 @@ impl Recovery {
     }
 
     /// The time after which the last node served again, in nanoseconds; none if one never did.
-    pub fn slowest(&self) -> Option<u64> {
+    pub fn slowest_ns(&self) -> Option<u64> {
         self.nodes
             .values()
             .copied()

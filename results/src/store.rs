@@ -14,7 +14,7 @@ pub const LATEST: &str = "latest";
 
 /// A folder of runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Store {
+pub struct RunStore {
     root: PathBuf,
 }
 
@@ -31,10 +31,10 @@ pub struct ListedRun {
     pub state: Result<RunState, StoreError>,
 }
 
-impl Store {
+impl RunStore {
     /// The store at a folder, which is created with its first run.
     pub fn at(root: impl Into<PathBuf>) -> Self {
-        Store { root: root.into() }
+        RunStore { root: root.into() }
     }
 
     /// The folder.
@@ -65,10 +65,10 @@ impl Store {
     ///
     /// # Errors
     /// If a folder cannot be listed.
-    pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
+    pub fn list_folders(&self) -> Result<Vec<RunFolder>, StoreError> {
         let mut folders = Vec::new();
-        for test in subfolders(&self.root)? {
-            for dir in subfolders(&test)? {
+        for test in list_subfolders(&self.root)? {
+            for dir in list_subfolders(&test)? {
                 let folder = RunFolder::at(dir);
                 if folder.time_and_id().is_some() && folder.path().join(TEST).exists() {
                     folders.push(folder);
@@ -85,13 +85,13 @@ impl Store {
     /// If a folder cannot be listed.
     pub fn list(&self) -> Result<Vec<ListedRun>, StoreError> {
         Ok(self
-            .folders()?
+            .list_folders()?
             .into_iter()
             .map(|folder| ListedRun {
                 id: folder
                     .time_and_id()
                     .map_or_else(String::new, |(_, id)| id.to_owned()),
-                test: folder.test(),
+                test: folder.read_test(),
                 state: folder.state(),
                 folder,
             })
@@ -104,7 +104,7 @@ impl Store {
     /// # Errors
     /// If there is none, or several begin so.
     pub fn find(&self, wanted: &str) -> Result<RunFolder, StoreError> {
-        let folders = self.folders()?;
+        let folders = self.list_folders()?;
         if wanted == LATEST {
             let copy =
                 || Some(RunFolder::at(self.root.join(LATEST))).filter(|copy| copy.path().join(TEST).exists());
@@ -184,11 +184,11 @@ impl Store {
     }
 }
 
-impl Store {
+impl RunStore {
     /// Puts a run back to its place that is where the link to the newest belongs. So it is in a store that was downloaded:
     /// whoever uploads one follows its links.
     fn put_back(&self, copy: &Path) -> Result<(), StoreError> {
-        let test = RunFolder::at(copy).test().map_err(|_| {
+        let test = RunFolder::at(copy).read_test().map_err(|_| {
             let problem = "this folder is in the way of the link to the newest run";
             StoreError::new(copy, problem, "move it away, or name another folder with --store")
         })?;
@@ -239,7 +239,7 @@ fn safe_name(name: &str) -> String {
 }
 
 /// The folders in a folder, links not followed; none if it does not exist.
-fn subfolders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+fn list_subfolders(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let entries = match fs::read_dir(dir).map_err(StoreError::io(dir, "list it")) {
         Ok(entries) => entries,
         Err(error) if error.is_not_found() => return Ok(Vec::new()),

@@ -27,7 +27,7 @@ pub(crate) fn describe_operation(operation: &Operation, client: u64, alike: usiz
     let at = match operation.invoked.time {
         // Other tools may record no times.
         0 => String::new(),
-        time => format!(" at {}", words::moment(time)),
+        time => format!(" at {}", words::format_moment(time)),
     };
     format!(
         "#{}{at}: client {client} {}",

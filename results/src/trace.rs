@@ -7,7 +7,7 @@ use std::io::{self, BufWriter, Write};
 
 use perjury_checker::Outcome;
 use perjury_nemesis::Node;
-use perjury_runner::{Fate, View};
+use perjury_runner::{ClusterView, Fate};
 use serde_json::{Value, json};
 
 use crate::evidence::{Evidence, hit_nodes};
@@ -19,17 +19,17 @@ const NODES: u64 = 2;
 const FAULTS: u64 = 3;
 const RUN: u64 = 4;
 /// Messages that become arrows at most; the others stand in `messages.jsonl`.
-const ARROWS: usize = 50_000;
+const MAX_ARROWS: usize = 50_000;
 /// Nanoseconds that a message shows at either end of its arrow.
-const TIP: u64 = 1_000;
+const ARROW_TIP_NS: u64 = 1_000;
 
 /// Writes events one by one.
-struct Events<W: Write> {
+struct TraceEventWriter<W: Write> {
     out: BufWriter<W>,
     first: bool,
 }
 
-impl<W: Write> Events<W> {
+impl<W: Write> TraceEventWriter<W> {
     fn push(&mut self, event: &Value) -> io::Result<()> {
         self.out.write_all(if self.first { b"[\n" } else { b",\n" })?;
         self.first = false;
@@ -47,7 +47,7 @@ impl<W: Write> Events<W> {
         }))
     }
 
-    fn slice(
+    fn write_slice(
         &mut self,
         track: (u64, u64),
         name: &str,
@@ -71,7 +71,7 @@ fn micros(nanoseconds: u64) -> f64 {
 /// # Errors
 /// If it cannot be written.
 pub fn write(evidence: &Evidence, out: impl Write) -> io::Result<()> {
-    let mut events = Events {
+    let mut events = TraceEventWriter {
         out: BufWriter::new(out),
         first: true,
     };
@@ -84,7 +84,7 @@ pub fn write(evidence: &Evidence, out: impl Write) -> io::Result<()> {
     ] {
         events.name(process, None, name)?;
     }
-    phases(evidence, end, &mut events)?;
+    write_phases(evidence, end, &mut events)?;
     operations(evidence, end, &mut events)?;
     nodes(evidence, end, &mut events)?;
     write_faults(evidence, end, &mut events)?;
@@ -93,12 +93,12 @@ pub fn write(evidence: &Evidence, out: impl Write) -> io::Result<()> {
     events.out.flush()
 }
 
-fn phases(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
+fn write_phases(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     let phases: Vec<_> = evidence.phases().collect();
     for (place, (phase, at)) in phases.iter().enumerate() {
         let until = phases.get(place + 1).map_or(end, |(_, next)| *next);
         let name = format!("{phase:?}").to_lowercase();
-        events.slice((RUN, 0), &name, "phase", (*at, until), json!({}))?;
+        events.write_slice((RUN, 0), &name, "phase", (*at, until), json!({}))?;
     }
     for at in focus_times(evidence.verdict.as_ref()) {
         events.push(&json!({
@@ -108,7 +108,7 @@ fn phases(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io:
     Ok(())
 }
 
-fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
+fn operations(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     let findings = evidence.verdict.iter().flat_map(|verdict| &verdict.findings);
     let lies: Vec<usize> = findings
         .flat_map(|finding| &finding.witnesses)
@@ -130,7 +130,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
             "{}{} {}{lied}",
             key.unwrap_or_default(),
             words::describe_call(operation, 60),
-            words::result(operation, 60, 0)
+            words::describe_result(operation, 60, 0)
         );
         let outcome = match completion.outcome {
             Outcome::Ok => "ok",
@@ -144,7 +144,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
             "node": completion.node.as_deref().or(operation.node.as_deref()),
             "error": completion.error.as_deref().map(|error| words::sanitize(error, 200)),
         });
-        events.slice(
+        events.write_slice(
             (CLIENTS, operation.process),
             &name,
             outcome,
@@ -155,22 +155,22 @@ fn operations(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) ->
     Ok(())
 }
 
-fn nodes(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
+fn nodes(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     for node in (1..=evidence.test.nodes).map(Node) {
         let (up, leads) = (u64::from(node.0) * 2, u64::from(node.0) * 2 + 1);
         events.name(NODES, Some(up), &node.to_string())?;
         events.name(NODES, Some(leads), &format!("{node} leads"))?;
-        let is_up = |view: &View| view.up.contains(&node).then_some(0);
-        let led = |view: &View| {
+        let is_up = |view: &ClusterView| view.up.contains(&node).then_some(0);
+        let led = |view: &ClusterView| {
             view.leader
                 .filter(|(leader, _)| *leader == node)
                 .map(|(_, term)| term)
         };
         for (from, to, _) in evidence.stretches_of(end, is_up) {
-            events.slice((NODES, up), "up", "node", (from, to), json!({}))?;
+            events.write_slice((NODES, up), "up", "node", (from, to), json!({}))?;
         }
         for (from, to, term) in evidence.stretches_of(end, led) {
-            events.slice(
+            events.write_slice(
                 (NODES, leads),
                 &format!("term {term}"),
                 "leader",
@@ -183,7 +183,7 @@ fn nodes(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::
 }
 
 /// Faults overlap as they like, so each is a pair of events of its own and not a slice.
-fn write_faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) -> io::Result<()> {
+fn write_faults(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     for fault in &evidence.faults {
         let Some(from) = fault.injected_at else { continue };
         let kind = words::sanitize(&fault.kind, 20);
@@ -204,13 +204,13 @@ fn write_faults(evidence: &Evidence, end: u64, events: &mut Events<impl Write>) 
 }
 
 /// Each message is a sliver at its sender, and if it arrived one at its receiver, with an arrow between them.
-fn write_messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::Result<()> {
+fn write_messages(evidence: &Evidence, events: &mut TraceEventWriter<impl Write>) -> io::Result<()> {
     let Some(traffic) = &evidence.messages else {
         return Ok(());
     };
     let track = |node: Node| 1_000 + u64::from(node.0);
     let mut named: BTreeMap<Node, ()> = BTreeMap::new();
-    for (number, message) in traffic.messages.iter().take(ARROWS).enumerate() {
+    for (number, message) in traffic.messages.iter().take(MAX_ARROWS).enumerate() {
         for node in [message.from, message.to] {
             if named.insert(node, ()).is_none() {
                 events.name(NODES, Some(track(node)), &format!("{node} messages"))?;
@@ -227,17 +227,17 @@ fn write_messages(evidence: &Evidence, events: &mut Events<impl Write>) -> io::R
         };
         let name = format!("{} → {} {fate}", words::sanitize(kind, 40), message.to);
         let from = (NODES, track(message.from));
-        events.slice(
+        events.write_slice(
             from,
             name.trim_end(),
             "message",
-            (message.at, message.at + TIP),
+            (message.at, message.at + ARROW_TIP_NS),
             json!({ "fate": message.fate.word() }),
         )?;
         let Some(arrived) = message.arrived else { continue };
         let to = (NODES, track(message.to));
         let name = format!("{} ← {}", words::sanitize(kind, 40), message.from);
-        events.slice(to, &name, "message", (arrived, arrived + TIP), json!({}))?;
+        events.write_slice(to, &name, "message", (arrived, arrived + ARROW_TIP_NS), json!({}))?;
         for (phase, track, at) in [("s", from, message.at), ("f", to, arrived)] {
             events.push(&json!({
                 "ph": phase, "bp": "e", "cat": "message", "name": "message", "id": number,

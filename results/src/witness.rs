@@ -17,7 +17,7 @@ pub(crate) fn culprit(witness: &Witness) -> Option<&Operation> {
 
 /// Whether an order is worth showing: one that places nothing says something only of an operation that stands
 /// alone.
-pub(crate) fn says_something(order: &Order, witness: &Witness) -> bool {
+pub(crate) fn is_informative(order: &Order, witness: &Witness) -> bool {
     !order.steps.is_empty() || witness.operations.len() == 1
 }
 

@@ -8,7 +8,7 @@ use perjury_checker::{Function, Operation, Outcome};
 use perjury_runner::FaultRecord;
 
 /// A moment since the start, to the millisecond: `4.299 s`.
-pub(crate) fn moment(nanoseconds: u64) -> String {
+pub(crate) fn format_moment(nanoseconds: u64) -> String {
     format!("{:.3} s", nanoseconds as f64 / 1e9)
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn plural(number: u64, one: &str) -> String {
 
 /// A fault in a few words that say of what kind it is: `partition {n1} | {n2,n3}`, `kill n3`. What is too long ends where
 /// a part of it ends.
-pub(crate) fn fault(fault: &FaultRecord, limit: usize) -> String {
+pub(crate) fn describe_fault(fault: &FaultRecord, limit: usize) -> String {
     let whole = sanitize(&fault.in_words(), limit);
     let Some(cut) = whole.strip_suffix('…') else {
         return whole;
@@ -47,7 +47,7 @@ pub(crate) fn fault(fault: &FaultRecord, limit: usize) -> String {
 }
 
 /// A result, in short: `→ 3`, `ok`, `differs: 4`, `failed`, `unknown`. For `alike` see [`observed_value`].
-pub(crate) fn result(operation: &Operation, limit: usize, alike: usize) -> String {
+pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize) -> String {
     let completion = &operation.completion;
     match completion.outcome {
         Outcome::Ok => match operation.f {
@@ -66,7 +66,7 @@ pub(crate) fn result(operation: &Operation, limit: usize, alike: usize) -> Strin
 }
 
 /// The word of an outcome, as it stands in a history.
-pub(crate) fn outcome(outcome: Outcome) -> &'static str {
+pub(crate) fn outcome_name(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "ok",
         Outcome::Fail => "fail",

@@ -8,7 +8,8 @@ use perjury_checker::verdict::{Order, Placed, Stuck};
 use perjury_checker::{Function, Operation, Value, Verdict};
 use perjury_nemesis::{ClockFault, Node, ResolvedFault};
 use perjury_results::{
-    DecisiveRecord, Evidence, INVARIANTS, LikelihoodRecord, MomentRecord, RunOutcome, SCHEMA, Traffic, report,
+    DecisiveRecord, Evidence, INVARIANTS, LikelihoodRecord, MomentRecord, RunOutcome, SCHEMA, StoredMessages,
+    report,
 };
 use perjury_runner::{Fate, FaultRecord, Message};
 use samples::{SECOND, Sample, run};
@@ -519,7 +520,7 @@ fn messages_are_counted_without_a_script_and_drawn_around_the_lie() {
         kind: (number % 2) as u8,
         fate: fate(number),
     });
-    evidence.messages = Some(Traffic {
+    evidence.messages = Some(StoredMessages {
         kinds: vec!["Append".to_owned(), "</script><b>".to_owned()],
         counts: vec![[10_000, 0, 10_000, 0], [0, 10_000, 0, 10_000]],
         windows: Vec::new(),

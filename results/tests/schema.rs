@@ -186,7 +186,7 @@ fn a_breach_that_the_first_release_stored_as_sentences_is_read_as_data() {
     let mut verdict = evidence.verdict.expect("a verdict");
     let breach = verdict.breach.take().expect("a breach");
     let dir = tempfile::tempdir().expect("a directory");
-    let writer = perjury_results::Store::at(dir.path()).create(&evidence.test);
+    let writer = perjury_results::RunStore::at(dir.path()).create(&evidence.test);
     let folder = writer.expect("a run").finish(&verdict).expect("it is stored");
 
     let read = folder.verdict().expect("it is read").expect("a verdict");

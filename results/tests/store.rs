@@ -6,13 +6,15 @@ use std::fs;
 use std::time::Duration;
 
 use perjury_checker::History;
-use perjury_results::{Evidence, Prune, RunOutcome, RunState, Store, TestRecord, Timestamp, read_history};
+use perjury_results::{
+    Evidence, PrunePolicy, RunOutcome, RunState, RunStore, TestRecord, Timestamp, read_history,
+};
 use perjury_runner::Notice;
 use samples::{Sample, run};
 
-fn store() -> (tempfile::TempDir, Store) {
+fn store() -> (tempfile::TempDir, RunStore) {
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let store = Store::at(dir.path().join("runs"));
+    let store = RunStore::at(dir.path().join("runs"));
     (dir, store)
 }
 
@@ -34,7 +36,7 @@ fn test(seed: u64, minutes: i64) -> TestRecord {
 }
 
 /// Records a whole run as the control node does.
-fn record(store: &Store, test: &TestRecord, outcome: RunOutcome) -> Evidence {
+fn record(store: &RunStore, test: &TestRecord, outcome: RunOutcome) -> Evidence {
     let mut evidence = run(&sample(test.seed));
     evidence.test = test.clone();
     evidence.logs.clear();
@@ -70,7 +72,7 @@ fn what_goes_in_comes_out() {
     let test = test(1, 0);
     let before = record(&store, &test, RunOutcome::Valid);
     let folder = store.find("latest").expect("the run");
-    let after = folder.evidence().expect("its evidence");
+    let after = folder.read_evidence().expect("its evidence");
     assert_eq!(after.test, before.test);
     assert_eq!(after.verdict, before.verdict);
     assert_eq!(after.history, before.history);
@@ -82,7 +84,7 @@ fn what_goes_in_comes_out() {
         RunState::Finished(RunOutcome::Valid)
     );
     folder.write_reports(&after).expect("its reports");
-    assert!(folder.report().exists() && folder.junit().exists());
+    assert!(folder.report_path().exists() && folder.junit_path().exists());
     let left: Vec<_> = fs::read_dir(folder.path())
         .expect("the folder")
         .filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()))
@@ -108,7 +110,7 @@ fn a_run_whose_control_node_was_killed_is_still_evidence() {
     let mut bytes = fs::read(folder.history()).expect("the history");
     bytes.truncate(bytes.len() - 9);
     fs::write(folder.history(), bytes).expect("the torn history");
-    let evidence = folder.evidence().expect("its evidence");
+    let evidence = folder.read_evidence().expect("its evidence");
     assert!(evidence.history_problem.expect("a problem").contains("torn"));
     assert_eq!(evidence.history.operations.len(), 200);
     assert!(evidence.verdict.is_none());
@@ -151,7 +153,14 @@ fn runs_are_found_by_whatever_a_person_types() {
         record(&store, test, RunOutcome::Valid);
     }
     let newest = &tests[2];
-    let id_of = |wanted: &str| store.find(wanted).expect("a run").test().expect("its record").id;
+    let id_of = |wanted: &str| {
+        store
+            .find(wanted)
+            .expect("a run")
+            .read_test()
+            .expect("its record")
+            .id
+    };
     assert_eq!(id_of("latest"), newest.id);
     assert_eq!(id_of("raft-cas-partition"), newest.id);
     assert_eq!(id_of(&tests[0].id), tests[0].id);
@@ -193,9 +202,9 @@ fn latest_follows_what_is_newest() {
             fs::canonicalize(newest.path()).expect("the run")
         );
     }
-    let all = Prune {
+    let all = PrunePolicy {
         keep: Some(0),
-        ..Prune::default()
+        ..PrunePolicy::default()
     };
     store.prune(&all, Timestamp::UNIX_EPOCH).expect("all go");
     assert!(fs::symlink_metadata(&link).is_err());
@@ -204,39 +213,39 @@ fn latest_follows_what_is_newest() {
 #[test]
 fn pruning_keeps_what_it_is_told_to_keep() {
     let hour = |hours: u64| Duration::from_secs(hours * 3600);
-    let cases: [(Prune, &[usize]); 6] = [
-        (Prune::default(), &[]),
+    let cases: [(PrunePolicy, &[usize]); 6] = [
+        (PrunePolicy::default(), &[]),
         (
-            Prune {
+            PrunePolicy {
                 keep: Some(2),
-                ..Prune::default()
+                ..PrunePolicy::default()
             },
             &[1, 0],
         ),
         (
-            Prune {
+            PrunePolicy {
                 keep: Some(2),
                 keep_failures: true,
-                ..Prune::default()
+                ..PrunePolicy::default()
             },
             &[1],
         ),
         (
-            Prune {
+            PrunePolicy {
                 older_than: Some(hour(1)),
-                ..Prune::default()
+                ..PrunePolicy::default()
             },
             &[2, 1, 0],
         ),
         (
-            Prune {
+            PrunePolicy {
                 older_than: Some(hour(100)),
-                ..Prune::default()
+                ..PrunePolicy::default()
             },
             &[],
         ),
         (
-            Prune {
+            PrunePolicy {
                 keep: Some(1),
                 older_than: Some(hour(1)),
                 keep_failures: false,
@@ -266,7 +275,7 @@ fn pruning_keeps_what_it_is_told_to_keep() {
             .map(|p| p.folder.clone())
             .collect();
         assert_eq!(
-            store.folders().expect("the runs").len(),
+            store.list_folders().expect("the runs").len(),
             4,
             "a dry run removes nothing"
         );
@@ -283,7 +292,7 @@ fn pruning_keeps_what_it_is_told_to_keep() {
                 .iter()
                 .all(|pruned| pruned.bytes > 0 && !pruned.folder.path().exists())
         );
-        assert_eq!(store.folders().expect("the runs").len(), 4 - expected.len());
+        assert_eq!(store.list_folders().expect("the runs").len(), 4 - expected.len());
     }
 }
 
@@ -292,9 +301,9 @@ fn a_run_that_is_going_on_is_never_pruned() {
     let (_dir, store) = store();
     let writer = store.create(&test(40, 0)).expect("a new run");
     record(&store, &test(41, 1), RunOutcome::Valid);
-    let all = Prune {
+    let all = PrunePolicy {
         keep: Some(0),
-        ..Prune::default()
+        ..PrunePolicy::default()
     };
     let removed = store.prune(&all, Timestamp::now()).expect("the other goes");
     assert_eq!(removed.len(), 1);
@@ -309,7 +318,7 @@ fn a_record_of_a_later_version_is_refused_and_not_misread() {
     let path = folder.path().join("test.json");
     let text = fs::read_to_string(&path).expect("the record");
     fs::write(&path, text.replacen("\"schema\": 1", "\"schema\": 2", 1)).expect("the later record");
-    let error = folder.test().expect_err("a later schema").to_string();
+    let error = folder.read_test().expect_err("a later schema").to_string();
     assert!(
         error.contains("test.json") && error.contains("schema 2"),
         "{error}"
@@ -358,10 +367,10 @@ fn a_run_comes_out_of_its_archive_as_it_went_in() {
     let elsewhere = tempfile::tempdir().expect("a temporary folder");
     let mailed = elsewhere.path().join("mailed.zip");
     fs::write(&mailed, bytes).expect("the copy");
-    let found = Store::at(elsewhere.path().join("no store"))
+    let found = RunStore::at(elsewhere.path().join("no store"))
         .find(&mailed.to_string_lossy())
         .expect("the run in the archive");
-    let after = found.evidence().expect("its evidence");
+    let after = found.read_evidence().expect("its evidence");
     assert_eq!(after.history, before.history);
     assert_eq!(after.verdict, before.verdict);
     assert_eq!(after.logs[0].lines, ["n1 starts"]);

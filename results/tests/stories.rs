@@ -55,7 +55,7 @@ fn the_stories_of_planted_bugs_are_as_they_were_reviewed() {
     let folders = folders();
     assert!(folders.len() >= 10, "{} stories", folders.len());
     for folder in folders {
-        let evidence = RunFolder::at(&folder).evidence().expect("a run");
+        let evidence = RunFolder::at(&folder).read_evidence().expect("a run");
         let page = report::render(&evidence).expect("a page");
         let told = text(part(&page, "<ol class=\"story\">", "</ol>"))
             + &text(part(&page, "<div class=\"argument\">", "</div>"));

@@ -23,7 +23,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::options::Options;
-use crate::record::End;
+use crate::record::OperationResult;
 use crate::step::Answer;
 
 /// The first pause after an attempt that surely did nothing; doubled up to the longest, and jittered. Clients that wait
@@ -32,10 +32,10 @@ const FIRST_PAUSE_MS: u64 = 8;
 const LONGEST_PAUSE_MS: u64 = 128;
 
 /// Hints that are followed at once, one after the other: nodes may point at each other in circles.
-const HOPS: u8 = 2;
+const MAX_REDIRECTS: u8 = 2;
 
 /// One in so many changes that the believed leader refuses is not tried again.
-const LEFT_AT_THAT: u32 = 3;
+const GIVE_UP_ONE_IN: u32 = 3;
 
 /// One client.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ pub(crate) struct OpenOperation {
 #[derive(Debug)]
 pub(crate) enum NextAction {
     /// The operation has come to its end.
-    End(End),
+    End(OperationResult),
     /// It is tried again, at `open.node`, at this time.
     Retry(u64),
 }
@@ -127,7 +127,7 @@ impl Client {
         if self.stays {
             return self.home;
         }
-        let mut node = self.prefer(f);
+        let mut node = self.preferred_node(f);
         // A node that let one request hang is mostly spared the next; else all clients would soon hang there.
         for _ in 1..self.nodes {
             if now_ns >= self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
@@ -140,7 +140,7 @@ impl Client {
         node
     }
 
-    fn prefer(&mut self, f: &Function) -> Node {
+    fn preferred_node(&mut self, f: &Function) -> Node {
         let leads = self.leader.unwrap_or(self.home);
         // Any node may serve reads, so they go everywhere; a change mostly goes to who leads.
         let (home, anyone) = if changes_state(f) { (3, 4) } else { (6, 10) };
@@ -206,7 +206,7 @@ impl Client {
                     self.leader = Some(node);
                     self.obeyed = Some(node);
                 }
-                let end = End {
+                let end = OperationResult {
                     outcome: Outcome::Ok,
                     value,
                     error: None,
@@ -226,7 +226,7 @@ impl Client {
                 // carried it. Other refusals say nothing about an attempt before them.
                 let settled = !open.doubt || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
                 let outcome = if settled { Outcome::Fail } else { Outcome::Info };
-                NextAction::End(End {
+                NextAction::End(OperationResult {
                     outcome,
                     value: open.call.value.clone(),
                     error: Some(error),
@@ -243,10 +243,10 @@ impl Client {
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
-                if self.stays && (hint.is_none() || open.hops >= HOPS) {
+                if self.stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }
-                if deposed && !open.doubt && self.rng.random_range(0..LEFT_AT_THAT) == 0 {
+                if deposed && !open.doubt && self.rng.random_range(0..GIVE_UP_ONE_IN) == 0 {
                     return Some(NextAction::End(open.given_up(error)));
                 }
                 if !open.doubt
@@ -256,7 +256,7 @@ impl Client {
                     *sequence = self.sequence;
                 }
                 match hint {
-                    Some(hint) if open.hops < HOPS && now_ns < open.deadline_ns => {
+                    Some(hint) if open.hops < MAX_REDIRECTS && now_ns < open.deadline_ns => {
                         open.hops += 1;
                         open.node = hint;
                         NextAction::Retry(now_ns)
@@ -299,8 +299,8 @@ impl Client {
 
 impl OpenOperation {
     /// The end of an operation that got no answer of its own.
-    pub(crate) fn given_up(&self, error: Arc<str>) -> End {
-        End {
+    pub(crate) fn given_up(&self, error: Arc<str>) -> OperationResult {
+        OperationResult {
             outcome: if self.doubt || self.attempt.is_some() {
                 Outcome::Info
             } else {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use perjury_checker::{Operation, Outcome};
 use perjury_nemesis::{Link, ResolvedFault, kinds};
-use perjury_workloads::{Counts, Coverage, FaultCounts, Minimum};
+use perjury_workloads::{Coverage, FaultCounts, MinimumCoverage, OutcomeCounts};
 
-use crate::step::{FaultRecord, View};
+use crate::step::{ClusterView, FaultRecord};
 
 const KINDS: usize = kinds::ALL.len();
 
@@ -25,13 +25,13 @@ struct FaultsInForce {
 #[derive(Clone, Debug)]
 struct FunctionTally {
     name: String,
-    counts: Counts,
+    counts: OutcomeCounts,
     during: [u64; KINDS],
 }
 
 /// Counts as the run goes on.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Counter {
+pub(crate) struct CoverageCounter {
     rows: Vec<FunctionTally>,
     active: [FaultsInForce; KINDS],
     leader: Option<(perjury_nemesis::Node, u64)>,
@@ -40,14 +40,14 @@ pub(crate) struct Counter {
     requests_to_minority: u64,
 }
 
-fn place(kind: &str) -> Option<usize> {
+fn kind_index(kind: &str) -> Option<usize> {
     kinds::ALL.iter().position(|known| *known == kind)
 }
 
-impl Counter {
+impl CoverageCounter {
     /// A fault took hold just before the event of this index.
     pub(crate) fn on_injected(&mut self, kind: &str, index: u64) {
-        if let Some(place) = place(kind) {
+        if let Some(place) = kind_index(kind) {
             let active = &mut self.active[place];
             if active.faults == 0 {
                 active.since_index = index;
@@ -58,7 +58,7 @@ impl Counter {
 
     /// A fault that had taken hold is being healed.
     pub(crate) fn on_healing(&mut self, kind: &str) {
-        if let Some(place) = place(kind) {
+        if let Some(place) = kind_index(kind) {
             let active = &mut self.active[place];
             active.faults = active.faults.saturating_sub(1);
         }
@@ -66,7 +66,7 @@ impl Counter {
 
     /// A request was sent. `has_majority` tells on which side of a partition, and is asked only during one.
     pub(crate) fn on_sent(&mut self, has_majority: impl FnOnce() -> bool) {
-        if place(kinds::PARTITION).is_some_and(|place| self.active[place].faults > 0) {
+        if kind_index(kinds::PARTITION).is_some_and(|place| self.active[place].faults > 0) {
             if has_majority() {
                 self.requests_to_majority += 1;
             } else {
@@ -83,7 +83,7 @@ impl Counter {
             None => {
                 self.rows.push(FunctionTally {
                     name: name.to_owned(),
-                    counts: Counts::default(),
+                    counts: OutcomeCounts::default(),
                     during: [0; KINDS],
                 });
                 self.rows.len() - 1
@@ -105,7 +105,7 @@ impl Counter {
     }
 
     /// The cluster looks different, in the main phase or before it.
-    pub(crate) fn on_view(&mut self, view: &View, main: bool) {
+    pub(crate) fn on_view(&mut self, view: &ClusterView, main: bool) {
         let Some((node, term)) = view.leader else { return };
         match self.leader {
             Some((before, at)) if term > at || (term == at && before != node) => {
@@ -122,7 +122,7 @@ impl Counter {
         &self,
         records: &[FaultRecord],
         asked: &[&'static str],
-        minimum: &Minimum,
+        minimum: &MinimumCoverage,
         nodes: u16,
     ) -> Coverage {
         let mut coverage = Coverage {
@@ -140,7 +140,7 @@ impl Counter {
                 bites.injected += 1;
                 bites.bit += u64::from(record.bite.bit);
                 let during = coverage.during.entry(record.kind.clone()).or_default();
-                if let (Some(place), true) = (place(&record.kind), during.is_empty()) {
+                if let (Some(place), true) = (kind_index(&record.kind), during.is_empty()) {
                     for row in self.rows.iter().filter(|row| row.during[place] > 0) {
                         during.insert(row.name.clone(), row.during[place]);
                     }
@@ -182,7 +182,7 @@ fn find_gaps(
     coverage: &Coverage,
     records: &[FaultRecord],
     asked: &[&'static str],
-    minimum: &Minimum,
+    minimum: &MinimumCoverage,
     nodes: u16,
 ) -> Vec<String> {
     let mut missing = Vec::new();
@@ -190,7 +190,7 @@ fn find_gaps(
         let done = coverage
             .functions
             .get(function)
-            .map_or(0, Counts::count_succeeded);
+            .map_or(0, OutcomeCounts::count_succeeded);
         if done < *least {
             missing.push(format!(
                 "{done} operations of kind {function:?} succeeded, at least {least} are needed"
@@ -235,7 +235,7 @@ fn opportunity_ns(records: &[FaultRecord], kind: &str, nodes: u16) -> u64 {
 /// Whether operations can be expected to succeed while this fault is in force.
 fn leaves_a_majority(fault: &ResolvedFault, nodes: u16) -> bool {
     match fault {
-        ResolvedFault::Disk { defect, .. } if !defect.stops() => true,
+        ResolvedFault::Disk { defect, .. } if !defect.stops_node() => true,
         ResolvedFault::Kill { nodes: hit, .. }
         | ResolvedFault::Pause { nodes: hit }
         | ResolvedFault::Disk { nodes: hit, .. }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, ResolvedFault, Situation, StepKind, describe, kinds};
 
-use crate::coverage::Counter;
-use crate::record::Recorder;
+use crate::coverage::CoverageCounter;
+use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
 /// How often a heal that failed is tried again. (Joining again is tried for as long as there is time: it needs
@@ -15,7 +15,7 @@ const HEAL_TRIES: u32 = 3;
 
 /// Where a fault is between being due and being mended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum FaultState {
     /// Nobody was left to hit.
     Skipped,
     /// Under way, in force, or attempted and possibly half in force: to be healed.
@@ -27,9 +27,9 @@ enum State {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Course {
+struct FaultProgress {
     record: usize,
-    state: State,
+    state: FaultState,
     counted: bool,
     tries: u32,
 }
@@ -48,19 +48,19 @@ pub(crate) enum HealResult {
 /// The parts of the runner that a fault's action needs.
 pub(crate) struct FaultContext<'a> {
     pub(crate) now_ns: u64,
-    pub(crate) recorder: &'a mut Recorder,
-    pub(crate) counter: &'a mut Counter,
+    pub(crate) recorder: &'a mut HistoryRecorder,
+    pub(crate) counter: &'a mut CoverageCounter,
     pub(crate) actions: &'a mut Vec<Action>,
 }
 
 /// The course of all faults.
 #[derive(Debug)]
-pub(crate) struct Faults {
+pub(crate) struct FaultSchedule {
     plan: Plan,
     next: usize,
     situation: Situation,
     records: Vec<FaultRecord>,
-    courses: BTreeMap<u32, Course>,
+    courses: BTreeMap<u32, FaultProgress>,
     nodes: u16,
 }
 
@@ -70,9 +70,9 @@ fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
         .any(|&(from, to)| cut.contains(&Link { from, to }))
 }
 
-impl Faults {
+impl FaultSchedule {
     pub(crate) fn new(plan: Plan, nodes: u16) -> Self {
-        Faults {
+        FaultSchedule {
             plan,
             next: 0,
             situation: Situation::new(nodes),
@@ -104,8 +104,8 @@ impl Faults {
         &self.records
     }
 
-    pub(crate) fn dead(&self) -> &std::collections::BTreeSet<Node> {
-        self.situation.dead()
+    pub(crate) fn dead_nodes(&self) -> &std::collections::BTreeSet<Node> {
+        self.situation.dead_nodes()
     }
 
     /// Whether a fault in force cuts a link between two nodes.
@@ -122,7 +122,8 @@ impl Faults {
 
     /// The links of each cut that is in force.
     fn cuts(&self) -> impl Iterator<Item = &BTreeSet<Link>> {
-        let in_force = |course: &&Course| matches!(course.state, State::Broken | State::Healing);
+        let in_force =
+            |course: &&FaultProgress| matches!(course.state, FaultState::Broken | FaultState::Healing);
         self.courses
             .values()
             .filter(in_force)
@@ -152,7 +153,7 @@ impl Faults {
                 if self
                     .courses
                     .get(&step.id)
-                    .is_some_and(|course| course.state == State::Broken)
+                    .is_some_and(|course| course.state == FaultState::Broken)
                 {
                     self.heal(step.id, out);
                 }
@@ -178,10 +179,14 @@ impl Faults {
             bite: FaultEffect::default(),
             error: skipped.then(|| "every target was already down, out of the cluster, or bent".to_owned()),
         };
-        let state = if skipped { State::Skipped } else { State::Broken };
+        let state = if skipped {
+            FaultState::Skipped
+        } else {
+            FaultState::Broken
+        };
         self.courses.insert(
             id,
-            Course {
+            FaultProgress {
                 record: self.records.len(),
                 state,
                 counted: false,
@@ -217,7 +222,7 @@ impl Faults {
             return;
         };
         let record = &mut self.records[course.record];
-        if course.state == State::Skipped || record.injected_at.is_some() || record.error.is_some() {
+        if course.state == FaultState::Skipped || record.injected_at.is_some() || record.error.is_some() {
             return;
         }
         match result {
@@ -233,7 +238,7 @@ impl Faults {
                     None,
                     out.actions,
                 );
-                if course.state == State::Broken {
+                if course.state == FaultState::Broken {
                     course.counted = true;
                     out.counter.on_injected(&record.kind, index);
                 }
@@ -258,11 +263,11 @@ impl Faults {
         let Some(course) = self.courses.get_mut(&id) else {
             return;
         };
-        if matches!(course.state, State::Skipped | State::Over) {
+        if matches!(course.state, FaultState::Skipped | FaultState::Over) {
             return;
         }
         let record = &self.records[course.record];
-        if course.state == State::Broken {
+        if course.state == FaultState::Broken {
             out.recorder.record_nemesis(
                 out.now_ns,
                 EventKind::Invoke,
@@ -276,7 +281,7 @@ impl Faults {
             course.counted = false;
             out.counter.on_healing(&record.kind);
         }
-        course.state = State::Healing;
+        course.state = FaultState::Healing;
         course.tries += 1;
         out.actions.push(Action::Heal { id });
     }
@@ -291,13 +296,13 @@ impl Faults {
         let Some(course) = self.courses.get_mut(&id) else {
             return HealResult::Fine;
         };
-        if course.state != State::Healing {
+        if course.state != FaultState::Healing {
             return HealResult::Fine;
         }
         let record = &mut self.records[course.record];
         let (kind, error) = match result {
             Ok(bite) => {
-                course.state = State::Over;
+                course.state = FaultState::Over;
                 record.healed_at = Some(out.now_ns);
                 // What bit once has bitten.
                 let bit = record.bite.bit || bite.bit;
@@ -314,7 +319,7 @@ impl Faults {
                 return HealResult::Again;
             }
             Err(error) => {
-                course.state = State::Over;
+                course.state = FaultState::Over;
                 record.error = Some(error.clone());
                 (EventKind::Fail, Some(error))
             }
@@ -337,9 +342,9 @@ impl Faults {
     /// Mends what is not being mended yet: everything but membership first, since joining needs a cluster that
     /// works. Says whether everything is over.
     pub(crate) fn heal_all(&mut self, out: &mut FaultContext<'_>) -> bool {
-        let rest = |faults: &Self, last: bool| -> Vec<(u32, State)> {
+        let rest = |faults: &Self, last: bool| -> Vec<(u32, FaultState)> {
             let open = faults.courses.iter().filter(|(_, course)| {
-                matches!(course.state, State::Broken | State::Healing)
+                matches!(course.state, FaultState::Broken | FaultState::Healing)
                     && (faults.records[course.record].kind == kinds::MEMBERSHIP) == last
             });
             open.map(|(id, course)| (*id, course.state)).collect()
@@ -349,7 +354,7 @@ impl Faults {
             open = rest(self, true);
         }
         for (id, state) in &open {
-            if *state == State::Broken {
+            if *state == FaultState::Broken {
                 self.heal(*id, out);
             }
         }
@@ -360,10 +365,10 @@ impl Faults {
     pub(crate) fn give_up(&mut self, out: &mut FaultContext<'_>) -> (Vec<String>, Vec<Node>) {
         let (mut unmended, mut outside) = (Vec::new(), Vec::new());
         for course in self.courses.values_mut() {
-            if !matches!(course.state, State::Broken | State::Healing) {
+            if !matches!(course.state, FaultState::Broken | FaultState::Healing) {
                 continue;
             }
-            course.state = State::Over;
+            course.state = FaultState::Over;
             let record = &mut self.records[course.record];
             let error = record
                 .error

@@ -31,7 +31,7 @@ impl FinalReads {
     /// The others go round. Where clients stay at their nodes, all calls are for every node, unless the cluster is huge.
     pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node]) -> Self {
         let calls = workload.final_calls();
-        let everywhere = match workload.stays() {
+        let everywhere = match workload.pins_clients() {
             true => (MAX_READS / alive.len().max(1)).max(READ_EVERYWHERE),
             false => READ_EVERYWHERE,
         };

@@ -39,5 +39,5 @@ pub use options::{Options, OptionsError};
 pub use probes::PROBE_KEY;
 pub use runner::Runner;
 pub use script::ScriptedOperation;
-pub use step::{Action, Answer, Attempt, FaultEffect, FaultRecord, Input, Notice, Phase, View};
+pub use step::{Action, Answer, Attempt, ClusterView, FaultEffect, FaultRecord, Input, Notice, Phase};
 pub use summary::{Failure, FinishedTest, Recovery, Summary};

@@ -8,7 +8,7 @@ use perjury_workloads::Call;
 
 use crate::clients::NextAction;
 use crate::options::{MS, RETRIED_TIMEOUTS};
-use crate::record::End;
+use crate::record::OperationResult;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase};
 use crate::timers::Timer;
@@ -40,7 +40,7 @@ impl Runner {
 
     /// Sends the open operation of a client to the node that it has chosen.
     fn send(&mut self, client: usize, out: &mut Vec<Action>) {
-        let id = self.name_attempt(client);
+        let id = self.next_attempt_id(client);
         let timeout_ms = self.extend_timeout(self.options.request_timeout_ms);
         let Some(open) = self.clients[client].open.as_mut() else {
             return;
@@ -61,7 +61,7 @@ impl Runner {
 
     /// Takes the answer to a client's attempt.
     pub(crate) fn on_client_answer(&mut self, client: usize, answer: Answer, out: &mut Vec<Action>) {
-        let answer = self.within_reach(client, answer);
+        let answer = self.drop_unreachable_hint(client, answer);
         match self.clients[client].decide_next(self.now_ns, answer, self.retries) {
             None => {}
             Some(NextAction::End(end)) => self.end_operation(client, end, out),
@@ -81,10 +81,10 @@ impl Runner {
     }
 
     /// What a client that stays at its node hears: who leads on the other side of a partition is of no use to it.
-    fn within_reach(&self, client: usize, answer: Answer) -> Answer {
+    fn drop_unreachable_hint(&self, client: usize, answer: Answer) -> Answer {
         let home = self.clients[client].home();
         match answer {
-            Answer::Unavailable { error, leader } if self.workload.stays() => Answer::Unavailable {
+            Answer::Unavailable { error, leader } if self.workload.pins_clients() => Answer::Unavailable {
                 error,
                 leader: leader.filter(|leader| !self.faults.separates(home, *leader)),
             },
@@ -102,7 +102,7 @@ impl Runner {
     }
 
     /// Ends a client's open operation.
-    pub(crate) fn end_operation(&mut self, client: usize, end: End, out: &mut Vec<Action>) {
+    pub(crate) fn end_operation(&mut self, client: usize, end: OperationResult, out: &mut Vec<Action>) {
         let state = &mut self.clients[client];
         let Some(open) = state.open.take() else { return };
         let outcome = end.outcome;
@@ -116,7 +116,7 @@ impl Runner {
         }
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
-        self.workload.completed(operation);
+        self.workload.on_completed(operation);
         self.idle.push_back(client);
     }
 
@@ -132,7 +132,7 @@ impl Runner {
     }
 
     /// Whether any client waits for an answer, or to try again.
-    pub(crate) fn busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.idle.len() < self.clients.len()
     }
 
@@ -142,12 +142,12 @@ impl Runner {
             return;
         }
         let node = Node(place as u16 + 1);
-        if self.faults.dead().contains(&node) {
+        if self.faults.dead_nodes().contains(&node) {
             return;
         }
         let client = self.clients.len() + place;
-        let id = self.name_attempt(client);
-        self.probes.sent(place, id);
+        let id = self.next_attempt_id(client);
+        self.probes.mark_sent(place, id);
         out.push(Action::Send(Attempt {
             id,
             client,

@@ -10,7 +10,7 @@ use crate::options::{MS, Options};
 const LATENESS_MS: u64 = 100;
 
 /// The times at which operations are due.
-pub(crate) struct Pace {
+pub(crate) struct RateLimiter {
     /// The mean time between two operations; none for as many as there can be.
     interval_ns: Option<u64>,
     lateness_ns: u64,
@@ -18,9 +18,9 @@ pub(crate) struct Pace {
     jitter: ChaCha8Rng,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(crate) fn new(options: &Options) -> Self {
-        Pace {
+        RateLimiter {
             interval_ns: (options.rate > 0.0).then(|| (1e9 / options.rate) as u64),
             lateness_ns: LATENESS_MS
                 .max(options.request_timeout_ms / 10)

@@ -35,13 +35,13 @@ impl Runner {
             return;
         }
         self.started = true;
-        self.enter(Phase::Start, out);
+        self.enter_phase(Phase::Start, out);
         if self.scripted.is_none() {
             self.probe_all(out);
         }
     }
 
-    fn enter(&mut self, phase: Phase, out: &mut Vec<Action>) {
+    fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
         self.phase = phase;
         self.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
@@ -63,7 +63,7 @@ impl Runner {
             Phase::Heal => options.recovery_limit_ms,
             Phase::Final => options.recovery_limit_ms.saturating_add(self.workload.rests_ms()),
             // Once probing is over, clients' last operations are waited for.
-            Phase::Recover if self.probes.all_serve(self.faults.dead()) => self.straggler_ms(),
+            Phase::Recover if self.probes.all_serve(self.faults.dead_nodes()) => self.straggler_ms(),
             Phase::Recover => options.recovery_limit_ms,
             Phase::Done => return u64::MAX,
         };
@@ -124,20 +124,20 @@ impl Runner {
         }
     }
 
-    fn due(&self) -> bool {
+    fn is_due(&self) -> bool {
         self.now_ns >= self.phase_ends_ns()
     }
 
     fn start(&mut self, out: &mut Vec<Action>) {
         if self.stopping {
-            self.done(out);
+            self.finish_test(out);
         } else if !self.started {
             // Nothing to go by yet.
-        } else if self.scripted.is_some() || self.probes.all_serve(self.faults.dead()) {
-            self.enter(Phase::Main, out);
+        } else if self.scripted.is_some() || self.probes.all_serve(self.faults.dead_nodes()) {
+            self.enter_phase(Phase::Main, out);
             self.pace.start_at(self.now_ns);
-        } else if self.due() {
-            let waiting = self.probes.not_serving(self.faults.dead());
+        } else if self.is_due() {
+            let waiting = self.probes.not_serving(self.faults.dead_nodes());
             let limit_ms = self.options.start_limit_ms;
             // Whoever does not answer may not have been started; whoever says that nobody leads was.
             let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
@@ -146,7 +146,7 @@ impl Runner {
                     nodes: waiting,
                     limit_ms,
                 });
-                self.done(out);
+                self.finish_test(out);
                 return;
             }
             let waiting: Vec<String> = waiting
@@ -158,8 +158,8 @@ impl Runner {
                 limit_ms,
                 waiting.join(", ")
             );
-            self.in_trouble(problem, out);
-            self.done(out);
+            self.report_trouble(problem, out);
+            self.finish_test(out);
         }
     }
 
@@ -169,8 +169,8 @@ impl Runner {
         while !self.stopping && self.faults.next_ms().is_some_and(|at_ms| at_ms <= elapsed_ms) {
             self.with_faults(out, |faults, out| faults.step(out));
         }
-        if self.stopping || self.due() {
-            self.enter(Phase::Heal, out);
+        if self.stopping || self.is_due() {
+            self.enter_phase(Phase::Heal, out);
         } else {
             self.start_due_operations(out);
         }
@@ -178,11 +178,11 @@ impl Runner {
 
     fn heal(&mut self, out: &mut Vec<Action>) {
         let mut mended = self.with_faults(out, |faults, out| faults.heal_all(out));
-        if !mended && self.due() {
+        if !mended && self.is_due() {
             let (unmended, outside) = self.with_faults(out, |faults, out| faults.give_up(out));
             let limit_ms = self.options.recovery_limit_ms;
             for problem in unmended {
-                self.in_trouble(problem, out);
+                self.report_trouble(problem, out);
             }
             if !outside.is_empty() {
                 self.failures.push(Failure::DidNotRejoin {
@@ -195,13 +195,13 @@ impl Runner {
         if !mended {
             return;
         }
-        let dead = self.faults.dead().len();
+        let dead = self.faults.dead_nodes().len();
         let majority_left = usize::from(self.options.nodes) - dead > usize::from(self.options.nodes / 2);
         if self.interrupted || !self.trouble.is_empty() || !majority_left {
-            self.done(out);
+            self.finish_test(out);
             return;
         }
-        self.enter(Phase::Recover, out);
+        self.enter_phase(Phase::Recover, out);
         self.probes.reset();
         self.probe_all(out);
     }
@@ -216,22 +216,22 @@ impl Runner {
             out.push(Action::Notice(Notice::Recovered { node, after }));
         }
         if self.interrupted || !self.trouble.is_empty() {
-            self.done(out);
+            self.finish_test(out);
             return;
         }
-        let recovered = self.probes.all_serve(self.faults.dead());
-        if (recovered && !self.busy()) || self.due() {
+        let recovered = self.probes.all_serve(self.faults.dead_nodes());
+        if (recovered && !self.is_busy()) || self.is_due() {
             if !recovered {
                 self.did_not_recover();
                 if self.recovery.is_empty() {
-                    self.done(out);
+                    self.finish_test(out);
                     return;
                 }
             }
             // A final read is one that begins after the last acknowledgement.
             self.end_all("unanswered", out);
-            self.enter(Phase::Final, out);
-            let alive = self.alive();
+            self.enter_phase(Phase::Final, out);
+            let alive = self.live_nodes();
             self.final_reads = FinalReads::plan(&mut *self.workload, &alive);
             let rests_ms = self.workload.rests_ms();
             if rests_ms > 0 {
@@ -242,7 +242,7 @@ impl Runner {
     }
 
     fn did_not_recover(&mut self) {
-        let nodes = self.probes.not_serving(self.faults.dead());
+        let nodes = self.probes.not_serving(self.faults.dead_nodes());
         self.recovery.extend(nodes.iter().map(|(node, _)| Recovery {
             node: *node,
             after: None,
@@ -253,16 +253,16 @@ impl Runner {
 
     fn read_finally(&mut self, out: &mut Vec<Action>) {
         if self.interrupted || !self.trouble.is_empty() {
-            self.done(out);
+            self.finish_test(out);
             return;
         }
-        if self.final_reads.is_empty() && !self.busy() {
-            self.done(out);
-        } else if self.due() {
+        if self.final_reads.is_empty() && !self.is_busy() {
+            self.finish_test(out);
+        } else if self.is_due() {
             let open = self.clients.len() - self.idle.len();
             self.failures
                 .push(self.final_reads.to_failure(open, self.options.recovery_limit_ms));
-            self.done(out);
+            self.finish_test(out);
         } else {
             for _ in 0..self.idle.len() {
                 let Some((node, call)) = self.final_reads.pop_due(self.now_ns) else {
@@ -276,9 +276,9 @@ impl Runner {
         }
     }
 
-    fn done(&mut self, out: &mut Vec<Action>) {
+    fn finish_test(&mut self, out: &mut Vec<Action>) {
         self.end_all("unanswered", out);
-        self.enter(Phase::Done, out);
+        self.enter_phase(Phase::Done, out);
         out.push(Action::Finish);
     }
 
@@ -313,10 +313,10 @@ impl Runner {
     }
 
     /// The nodes of the cluster that are not known to have died.
-    pub fn alive(&self) -> Vec<Node> {
+    pub fn live_nodes(&self) -> Vec<Node> {
         (1..=self.options.nodes)
             .map(Node)
-            .filter(|node| !self.faults.dead().contains(node))
+            .filter(|node| !self.faults.dead_nodes().contains(node))
             .collect()
     }
 }

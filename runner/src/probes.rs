@@ -50,7 +50,7 @@ impl Probes {
         self.probes.fill(Probe::default());
     }
 
-    pub(crate) fn sent(&mut self, place: usize, attempt: u64) {
+    pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64) {
         if let Some(probe) = self.probes.get_mut(place) {
             probe.attempt = Some(attempt);
         }

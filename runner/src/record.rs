@@ -13,7 +13,7 @@ use crate::step::{Action, Notice};
 
 /// How an operation ended, as it is to be recorded.
 #[derive(Clone, Debug)]
-pub(crate) struct End {
+pub(crate) struct OperationResult {
     pub(crate) outcome: Outcome,
     pub(crate) value: Value,
     pub(crate) error: Option<Arc<str>>,
@@ -25,7 +25,7 @@ pub(crate) struct End {
 
 /// Gives events their places and times.
 #[derive(Debug)]
-pub(crate) struct Recorder {
+pub(crate) struct HistoryRecorder {
     history: History,
     next_index: u64,
     names: Vec<Arc<str>>,
@@ -33,13 +33,13 @@ pub(crate) struct Recorder {
     proven: bool,
 }
 
-impl Recorder {
+impl HistoryRecorder {
     /// `watch` is shown every event of the clients.
     pub(crate) fn new(nodes: u16, watch: Option<Box<dyn Watch>>) -> Self {
         let names = (1..=nodes)
             .map(|number| Node(number).to_string().into())
             .collect();
-        Recorder {
+        HistoryRecorder {
             history: History::default(),
             next_index: 0,
             names,
@@ -95,7 +95,7 @@ impl Recorder {
             id,
             process,
             f: call.f.clone(),
-            key: filed_under(call),
+            key: history_key(call),
             argument: call.value.clone(),
             node: node.clone(),
             invoked,
@@ -108,7 +108,7 @@ impl Recorder {
             node,
             kind: EventKind::Invoke,
             f: call.f.clone(),
-            key: filed_under(call),
+            key: history_key(call),
             value: call.value.clone(),
             error: None,
             observed: None,
@@ -120,7 +120,13 @@ impl Recorder {
     }
 
     /// Records a completion.
-    pub(crate) fn complete(&mut self, now_ns: u64, id: usize, end: End, out: &mut Vec<Action>) -> &Operation {
+    pub(crate) fn complete(
+        &mut self,
+        now_ns: u64,
+        id: usize,
+        end: OperationResult,
+        out: &mut Vec<Action>,
+    ) -> &Operation {
         let at = self.moment(now_ns);
         let node = end.node.and_then(|node| self.name(node));
         let operation = &mut self.history.operations[id];
@@ -196,6 +202,6 @@ impl Recorder {
 }
 
 /// The key that a call is filed under; none for a transaction, which has several.
-fn filed_under(call: &Call) -> Option<Key> {
+fn history_key(call: &Call) -> Option<Key> {
     (call.f != Function::Txn).then(|| call.key.clone())
 }

@@ -7,15 +7,15 @@ use perjury_nemesis::{Node, Plan};
 use perjury_workloads::Workload;
 
 use crate::clients::Client;
-use crate::coverage::Counter;
-use crate::faults::{FaultContext, Faults, HealResult};
+use crate::coverage::CoverageCounter;
+use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
 use crate::options::{MS, Options, OptionsError};
-use crate::pace::Pace;
+use crate::pace::RateLimiter;
 use crate::probes::Probes;
-use crate::record::Recorder;
+use crate::record::HistoryRecorder;
 use crate::script::ScriptedOperation;
-use crate::step::{Action, Answer, Input, Notice, Phase, View};
+use crate::step::{Action, Answer, ClusterView, Input, Notice, Phase};
 use crate::summary::{Failure, FinishedTest, Recovery};
 use crate::timers::{Timer, Timers};
 
@@ -45,14 +45,14 @@ pub struct Runner {
     pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
     pub(crate) probes: Probes,
     pub(crate) recovery: Vec<Recovery>,
-    pub(crate) faults: Faults,
-    pub(crate) recorder: Recorder,
-    pub(crate) counter: Counter,
+    pub(crate) faults: FaultSchedule,
+    pub(crate) recorder: HistoryRecorder,
+    pub(crate) counter: CoverageCounter,
     pub(crate) timers: Timers,
     pub(crate) final_reads: FinalReads,
-    pub(crate) pace: Pace,
+    pub(crate) pace: RateLimiter,
     next_attempt: u64,
-    view: View,
+    view: ClusterView,
     leader: Option<(Node, u64)>,
     wake_ns: Option<u64>,
 }
@@ -74,16 +74,16 @@ impl Runner {
     /// Options or a plan that cannot be.
     pub fn new(options: Options, workload: Box<dyn Workload>, plan: Plan) -> Result<Self, OptionsError> {
         options.validate(&plan)?;
-        let stays = workload.stays();
+        let stays = workload.pins_clients();
         let client = |number| Client::new(number, &options, stays);
         let watch = if options.stop_on_violation {
-            workload.watch()
+            workload.online_checker()
         } else {
             None
         };
-        let recorder = Recorder::new(options.nodes, watch);
+        let recorder = HistoryRecorder::new(options.nodes, watch);
         Ok(Runner {
-            retries: workload.retries() && !options.once,
+            retries: workload.retries_unknown() && !options.once,
             workload,
             now_ns: 0,
             phase: Phase::Start,
@@ -98,14 +98,14 @@ impl Runner {
             scripted: None,
             probes: Probes::new(options.nodes),
             recovery: Vec::new(),
-            faults: Faults::new(plan, options.nodes),
+            faults: FaultSchedule::new(plan, options.nodes),
             recorder,
-            counter: Counter::default(),
+            counter: CoverageCounter::default(),
             timers: Timers::default(),
             final_reads: FinalReads::default(),
-            pace: Pace::new(&options),
+            pace: RateLimiter::new(&options),
             next_attempt: 0,
-            view: View::default(),
+            view: ClusterView::default(),
             leader: None,
             wake_ns: None,
             options,
@@ -129,17 +129,17 @@ impl Runner {
             return;
         }
         self.now_ns = self.now_ns.max(now_ns);
-        self.take(input, out);
+        self.handle_input(input, out);
         self.advance(out);
         self.plan_wake(out);
     }
 
-    fn take(&mut self, input: Input, out: &mut Vec<Action>) {
+    fn handle_input(&mut self, input: Input, out: &mut Vec<Action>) {
         match input {
             Input::Started => self.on_started(out),
-            Input::Answer { attempt, answer } => self.answer(attempt, answer, out),
+            Input::Answer { attempt, answer } => self.handle_answer(attempt, answer, out),
             Input::Woke => self.wake_ns = None,
-            Input::View(view) => self.see(view, out),
+            Input::View(view) => self.update_view(view, out),
             Input::Injected { id, result } => {
                 self.with_faults(out, |faults, out| faults.on_injected(id, result, out))
             }
@@ -147,11 +147,11 @@ impl Runner {
                 match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
                     HealResult::Fine => {}
                     HealResult::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
-                    HealResult::Failed(problem) => self.in_trouble(problem, out),
+                    HealResult::Failed(problem) => self.report_trouble(problem, out),
                 }
             }
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
-            Input::Trouble(problem) => self.in_trouble(problem, out),
+            Input::Trouble(problem) => self.report_trouble(problem, out),
             Input::Interrupt => {
                 self.interrupted = true;
                 self.stopping = true;
@@ -162,7 +162,7 @@ impl Runner {
     pub(crate) fn with_faults<T>(
         &mut self,
         actions: &mut Vec<Action>,
-        act: impl FnOnce(&mut Faults, &mut FaultContext<'_>) -> T,
+        act: impl FnOnce(&mut FaultSchedule, &mut FaultContext<'_>) -> T,
     ) -> T {
         let Runner {
             faults,
@@ -182,7 +182,7 @@ impl Runner {
         )
     }
 
-    fn see(&mut self, view: View, out: &mut Vec<Action>) {
+    fn update_view(&mut self, view: ClusterView, out: &mut Vec<Action>) {
         if view == self.view {
             return;
         }
@@ -213,7 +213,7 @@ impl Runner {
     }
 
     fn on_died(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
-        if node.0 == 0 || node.0 > self.options.nodes || self.faults.dead().contains(&node) {
+        if node.0 == 0 || node.0 > self.options.nodes || self.faults.dead_nodes().contains(&node) {
             return;
         }
         self.faults.see_death(node);
@@ -236,7 +236,7 @@ impl Runner {
         self.stopping = true;
     }
 
-    pub(crate) fn in_trouble(&mut self, problem: String, out: &mut Vec<Action>) {
+    pub(crate) fn report_trouble(&mut self, problem: String, out: &mut Vec<Action>) {
         out.push(Action::Notice(Notice::Trouble {
             at: self.now_ns,
             problem: problem.clone(),
@@ -250,12 +250,12 @@ impl Runner {
         self.clients.len() as u64 + u64::from(self.options.nodes)
     }
 
-    pub(crate) fn name_attempt(&mut self, slot: usize) -> u64 {
+    pub(crate) fn next_attempt_id(&mut self, slot: usize) -> u64 {
         self.next_attempt += 1;
         self.next_attempt * self.slots() + slot as u64
     }
 
-    fn answer(&mut self, attempt: u64, answer: Answer, out: &mut Vec<Action>) {
+    fn handle_answer(&mut self, attempt: u64, answer: Answer, out: &mut Vec<Action>) {
         let slot = (attempt % self.slots()) as usize;
         if slot >= self.clients.len() {
             self.on_probe_answer(slot - self.clients.len(), attempt, answer, out);
@@ -322,7 +322,7 @@ impl Runner {
     /// before the end.
     pub fn finish(self) -> FinishedTest {
         let asked = self.faults.due_kinds();
-        let mut minimum = self.workload.minimum();
+        let mut minimum = self.workload.minimum_coverage();
         if self.options.has_traitors {
             minimum.during_each_fault = 0;
         }

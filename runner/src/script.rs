@@ -56,7 +56,7 @@ impl Runner {
     /// Begins what is due of the script.
     pub(crate) fn follow_script(&mut self, out: &mut Vec<Action>) {
         while let Some(place) = self
-            .ready()
+            .take_ready()
             .filter(|(_, at_ns)| *at_ns <= self.now_ns)
             .map(|(place, _)| place)
         {
@@ -71,7 +71,7 @@ impl Runner {
     }
 
     /// The first operation of the script whose client is idle, by its place, and when it is due.
-    fn ready(&self) -> Option<(usize, u64)> {
+    fn take_ready(&self) -> Option<(usize, u64)> {
         let script: &VecDeque<ScriptedOperation> = self.scripted.as_ref()?;
         let mut busy = vec![false; self.clients.len()];
         for (place, operation) in script.iter().enumerate() {
@@ -86,6 +86,6 @@ impl Runner {
 
     /// When the script goes on, if nobody is waited for.
     pub(crate) fn script_due_ns(&self) -> Option<u64> {
-        self.ready().map(|(_, at_ns)| at_ns)
+        self.take_ready().map(|(_, at_ns)| at_ns)
     }
 }

@@ -66,7 +66,7 @@ pub enum Answer {
 
 /// The cluster as the environment sees it from outside; sent when it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct View {
+pub struct ClusterView {
     /// The leader of the highest term that a node claims to lead, with the term.
     pub leader: Option<(Node, u64)>,
     /// The nodes whose processes run.
@@ -99,7 +99,7 @@ pub enum Input {
     /// The time of the last [`Action::Wake`] has come.
     Woke,
     /// The cluster looks different.
-    View(View),
+    View(ClusterView),
     /// A fault was carried out, or could not be.
     Injected {
         id: u32,
@@ -170,7 +170,7 @@ pub enum Notice {
     View {
         /// When, in nanoseconds since the start.
         at: u64,
-        view: View,
+        view: ClusterView,
     },
     /// A node serves again after healing.
     Recovered {

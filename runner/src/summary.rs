@@ -135,7 +135,7 @@ pub struct FinishedTest {
 
 impl fmt::Debug for FinishedTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Finished")
+        f.debug_struct("FinishedTest")
             .field("operations", &self.history.operations.len())
             .field("faults", &self.faults)
             .field("coverage", &self.coverage)

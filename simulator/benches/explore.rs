@@ -10,7 +10,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
-use perjury_simulator::explore::{Bounds, ClientOperation, Disk, Exploration, Limits, explore};
+use perjury_simulator::explore::{Bounds, ClientOperation, DiskModel, Exploration, Limits, explore};
 
 /// A case that has more states stops there.
 const MOST_STATES: u64 = 10_000_000;
@@ -88,7 +88,7 @@ fn main() {
             "two elections, a crash",
             Bounds {
                 crashes: 1,
-                disk: Disk::Later,
+                disk: DiskModel::Later,
                 ..bounds(2, &[])
             },
         ),

@@ -7,7 +7,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 use perjury_runner::Options;
 use perjury_simulator::{
-    Campaign, Case, Effort, ExpectedOutcome, Setup, Shrunk, Swarm, hunt, run, shrink, story,
+    Campaign, ExpectedOutcome, ReplayCase, Setup, ShrinkBudget, ShrunkRun, Swarm, hunt, run, shrink, story,
 };
 use perjury_systems::raft::MUTANTS;
 
@@ -44,7 +44,7 @@ fn main() {
         let small = shrink(
             &found.setup,
             invariants,
-            Effort::default(),
+            ShrinkBudget::default(),
             &|| false,
             &mut |_, _| {},
         )
@@ -98,8 +98,8 @@ fn main() {
     println!("not found in {runs} runs: {}", missed.join(", "));
 }
 
-fn write(folder: &std::ffi::OsStr, name: &str, small: &Shrunk, invariants: bool) {
-    let mut case = Case {
+fn write(folder: &std::ffi::OsStr, name: &str, small: &ShrunkRun, invariants: bool) {
+    let mut case = ReplayCase {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         invariants,
         setup: small.setup.clone(),

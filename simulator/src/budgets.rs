@@ -10,16 +10,16 @@ use crate::swarm::Swarm;
 use crate::systems::{self, Budget, Cost, Draws};
 
 /// The median is taken of so many runs.
-const RUNS: usize = 20;
+const RUNS_PER_MEDIAN: usize = 20;
 
 /// The property that a system breaks by exceeding a budget.
 pub(crate) const OVERSPENT: &str = "costs-too-much";
 
 /// A run with fewer operations than this says nothing of what one costs.
-const OPERATIONS: u64 = 20;
+const MIN_OPERATIONS: u64 = 20;
 
 /// Fewer steps than this may all be without effect by chance.
-const STEPS: u64 = 20;
+const MIN_STEPS: u64 = 20;
 
 impl Cost {
     /// The amount that a run spent, if the run says anything about it.
@@ -30,7 +30,7 @@ impl Cost {
             Cost::Fsyncs => Some(outcome.fsyncs),
             Cost::Steps(name) => Some(count(name)),
             Cost::Leaderless => Some(outcome.leaderless_ms).filter(|ms| *ms > 0),
-            Cost::Futile(step, _) if count(step) < STEPS => None,
+            Cost::Futile(step, _) if count(step) < MIN_STEPS => None,
             Cost::Futile(step, effect) => Some(if count(effect) == 0 { count(step) } else { 0 }),
         }
     }
@@ -94,25 +94,25 @@ impl Costs {
 
     /// Counts a run by its operations and what [`Self::measure`] returned.
     pub(crate) fn count_run(&mut self, operations: u64, amounts: &[Option<u64>]) {
-        if operations < OPERATIONS {
+        if operations < MIN_OPERATIONS {
             return;
         }
         for (place, (&(cost, limit), amount)) in self.budgets.iter().zip(amounts).enumerate() {
             let per = if cost.is_per_operation() { operations } else { 1 };
             let spent = &mut self.spent[place];
             spent.extend(amount.map(|amount| amount as f64 / per as f64));
-            if spent.len() < RUNS {
+            if spent.len() < RUNS_PER_MEDIAN {
                 continue;
             }
             spent.sort_by(f64::total_cmp);
-            let median = spent[RUNS / 2];
+            let median = spent[RUNS_PER_MEDIAN / 2];
             spent.clear();
             let worst = self.medians[place];
             self.medians[place] = worst.max(median);
             if median > limit && worst <= limit {
                 let unit = cost.unit();
                 self.overspent.push(format!(
-                    "{median:.1} {unit} in the median of {RUNS} runs; the budget is {limit}"
+                    "{median:.1} {unit} in the median of {RUNS_PER_MEDIAN} runs; the budget is {limit}"
                 ));
             }
         }

@@ -117,7 +117,7 @@ pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
 }
 
 /// The conclusion that a client may draw from a response.
-pub(crate) fn conclude(call: &Call, response: Response) -> Answer {
+pub(crate) fn interpret_response(call: &Call, response: Response) -> Answer {
     match response.result {
         Ok(reply) => {
             let quorum = response.quorum.as_deref().map(quorum_evidence);
@@ -193,7 +193,7 @@ mod tests {
                 result: Err(failure),
                 quorum: None,
             };
-            conclude(&call(Function::Write, Value::Int(1)), response)
+            interpret_response(&call(Function::Write, Value::Int(1)), response)
         };
         let indefinite = Failure::Indefinite {
             reason: String::new(),

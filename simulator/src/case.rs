@@ -7,12 +7,12 @@ use crate::run::{Outcome, RunOptions, run};
 use crate::setup::Setup;
 
 /// More events than this are not compared one by one.
-const MOST_COMPARED: u64 = 200_000;
+const MAX_COMPARED_EVENTS: u64 = 200_000;
 
 /// A run that can be replayed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Case {
+pub struct ReplayCase {
     /// The version of the program that ran it.
     pub version: String,
     /// Whether the protocol's invariants were checked: a breach ends the run.
@@ -63,8 +63,8 @@ pub enum Comparison {
 impl ExpectedOutcome {
     /// The outcome of a run; with every event, if its hashes were wanted and it is short enough.
     pub fn of(outcome: &Outcome) -> Self {
-        let steps = if outcome.hashes.len() as u64 <= MOST_COMPARED {
-            outcome.hashes.iter().map(digits).collect()
+        let steps = if outcome.hashes.len() as u64 <= MAX_COMPARED_EVENTS {
+            outcome.hashes.iter().map(format_hash).collect()
         } else {
             String::new()
         };
@@ -77,11 +77,11 @@ impl ExpectedOutcome {
     }
 }
 
-fn digits(hash: &u64) -> String {
+fn format_hash(hash: &u64) -> String {
     format!("{:04x}", hash & 0xffff)
 }
 
-impl Case {
+impl ReplayCase {
     /// The options that make a case comparable.
     pub fn run_options(&self) -> RunOptions {
         RunOptions {
@@ -112,7 +112,7 @@ impl Case {
         let known = expected.steps.as_bytes().chunks(4);
         let same = known
             .zip(&outcome.hashes)
-            .take_while(|(known, now)| *known == digits(now).as_bytes())
+            .take_while(|(known, now)| *known == format_hash(now).as_bytes())
             .count() as u64;
         let event = same + 1;
         let described = RunOptions {

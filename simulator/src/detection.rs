@@ -59,7 +59,7 @@ impl<'f> DetectionInput<'f> {
         })
     }
 
-    fn began(&self, phase: Phase) -> u64 {
+    fn phase_start(&self, phase: Phase) -> u64 {
         let mut phases = self.finished.phases.iter();
         phases
             .find(|(one, _)| *one >= phase)
@@ -150,7 +150,7 @@ pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
     }
     let rate = 1.0 - f64::from(weather.drift_ppm) / 1e6;
     run.detector.bound_ns = (run.detector.bound_ns as f64 / rate.max(0.01)) as u64;
-    let (heal, end) = (run.began(Phase::Heal), run.began(Phase::Final));
+    let (heal, end) = (run.phase_start(Phase::Heal), run.phase_start(Phase::Final));
     if quiet {
         // The trial of a quorum kills nodes without a record.
         run.excuse(heal, end);
@@ -171,7 +171,7 @@ pub fn judge_processes(system: &str, cluster: &Cluster, finished: &FinishedTest)
         return None;
     }
     let timeout_ns = run.settings.node_timeout.as_nanos() as u64;
-    run.excuse(0, run.began(Phase::Main));
+    run.excuse(0, run.phase_start(Phase::Main));
     for operation in &finished.history.operations {
         let (from, until) = (
             operation.invoked.time,

@@ -8,7 +8,7 @@ use perjury_systems::with_system;
 use crate::run::{RunOptions, run_as};
 use crate::setup::Setup;
 use crate::systems::{self, Simulated};
-use crate::world::Line;
+use crate::world::TranscriptLine;
 
 /// Two runs of one setup that were not the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,8 +67,8 @@ pub fn compare_as<R: Simulated>(setup: &Setup) -> Result<Option<Difference>, Con
         ..RunOptions::default()
     };
     let descriptions = (
-        words(&run_as::<R>(setup, &described)?.transcript),
-        words(&run_as::<R>(setup, &described)?.transcript),
+        describe_lines(&run_as::<R>(setup, &described)?.transcript),
+        describe_lines(&run_as::<R>(setup, &described)?.transcript),
     );
     Ok(Some(Difference {
         event,
@@ -77,6 +77,6 @@ pub fn compare_as<R: Simulated>(setup: &Setup) -> Result<Option<Difference>, Con
     }))
 }
 
-fn words(lines: &[Line]) -> Vec<String> {
-    lines.iter().map(Line::to_string).collect()
+fn describe_lines(lines: &[TranscriptLine]) -> Vec<String> {
+    lines.iter().map(TranscriptLine::to_string).collect()
 }

@@ -6,11 +6,11 @@ use perjury_systems::replica::ConfigError;
 use crate::hunt::FailedRun;
 use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
-use crate::shrink::{Effort, shrink};
+use crate::shrink::{ShrinkBudget, shrink};
 
 /// Failed runs of one kind.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Distinct {
+pub struct FailureGroup {
     /// The first of them.
     pub found: FailedRun,
     /// What is left of it: the kinds of its faults, in their order.
@@ -27,10 +27,10 @@ pub struct Distinct {
 pub fn group_failures(
     found: &[FailedRun],
     invariants: bool,
-    effort: Effort,
+    effort: ShrinkBudget,
     stop: &dyn Fn() -> bool,
-) -> Result<Vec<Distinct>, ConfigError> {
-    let mut kinds: Vec<Distinct> = Vec::new();
+) -> Result<Vec<FailureGroup>, ConfigError> {
+    let mut kinds: Vec<FailureGroup> = Vec::new();
     for one in found {
         let shrunk = shrink(&one.setup, invariants, effort, stop, &mut |_, _| {})?;
         let shape = fault_kinds(shrunk.as_ref().map_or(&one.setup, |shrunk| &shrunk.setup));
@@ -39,7 +39,7 @@ pub fn group_failures(
             .find(|known| known.shape == shape && known.found.property() == one.property());
         match known {
             Some(known) => known.runs += 1,
-            None => kinds.push(Distinct {
+            None => kinds.push(FailureGroup {
                 found: one.clone(),
                 shape,
                 runs: 1,

@@ -15,7 +15,7 @@ use crate::shard::Shard;
 use crate::swarm::Swarm;
 
 /// So many failed runs of each property are kept, to be told apart by what is left of them when they are shrunk.
-const KEPT: u64 = 8;
+const MAX_KEPT_FAILURES: u64 = 8;
 
 /// A campaign.
 #[derive(Clone, Debug, PartialEq)]
@@ -233,7 +233,7 @@ impl Tally {
         self.failed += 1;
         let alike = self.properties.entry(property.clone()).or_default();
         *alike += 1;
-        *alike <= KEPT
+        *alike <= MAX_KEPT_FAILURES
     }
 
     /// Of these marks, those that no run reached: what was never tried.

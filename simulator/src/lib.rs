@@ -28,24 +28,28 @@ pub mod visibility;
 pub mod world;
 
 pub use budgets::Costs;
-pub use case::{Case, Comparison, ExpectedOutcome};
+pub use case::{Comparison, ExpectedOutcome, ReplayCase};
 pub use directed::{SCHEDULES, Schedule, ScheduleError, ScheduleOutcome};
-pub use distinct::{Distinct, group_failures};
+pub use distinct::{FailureGroup, group_failures};
 pub use explore::{Exploration, explore};
 pub use hunt::{Campaign, FailedRun, RunSummary, Tally, hunt, hunt_shard};
-pub use likelihood::{Estimate, Likelihood, Moment, likelihood};
+pub use likelihood::{BranchPoint, Likelihood, LikelihoodOptions, likelihood};
 pub use lockstep::{Lockstep, LockstepEvent, Turn, TurnKind, record_lockstep};
-pub use matrix::{Attempt, HuntCost, HuntResult, Matrix, MatrixRow, ScheduleResult, Sighting, matrix};
-pub use run::{Kind, Outcome, RunOptions, Violation, all_marks, run, run_as, run_until, validate};
+pub use matrix::{
+    CampaignResult, FirstFailure, HuntCost, HuntResult, Matrix, MatrixRow, ScheduleResult, matrix,
+};
+pub use run::{Outcome, RunOptions, Violation, ViolationKind, all_marks, run, run_as, run_until, validate};
 pub use script::{Script, ScriptedFaultKind};
 pub use setup::Branch;
 pub use setup::{Setup, WorkloadSpec};
 pub use shard::Shard;
-pub use shrink::{Effort, Shrunk, Size, shrink};
+pub use shrink::{RunSize, ShrinkBudget, ShrunkRun, shrink};
 pub use story::{Sentence, story};
-pub use swarm::{Hint, Swarm, draw_traitors};
+pub use swarm::{MutantHint, Swarm, draw_traitors};
 pub use systems::Draws;
 pub use systems::{Budget, Cost};
 pub use systems::{Simulated, agrees_within_ms, promise_for};
 pub use visibility::predicted_visibility;
-pub use world::{Invariants, Line, Scheduler, Strike, Topic, Trigger, TriggerOn, Unwatched, Weather};
+pub use world::{
+    Invariants, NoInvariants, Scheduler, Topic, TranscriptLine, Trigger, TriggerOn, TriggeredFault, Weather,
+};

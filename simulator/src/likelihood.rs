@@ -12,16 +12,16 @@ use crate::world::Topic;
 
 /// How the likelihood is estimated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Estimate {
+pub struct LikelihoodOptions {
     /// Moments at first, evenly over the run; then as many again where it rises most.
     pub moments: u64,
     /// Branches from each.
     pub branches: u64,
 }
 
-impl Default for Estimate {
+impl Default for LikelihoodOptions {
     fn default() -> Self {
-        Estimate {
+        LikelihoodOptions {
             moments: 10,
             branches: 20,
         }
@@ -30,7 +30,7 @@ impl Default for Estimate {
 
 /// How many branches failed that begin at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct BranchPoint {
     /// How many events there were until then.
     pub event: u64,
     /// When, in nanoseconds since the start.
@@ -41,7 +41,7 @@ pub struct Moment {
     pub branches: u64,
 }
 
-impl Moment {
+impl BranchPoint {
     /// The share of branches that failed.
     pub fn likelihood(&self) -> f64 {
         self.failed as f64 / self.branches.max(1) as f64
@@ -54,7 +54,7 @@ pub struct Likelihood {
     /// The property that breaks.
     pub property: String,
     /// In the order of time; the last is that of the failure itself.
-    pub moments: Vec<Moment>,
+    pub moments: Vec<BranchPoint>,
     /// Between which two moments it rose most, by their places; none if it rose nowhere by more than chance explains,
     /// as where the failure was certain from the start.
     pub decisive: Option<(usize, usize)>,
@@ -63,7 +63,7 @@ pub struct Likelihood {
 }
 
 /// Lines that are told of the decisive moment.
-const MOST_LINES: usize = 12;
+const MAX_LINES: usize = 12;
 
 /// Estimates it; `stop` is asked before every branch whether to be content with what there is. None if the run does not
 /// fail.
@@ -73,7 +73,7 @@ const MOST_LINES: usize = 12;
 pub fn likelihood(
     setup: &Setup,
     invariants: bool,
-    estimate: Estimate,
+    estimate: LikelihoodOptions,
     stop: &dyn Fn() -> bool,
 ) -> Result<Option<Likelihood>, ConfigError> {
     let wanted = RunOptions {
@@ -88,7 +88,7 @@ pub fn likelihood(
     let fails = |outcome: &Outcome| {
         outcome.violations.first().map(Violation::property).as_deref() == Some(property.as_str())
     };
-    let at = |event: u64| -> Result<Option<Moment>, ConfigError> {
+    let at = |event: u64| -> Result<Option<BranchPoint>, ConfigError> {
         let (mut failed, mut branches, mut at_ns) = (0, 0, 0);
         for number in 0..estimate.branches {
             if stop() {
@@ -96,7 +96,7 @@ pub fn likelihood(
             }
             let branch = Branch {
                 event,
-                noise: setup.noise().wrapping_add(1 + number),
+                noise: setup.noise_seed().wrapping_add(1 + number),
             };
             let wanted = RunOptions {
                 branch: Some(branch),
@@ -107,7 +107,7 @@ pub fn likelihood(
             failed += u64::from(fails(&outcome));
             branches += 1;
         }
-        Ok((branches > 0).then_some(Moment {
+        Ok((branches > 0).then_some(BranchPoint {
             event,
             at_ns,
             failed,
@@ -165,13 +165,13 @@ fn describe_events(
     let mut happened: Vec<String> = told
         .map(|line| format!("{:.6} s  {}", line.at_ns as f64 / 1e9, line.describe()))
         .collect();
-    happened.drain(..happened.len().saturating_sub(MOST_LINES));
+    happened.drain(..happened.len().saturating_sub(MAX_LINES));
     Ok(happened)
 }
 
 /// Whether the likelihood rises from one moment to another by more than twice what chance explains: the standard error of
 /// the difference of two shares, if both were drawn from what they have in common.
-fn rises_significantly(from: &Moment, to: &Moment) -> bool {
+fn rises_significantly(from: &BranchPoint, to: &BranchPoint) -> bool {
     let branches = (from.branches + to.branches) as f64;
     let shared = (from.failed + to.failed) as f64 / branches.max(1.0);
     let inverse = 1.0 / from.branches.max(1) as f64 + 1.0 / to.branches.max(1) as f64;
@@ -181,7 +181,7 @@ fn rises_significantly(from: &Moment, to: &Moment) -> bool {
 }
 
 /// Between which neighbours it rises most; the earlier ones, where several rise as much.
-fn steepest_rise(moments: &[Moment]) -> Option<(usize, usize)> {
+fn steepest_rise(moments: &[BranchPoint]) -> Option<(usize, usize)> {
     let mut best: Option<(usize, f64)> = None;
     for (place, pair) in moments.windows(2).enumerate() {
         let rise = pair[1].likelihood() - pair[0].likelihood();
@@ -196,8 +196,8 @@ fn steepest_rise(moments: &[Moment]) -> Option<(usize, usize)> {
 mod tests {
     use super::*;
 
-    fn moment(failed: u64) -> Moment {
-        Moment {
+    fn moment(failed: u64) -> BranchPoint {
+        BranchPoint {
             event: 0,
             at_ns: 0,
             failed,

@@ -34,7 +34,7 @@ pub fn record_lockstep(setup: &Setup, invariants: bool) -> Result<(Lockstep, Run
         .drain(..)
         .find(|violation| !matches!(violation, Violation::History(_) | Violation::System(_)));
     let mut log = outcome.turn_log.unwrap_or_default();
-    let turns = log.turns();
+    let turns = log.count_turns();
     if let Some(Violation::Invariant(_)) = unseen {
         // It ended the run before clients could see what comes of it.
         let all = RunOptions {

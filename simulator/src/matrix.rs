@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::budgets::{Costs, OVERSPENT};
 use crate::directed::{SCHEDULES, Schedule};
-use crate::run::{Kind, Outcome, RunOptions, run};
+use crate::run::{Outcome, RunOptions, ViolationKind, run};
 use crate::setup::Setup;
 use crate::swarm::Swarm;
 
@@ -55,11 +55,11 @@ pub struct HuntCost {
 
 /// The first run of a hunt that broke something of a kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Sighting {
+pub struct FirstFailure {
     /// The broken property.
     pub property: String,
     /// The kind of evidence.
-    pub kind: Kind,
+    pub kind: ViolationKind,
     /// The seed of the run.
     pub seed: u64,
     /// The hunt's cost until then, this run included.
@@ -70,7 +70,7 @@ pub struct Sighting {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HuntResult {
     /// The first sighting of each kind, in the order in which they came.
-    pub sightings: Vec<Sighting>,
+    pub sightings: Vec<FirstFailure>,
     /// The total cost.
     pub spent: HuntCost,
     /// In how many runs the rule was asked.
@@ -81,14 +81,14 @@ pub struct HuntResult {
 
 impl HuntResult {
     /// The first sighting of this kind.
-    pub fn of(&self, kind: Kind) -> Option<&Sighting> {
+    pub fn first_failure(&self, kind: ViolationKind) -> Option<&FirstFailure> {
         self.sightings.iter().find(|sighting| sighting.kind == kind)
     }
 }
 
 /// One campaign: both hunts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attempt {
+pub struct CampaignResult {
     /// With invariants; ends with the first sighting.
     pub watched: HuntResult,
     /// Without; ends when the history convicts.
@@ -101,7 +101,7 @@ pub struct ScheduleResult {
     /// The schedule's name.
     pub schedule: String,
     /// What was broken, by what convicts; empty if the mutant got away with it.
-    pub broken: Vec<(Kind, String)>,
+    pub broken: Vec<(ViolationKind, String)>,
 }
 
 /// One mutant, or the correct system.
@@ -116,27 +116,28 @@ pub struct MatrixRow {
     /// Whether the catalogue counts it among those that any harness should find.
     pub core: bool,
     /// The campaigns.
-    pub attempts: Vec<Attempt>,
+    pub attempts: Vec<CampaignResult>,
     /// The directed schedules that are about it; for the correct system all of them.
     pub directed: Vec<ScheduleResult>,
 }
 
 impl MatrixRow {
     /// In how many campaigns something was found, by whatever means.
-    pub fn found(&self) -> usize {
-        let found = |attempt: &&Attempt| !attempt.watched.sightings.is_empty();
+    pub fn count_found(&self) -> usize {
+        let found = |attempt: &&CampaignResult| !attempt.watched.sightings.is_empty();
         self.attempts.iter().filter(found).count()
     }
 
     /// In how many campaigns the history alone convicted.
     pub fn count_convicted(&self) -> usize {
-        let convicted = |attempt: &&Attempt| attempt.unwatched.of(Kind::History).is_some();
+        let convicted =
+            |attempt: &&CampaignResult| attempt.unwatched.first_failure(ViolationKind::History).is_some();
         self.attempts.iter().filter(convicted).count()
     }
 
     /// Whether a schedule that is about it shows it by this kind of evidence; by any, if none is named.
-    pub fn is_shown_by_schedule(&self, kind: Option<Kind>) -> bool {
-        let shows = |broken: &(Kind, String)| kind.is_none_or(|kind| broken.0 == kind);
+    pub fn is_shown_by_schedule(&self, kind: Option<ViolationKind>) -> bool {
+        let shows = |broken: &(ViolationKind, String)| kind.is_none_or(|kind| broken.0 == kind);
         self.directed.iter().any(|played| played.broken.iter().any(shows))
     }
 
@@ -154,7 +155,7 @@ impl MatrixRow {
 
 /// One hunt to be carried out.
 #[derive(Clone, Copy, Debug)]
-struct Job {
+struct HuntJob {
     row: usize,
     campaign: u64,
     watched: bool,
@@ -172,10 +173,10 @@ pub fn matrix(
     each: &mut dyn FnMut(&MatrixRow),
 ) -> Result<Vec<MatrixRow>, ConfigError> {
     let mutants = &matrix.subjects;
-    let jobs: Vec<Job> = (0..mutants.len())
+    let jobs: Vec<HuntJob> = (0..mutants.len())
         .flat_map(|row| (0..matrix.campaigns).map(move |campaign| (row, campaign)))
         .flat_map(|(row, campaign)| {
-            [true, false].map(|watched| Job {
+            [true, false].map(|watched| HuntJob {
                 row,
                 campaign,
                 watched,
@@ -250,7 +251,7 @@ fn complete(
         core: mutant.is_some_and(|mutant| mutant.core),
         attempts: hunts
             .chunks_exact(2)
-            .map(|pair| Attempt {
+            .map(|pair| CampaignResult {
                 watched: pair[0].clone(),
                 unwatched: pair[1].clone(),
             })
@@ -284,7 +285,7 @@ fn play_schedules(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<ScheduleR
 fn hunt(
     matrix: &Matrix,
     mutant: Option<&'static MutantInfo>,
-    job: Job,
+    job: HuntJob,
     clock: &(dyn Fn() -> Duration + Sync),
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<HuntResult, ConfigError> {
@@ -320,17 +321,17 @@ fn hunt(
         hunted.differed += u64::from(outcome.mutant.differed > 0);
         note_violations(&mut hunted, seed, &outcome);
         costs.count_run(outcome.summary.operations, &costs.measure(&outcome));
-        if job.watched && !costs.overspent.is_empty() && hunted.of(Kind::Cost).is_none() {
-            hunted.sightings.push(Sighting {
+        if job.watched && !costs.overspent.is_empty() && hunted.first_failure(ViolationKind::Cost).is_none() {
+            hunted.sightings.push(FirstFailure {
                 property: OVERSPENT.to_owned(),
-                kind: Kind::Cost,
+                kind: ViolationKind::Cost,
                 seed,
                 spent: hunted.spent,
             });
         }
         let over = match job.watched {
             true => !hunted.sightings.is_empty(),
-            false => hunted.of(Kind::History).is_some(),
+            false => hunted.first_failure(ViolationKind::History).is_some(),
         };
         if over {
             break;
@@ -343,8 +344,8 @@ fn hunt(
 fn note_violations(hunted: &mut HuntResult, seed: u64, outcome: &Outcome) {
     for violation in &outcome.violations {
         let kind = violation.kind();
-        if hunted.of(kind).is_none() {
-            hunted.sightings.push(Sighting {
+        if hunted.first_failure(kind).is_none() {
+            hunted.sightings.push(FirstFailure {
                 property: violation.property(),
                 kind,
                 seed,

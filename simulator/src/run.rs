@@ -16,12 +16,12 @@ use perjury_systems::skeleton::marks::Mark;
 use perjury_systems::{registry, with_system};
 use serde::{Deserialize, Serialize};
 
-use crate::environment::{End, Environment};
+use crate::environment::{Environment, RunEnd};
 use crate::setup::{Branch, Setup};
 use crate::systems::{self, Simulated, agrees_within_ms_as, promise_of};
 use crate::world::turns::TurnLog;
 use crate::world::{
-    Invariants, Line, MILLISECOND, MessageLog, Recording, ScriptEffects, Transcript, Unwatched,
+    Invariants, MILLISECOND, MessageLog, NoInvariants, Recording, ScriptEffects, Transcript, TranscriptLine,
 };
 
 /// The checks and records of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
@@ -67,7 +67,7 @@ impl Default for RunOptions {
 /// The kind of evidence against a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum ViolationKind {
     /// The clients' history alone.
     History,
     /// The state inside the nodes.
@@ -128,17 +128,17 @@ impl Violation {
     }
 
     /// The kind of evidence.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ViolationKind {
         match self {
-            Violation::History(_) => Kind::History,
-            Violation::Invariant(_) => Kind::Invariant,
-            _ => Kind::Liveness,
+            Violation::History(_) => ViolationKind::History,
+            Violation::Invariant(_) => ViolationKind::Invariant,
+            _ => ViolationKind::Liveness,
         }
     }
 
     /// Whether clients' history alone proves it.
     pub fn is_black_box(&self) -> bool {
-        self.kind() == Kind::History
+        self.kind() == ViolationKind::History
     }
 }
 
@@ -217,7 +217,7 @@ pub struct Outcome {
     /// The hash after every event, if it was wanted.
     pub hashes: Vec<u64>,
     /// Descriptions of events, if they were wanted.
-    pub transcript: Vec<Line>,
+    pub transcript: Vec<TranscriptLine>,
     /// The messages between nodes, if they were wanted.
     pub messages: Option<Messages>,
     /// When whose disk began to make writes durable, in nanoseconds, if messages were wanted.
@@ -279,7 +279,7 @@ fn workload_options<R: Simulated>(setup: &Setup) -> perjury_workloads::Options {
     let agrees_within_ms = agrees_within_ms_as::<R>(&cluster);
     setup
         .workload
-        .to_options(promise_of::<R>(&setup.as_asked()), agrees_within_ms)
+        .to_options(promise_of::<R>(&setup.effective_cluster()), agrees_within_ms)
 }
 
 /// The runner of a setup that is valid.
@@ -342,9 +342,9 @@ fn run_as_until<R: Simulated>(
 ) -> Result<Outcome, ConfigError> {
     validate_as::<R>(setup)?;
     let watch = if wanted.invariants {
-        R::invariants(&setup.as_asked())
+        R::invariants(&setup.effective_cluster())
     } else {
-        Box::new(Unwatched)
+        Box::new(NoInvariants)
     };
     run_watched(setup, wanted, watch, stop)
 }
@@ -397,7 +397,7 @@ pub fn run_watched<R: Simulated>(
     let mut marks = step_counts.by_name();
     marks.extend(leadership.was_contested.then_some((TWO_LEADERS.name, 1)));
     let declared = declared_marks(R::NAME);
-    marks.extend(world.marks().of(declared).map(|mark| (mark.name, 1)));
+    marks.extend(world.marks().reached_among(declared).map(|mark| (mark.name, 1)));
     let mut finished = runner.finish();
     let died = |failure: &Failure| matches!(failure, Failure::NodeDied { .. });
     if !finished.failures.iter().all(died)
@@ -435,9 +435,9 @@ pub fn run_watched<R: Simulated>(
         .map(Violation::History)
         .collect();
     match end {
-        End::Finished => {}
-        End::Broken(breach) => violations.push(Violation::Invariant(breach)),
-        End::Stalled(quorum) => violations.push(Violation::Stalled {
+        RunEnd::Finished => {}
+        RunEnd::Broken(breach) => violations.push(Violation::Invariant(breach)),
+        RunEnd::Stalled(quorum) => violations.push(Violation::Stalled {
             obstacles: quorum
                 .iter()
                 .filter_map(|node| Some((*node, world.obstacle(*node)?)))
@@ -445,8 +445,8 @@ pub fn run_watched<R: Simulated>(
             quorum,
             limit_ms: trial_limit_ms,
         }),
-        End::Runaway => violations.push(Violation::Runaway),
-        End::Stuck => violations.push(Violation::Stuck),
+        RunEnd::Runaway => violations.push(Violation::Runaway),
+        RunEnd::Stuck => violations.push(Violation::Stuck),
     }
     violations.extend(finished.failures.iter().cloned().map(Violation::System));
     let traffic = world.traffic();
@@ -463,7 +463,7 @@ pub fn run_watched<R: Simulated>(
         finished,
         summary,
         violations,
-        measured: world.measured(),
+        measured: world.describe_measurements(),
         events: world.events,
         virtual_ns: world.now(),
         hash: world.hash.value(),

@@ -169,7 +169,7 @@ impl Setup {
     }
 
     /// The cluster as its clients use it: what it promises follows from what they wish.
-    pub fn as_asked(&self) -> Cluster {
+    pub fn effective_cluster(&self) -> Cluster {
         Cluster {
             settings: registry::settings_of(&self.system, &self.asked_settings()),
             ..self.cluster()
@@ -177,7 +177,7 @@ impl Setup {
     }
 
     /// The seed of the noise.
-    pub fn noise(&self) -> u64 {
+    pub fn noise_seed(&self) -> u64 {
         self.noise.unwrap_or(self.options.seed)
     }
 }

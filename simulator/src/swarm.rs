@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_nemesis::{Nemesis, Options as Planning, Part, Plan, kinds, plan, stream};
+use perjury_nemesis::{FaultSort, Nemesis, Options as Planning, Plan, kinds, plan, stream};
 use perjury_systems::registry;
 use perjury_systems::replica::{ConfigError, MutantInfo, NodeId};
 use perjury_systems::traitor::Lie;
@@ -32,12 +32,12 @@ pub struct Swarm {
     /// Draw what of the rest.
     pub draws: Draws,
     /// Where a planted bug is best looked for: three in four runs look there.
-    pub hint: Option<Hint>,
+    pub hint: Option<MutantHint>,
 }
 
 /// The test that unmasks a planted bug, by its own description.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hint {
+pub struct MutantHint {
     /// The nemesis, as the command line takes it.
     pub nemesis: String,
     /// The workload.
@@ -49,7 +49,11 @@ pub struct Hint {
 }
 
 /// Disks fail like this when something happens that makes it matter, which triggers and the weather see to.
-const AT_EVENTS: [Part; 3] = [Part::DiskSlow, Part::DiskFull, Part::DiskFlippedBit];
+const AT_EVENTS: [FaultSort; 3] = [
+    FaultSort::DiskSlow,
+    FaultSort::DiskFull,
+    FaultSort::DiskFlippedBit,
+];
 
 /// Workloads whose operations have several keys.
 const TRANSACTIONS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
@@ -112,7 +116,7 @@ impl Swarm {
         base.settings
             .retain(|name, value| timing.get(name) != Some(value));
         Swarm {
-            hint: Some(Hint {
+            hint: Some(MutantHint {
                 nemesis: mutant.nemesis.to_owned(),
                 workload: mutant.workload.to_owned(),
                 moment: mutant.moment.to_owned(),
@@ -128,7 +132,7 @@ impl Swarm {
         &self,
         setup: &mut Setup,
         nemesis: &Nemesis,
-        hint: Option<&Hint>,
+        hint: Option<&MutantHint>,
     ) -> Result<(), ConfigError> {
         let Some(system) = registry::find_system(&setup.system) else {
             return Ok(());
@@ -210,7 +214,7 @@ impl Swarm {
             draw_small_logs(&mut setup, &self.base, &mut stream(seed, "small-logs"));
             draw_quorums(&mut setup, &self.base, &mut stream(seed, "quorums"));
         }
-        let cluster = setup.as_asked();
+        let cluster = setup.effective_cluster();
         let promise = systems::promise_for(&setup.system, &cluster);
         // A planted bug names its workload together with its settings.
         let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);

@@ -22,12 +22,12 @@ pub fn predicted_visibility(
     trials: u64,
 ) -> Result<Vec<Visibility>, ConfigError> {
     let settings = Settings::parse(&setup.asked_settings())?;
-    let mut trial = Trial {
+    let mut trial = DelaySampler {
         nodes: u64::from(setup.options.nodes),
         replicas: settings.n,
         retry: settings.retry.as_nanos() as u64,
         weather: setup.weather,
-        rng: stream(setup.noise(), "visibility"),
+        rng: stream(setup.noise_seed(), "visibility"),
     };
     let mut needed: Vec<u64> = (0..trials)
         .map(|_| {
@@ -45,7 +45,7 @@ pub fn predicted_visibility(
 }
 
 /// The distribution of the delays of a write and a read.
-struct Trial {
+struct DelaySampler {
     nodes: u64,
     replicas: usize,
     retry: u64,
@@ -53,14 +53,14 @@ struct Trial {
     rng: ChaCha8Rng,
 }
 
-impl Trial {
+impl DelaySampler {
     /// The delays at each replica: any node coordinates.
     fn replica_delays(&mut self) -> Vec<Delays> {
         let [writer, reader] = [(); 2].map(|()| draw_below(&mut self.rng, self.nodes) as usize);
         (0..self.replicas)
             .map(|replica| Delays {
                 write: self.link_delay(replica == writer),
-                acknowledge: self.fsync() + self.link_delay(replica == writer),
+                acknowledge: self.draw_fsync() + self.link_delay(replica == writer),
                 read: self.link_delay(replica == reader),
                 respond: self.link_delay(replica == reader),
             })
@@ -79,7 +79,7 @@ impl Trial {
         takes
     }
 
-    fn fsync(&mut self) -> u64 {
+    fn draw_fsync(&mut self) -> u64 {
         let Weather {
             fsync_us,
             fsync_jitter_us,

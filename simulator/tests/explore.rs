@@ -1,7 +1,7 @@
 //! Walking everything that can happen to a tiny Raft cluster.
 
 use perjury_simulator::explore::{
-    Bounds, ClientOperation, Disk, Exploration, ExploreResult, Limits, explore,
+    Bounds, ClientOperation, DiskModel, Exploration, ExploreResult, Limits, explore,
 };
 
 fn bounds(nodes: u16, elections: u8, operations: &[ClientOperation]) -> Bounds {
@@ -16,7 +16,7 @@ fn bounds(nodes: u16, elections: u8, operations: &[ClientOperation]) -> Bounds {
 fn with_a_crash(bounds: Bounds) -> Bounds {
     Bounds {
         crashes: 1,
-        disk: Disk::Later,
+        disk: DiskModel::Later,
         ..bounds
     }
 }

@@ -2,8 +2,8 @@
 
 use perjury_runner::Options;
 use perjury_simulator::{
-    Campaign, Case, Comparison, Effort, Estimate, ExpectedOutcome, FailedRun, Setup, Swarm, hunt, likelihood,
-    run, shrink, story,
+    Campaign, Comparison, ExpectedOutcome, FailedRun, LikelihoodOptions, ReplayCase, Setup, ShrinkBudget,
+    Swarm, hunt, likelihood, run, shrink, story,
 };
 
 fn found(mutant: &str) -> FailedRun {
@@ -24,8 +24,8 @@ fn found(mutant: &str) -> FailedRun {
     tally.found.into_iter().next().expect("it is found")
 }
 
-fn case_of(found: &FailedRun) -> Case {
-    let mut case = Case {
+fn case_of(found: &FailedRun) -> ReplayCase {
+    let mut case = ReplayCase {
         version: "1".to_owned(),
         invariants: true,
         setup: found.setup.clone(),
@@ -45,11 +45,11 @@ fn case_of(found: &FailedRun) -> Case {
 fn a_failure_that_was_sent_as_a_file_is_the_same_bit_for_bit_and_another_run_differs_at_an_event() {
     let case = case_of(&found("raft/term-not-durable"));
     let file = serde_json::to_string(&case).expect("JSON");
-    let mut read: Case = serde_json::from_str(&file).expect("the same");
+    let mut read: ReplayCase = serde_json::from_str(&file).expect("the same");
     assert_eq!(read, case);
     let outcome = run(&read.setup, &read.run_options()).expect("it can be run");
     assert_eq!(read.compare(&outcome), Ok(Comparison::Identical));
-    read.setup.noise = Some(read.setup.noise() + 1);
+    read.setup.noise = Some(read.setup.noise_seed() + 1);
     let other = run(&read.setup, &read.run_options()).expect("it can be run");
     let Ok(Comparison::Different {
         event: Some(event),
@@ -73,9 +73,15 @@ fn a_failure_that_was_sent_as_a_file_is_the_same_bit_for_bit_and_another_run_dif
 #[test]
 fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
     let found = found("raft/term-not-durable");
-    let small = shrink(&found.setup, true, Effort::default(), &|| false, &mut |_, _| {})
-        .expect("it can be run")
-        .expect("it fails");
+    let small = shrink(
+        &found.setup,
+        true,
+        ShrinkBudget::default(),
+        &|| false,
+        &mut |_, _| {},
+    )
+    .expect("it can be run")
+    .expect("it fails");
     assert_eq!(small.property, found.property());
     let script = small.setup.script.as_ref().expect("it is written out");
     assert!(
@@ -95,9 +101,15 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
         "{told:?}"
     );
     // What is small already stays what it is.
-    let again = shrink(&small.setup, true, Effort::default(), &|| false, &mut |_, _| {})
-        .expect("it can be run")
-        .expect("it fails");
+    let again = shrink(
+        &small.setup,
+        true,
+        ShrinkBudget::default(),
+        &|| false,
+        &mut |_, _| {},
+    )
+    .expect("it can be run")
+    .expect("it fails");
     assert!(again.size.delivered <= small.size.delivered && again.size.actions <= small.size.actions);
 }
 
@@ -105,7 +117,7 @@ fn a_run_that_is_written_out_is_small_and_tells_what_happens_in_it() {
 /// majority.
 #[test]
 fn whatever_breaks_safety_can_be_written_out() {
-    let effort = Effort {
+    let effort = ShrinkBudget {
         events: 200_000,
         noises: 0,
     };
@@ -131,7 +143,7 @@ fn who_is_interrupted_keeps_the_smallest_run_so_far() {
         runs.set(runs.get() + 1);
         runs.get() > 30
     };
-    let small = shrink(&found.setup, true, Effort::default(), &stop, &mut |_, _| {})
+    let small = shrink(&found.setup, true, ShrinkBudget::default(), &stop, &mut |_, _| {})
         .expect("it can be run")
         .expect("it fails");
     assert!(small.runs <= 32, "{}", small.runs);
@@ -148,7 +160,7 @@ fn who_is_interrupted_keeps_the_smallest_run_so_far() {
 #[test]
 fn a_failure_becomes_certain_when_it_happens() {
     let found = found("raft/term-not-durable");
-    let estimate = Estimate {
+    let estimate = LikelihoodOptions {
         moments: 4,
         branches: 5,
     };

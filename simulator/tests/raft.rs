@@ -6,7 +6,7 @@ use campaigns::{campaign, hunt};
 use perjury_nemesis::{Options as Planning, plan, stream};
 use perjury_runner::{Fate, Options};
 use perjury_simulator::{
-    Draws, Effort, RunOptions, SCHEDULES, Schedule, Setup, Swarm, all_marks, run, shrink,
+    Draws, RunOptions, SCHEDULES, Schedule, Setup, ShrinkBudget, Swarm, all_marks, run, shrink,
 };
 
 #[test]
@@ -58,7 +58,8 @@ fn correct_raft_is_never_accused_over_connections() {
         let outcome = run(&setup, &wanted).expect("it can be run");
         assert!(outcome.is_clean(), "seed {seed}: {:?}", outcome.violations);
         lost += outcome.packets.1;
-        let breaks = |line: &&perjury_simulator::Line| line.text.starts_with("loses its connection");
+        let breaks =
+            |line: &&perjury_simulator::TranscriptLine| line.text.starts_with("loses its connection");
         told += outcome.transcript.iter().filter(breaks).count();
     }
     assert!(
@@ -199,9 +200,15 @@ fn a_failing_run_shrinks_and_the_small_one_fails_alike_every_time() {
     campaign.swarm.base.mutant = Some("read-local-at-leader".to_owned());
     let tally = hunt(&campaign);
     let found = tally.found.first().expect("it is found");
-    let small = shrink(&found.setup, true, Effort::default(), &|| false, &mut |_, _| {})
-        .expect("it can be run")
-        .expect("it fails");
+    let small = shrink(
+        &found.setup,
+        true,
+        ShrinkBudget::default(),
+        &|| false,
+        &mut |_, _| {},
+    )
+    .expect("it can be run")
+    .expect("it fails");
     assert!(small.size.actions <= 5, "{:?}", small.setup);
     assert!(small.size.delivered < small.before.delivered);
     assert_eq!(small.property, found.property());

@@ -33,7 +33,7 @@ fn judge_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), Breach> {
     let files = TraceFiles(Rc::default());
     run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
         .expect("it can be run");
-    let mut judge = R::judge(&setup.as_asked()).expect("a judge of traces");
+    let mut judge = R::judge(&setup.effective_cluster()).expect("a judge of traces");
     for (node, traces) in files.0.take() {
         traces.iter().try_for_each(|trace| judge.observe(node, trace))?;
     }

@@ -5,7 +5,7 @@ mod campaigns;
 
 use campaigns::{campaign, hunt};
 use perjury_runner::Options;
-use perjury_simulator::{Effort, RunOptions, Setup, Swarm, WorkloadSpec, run, shrink};
+use perjury_simulator::{RunOptions, Setup, ShrinkBudget, Swarm, WorkloadSpec, run, shrink};
 use perjury_systems::registry;
 
 const WORKLOADS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
@@ -79,7 +79,7 @@ fn a_run_that_breaks_isolation_is_made_small() {
     };
     let mut setup = Setup::new("raft", "txn-append", options);
     setup.mutant = Some("txn-reads-old-state".to_owned());
-    let effort = Effort {
+    let effort = ShrinkBudget {
         events: 200_000,
         noises: 0,
     };

@@ -7,7 +7,7 @@ use perjury_nemesis::{
 };
 use perjury_runner::{Failure, Options};
 use perjury_simulator::determinism::compare_as;
-use perjury_simulator::{Outcome, RunOptions, Setup, Strike, Trigger, TriggerOn, Violation, run_as};
+use perjury_simulator::{Outcome, RunOptions, Setup, Trigger, TriggerOn, TriggeredFault, Violation, run_as};
 use toy::Toy;
 
 fn setup(seed: u64) -> Setup {
@@ -96,7 +96,11 @@ fn a_write_that_was_acknowledged_before_its_fsync_is_lost_in_a_crash() {
 
 #[test]
 fn a_kill_at_an_event_strikes_at_that_event() {
-    for strike in [Strike::KillBefore, Strike::KillAfter, Strike::Pause] {
+    for strike in [
+        TriggeredFault::KillBefore,
+        TriggeredFault::KillAfter,
+        TriggeredFault::Pause,
+    ] {
         let mut setup = setup(3);
         setup.triggers.push(Trigger {
             node: Some(Node(1)),
@@ -111,11 +115,11 @@ fn a_kill_at_an_event_strikes_at_that_event() {
         assert_eq!(outcome.struck.len(), 1, "{strike:?}");
         assert!(outcome.is_clean(), "{strike:?} {:?}", outcome.violations);
         let restarted = outcome.marks["Started"] > 3;
-        assert_eq!(restarted, strike != Strike::Pause);
+        assert_eq!(restarted, strike != TriggeredFault::Pause);
     }
 }
 
-fn struck_at_a_write(strike: Strike, seed: u64) -> Setup {
+fn struck_at_a_write(strike: TriggeredFault, seed: u64) -> Setup {
     let mut setup = setup(seed);
     setup.triggers = (0..6)
         .map(|turn| Trigger {
@@ -133,7 +137,7 @@ fn struck_at_a_write(strike: Strike, seed: u64) -> Setup {
 
 #[test]
 fn a_failed_fsync_and_a_full_disk_stop_the_node_and_lose_nothing_that_was_acknowledged() {
-    for strike in [Strike::FailSync, Strike::FillDisk] {
+    for strike in [TriggeredFault::FailSync, TriggeredFault::FillDisk] {
         let outcome = went(&struck_at_a_write(strike, 3));
         assert_eq!(outcome.struck.len(), 6, "{strike:?}");
         assert_eq!(
@@ -147,7 +151,7 @@ fn a_failed_fsync_and_a_full_disk_stop_the_node_and_lose_nothing_that_was_acknow
 #[test]
 fn a_write_that_was_acknowledged_before_its_fsync_is_lost_if_the_fsync_fails() {
     let lost = (0..20).any(|seed| {
-        let mut setup = struck_at_a_write(Strike::FailSync, seed);
+        let mut setup = struck_at_a_write(TriggeredFault::FailSync, seed);
         setup.mutant = Some("answer-before-fsync".into());
         went(&setup).violations.iter().any(Violation::is_black_box)
     });

@@ -1,7 +1,7 @@
 //! When the parts of a transaction take effect: all at one instant. Everything else here is what planted mistakes make of it.
 
 use crate::api::{Failure, MicroOp, Reply, Value};
-use crate::kv::{Place, Store};
+use crate::kv::{KvStore, Place};
 
 /// When the parts of a transaction take effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,21 +28,21 @@ pub enum Atomicity {
 }
 
 /// After how many transactions the copy is renewed.
-const RENEWED: u8 = 5;
+const RENEW_EVERY: u8 = 5;
 
 /// The extra state of a mistaken state machine. It is no part of snapshots, so whoever starts from one lacks it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Aside {
+pub(crate) struct MutantState {
     left: Vec<MicroOp>,
-    copy: Store,
+    copy: KvStore,
     age: u8,
 }
 
-fn reads(part: &MicroOp) -> bool {
+fn is_read(part: &MicroOp) -> bool {
     matches!(part, MicroOp::Read { .. })
 }
 
-impl Aside {
+impl MutantState {
     /// What the last transaction left undone; it comes after the next command.
     pub(crate) fn take_left(&mut self) -> Vec<MicroOp> {
         std::mem::take(&mut self.left)
@@ -51,7 +51,7 @@ impl Aside {
     /// Applies a transaction with a mistake.
     pub(crate) fn apply_transaction(
         &mut self,
-        store: &mut Store,
+        store: &mut KvStore,
         position: u64,
         parts: &[MicroOp],
         how: Atomicity,
@@ -60,9 +60,9 @@ impl Aside {
         if self.age == 0 {
             self.copy = store.clone();
         }
-        self.age = (self.age + 1) % RENEWED;
+        self.age = (self.age + 1) % RENEW_EVERY;
         let (look, change): (Vec<usize>, Vec<usize>) =
-            (0..parts.len()).partition(|&part| reads(&parts[part]));
+            (0..parts.len()).partition(|&part| is_read(&parts[part]));
         // The parts that are done now, in order, and the reads that the copy answers.
         let (mut now, mut old): (Vec<usize>, Vec<usize>) = ((0..parts.len()).collect(), Vec::new());
         match how {
@@ -91,7 +91,7 @@ impl Aside {
             }
             Atomicity::LastWrites => now.retain(|&part| {
                 let again = |&later: &usize| later > part && parts[later].key() == parts[part].key();
-                reads(&parts[part]) || !change.iter().any(again)
+                is_read(&parts[part]) || !change.iter().any(again)
             }),
             Atomicity::WritesBackwards => {
                 let pairs = change.iter().zip(change.iter().rev());

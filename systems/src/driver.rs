@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::api::{Failure, Response};
 use crate::context::{Context, Output};
 use crate::replica::{Cluster, Durable, Event, Lsn, NodeId, Replica};
-use crate::traitor::{Liar, Lied};
+use crate::traitor::{FalseMessage, Liar};
 
 /// A node's monotonic and its wall clock, as they are now.
 pub type Clocks = (Duration, Duration);
@@ -71,7 +71,7 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Takes the oldest of a traitor's recent lies.
-    pub fn take_lie(&mut self) -> Option<Lied<R::Message>> {
+    pub fn take_lie(&mut self) -> Option<FalseMessage<R::Message>> {
         self.liar.as_mut()?.log.pop_front()
     }
 
@@ -117,7 +117,7 @@ impl<R: Replica> Driver<R> {
     /// Tells the replica that its connection with another node broke, and that there is a new one.
     pub fn on_disconnected(&mut self, peer: NodeId, clocks: Clocks, out: &mut Vec<Output<R>>) {
         self.with_context(clocks, out, |replica, context| {
-            replica.disconnected(peer, context)
+            replica.on_disconnected(peer, context)
         });
     }
 

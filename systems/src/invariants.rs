@@ -63,16 +63,16 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     -> Result<(), Breach>;
 
     /// A node's process ended, losing what was not durable.
-    fn stopped(&mut self, _node: NodeId) {}
+    fn on_stopped(&mut self, _node: NodeId) {}
 
     /// A node's disk was emptied while it was down.
-    fn wiped(&mut self, _node: NodeId) {}
+    fn on_wiped(&mut self, _node: NodeId) {}
 
     /// Compares everything with everything: slow, for checkpoints. `nodes` are those that run.
     ///
     /// # Errors
     /// The first invariant found broken.
-    fn full(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
+    fn check_all(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
         Ok(())
     }
 
@@ -83,7 +83,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     }
 
     /// A sentence about measurements that break nothing.
-    fn measured(&self) -> Option<String> {
+    fn describe_measurements(&self) -> Option<String> {
         None
     }
 
@@ -91,7 +91,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// What does not hold yet.
-    fn at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
         Ok(())
     }
 }
@@ -112,7 +112,7 @@ pub trait Judge<Trace> {
     fn finish(&mut self) -> Result<(), Breach>;
 
     /// A sentence about measurements that break nothing.
-    fn measured(&self) -> Option<String> {
+    fn describe_measurements(&self) -> Option<String> {
         None
     }
 }

@@ -28,7 +28,7 @@ pub fn at_the_end(length: usize) -> usize {
 
 /// The key-value store. A deleted key keeps the version of its deletion, so that versions never fall.
 #[derive(Clone, Debug, Default)]
-pub struct Store {
+pub struct KvStore {
     keys: BTreeMap<Arc<str>, StoredValue>,
     /// The sum of the keys' shares.
     hash: u64,
@@ -81,15 +81,15 @@ fn share_of(key: &str, content: u64, version: u64) -> u64 {
     scatter(digest(&key) ^ content.rotate_left(32) ^ scatter(version))
 }
 
-impl PartialEq for Store {
+impl PartialEq for KvStore {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash && self.keys == other.keys
     }
 }
 
-impl Eq for Store {}
+impl Eq for KvStore {}
 
-impl Store {
+impl KvStore {
     /// A hash of keys, values and versions, kept up to date with every change.
     pub fn hash(&self) -> u64 {
         self.hash
@@ -318,9 +318,9 @@ impl Store {
     }
 }
 
-impl FromIterator<(Arc<str>, Versioned)> for Store {
+impl FromIterator<(Arc<str>, Versioned)> for KvStore {
     fn from_iter<I: IntoIterator<Item = (Arc<str>, Versioned)>>(keys: I) -> Self {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         for (key, Versioned { value, version }) in keys {
             store.put(version, &key, value, None);
         }
@@ -349,13 +349,13 @@ mod tests {
         name.into()
     }
 
-    fn apply(store: &mut Store, position: u64, command: Command) -> Result<Reply, Failure> {
+    fn apply(store: &mut KvStore, position: u64, command: Command) -> Result<Reply, Failure> {
         store.apply(position, &command, &mut at_the_end)
     }
 
     #[test]
     fn a_transaction_that_fails_half_way_leaves_nothing_behind() {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         let write = |value| Command::Write { key: key("x"), value };
         apply(&mut store, 1, write(Value::Text("t".into()))).expect("written");
         let append = |name: &str| MicroOp::Append {
@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_transaction_sees_its_own_writes() {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         let parts = vec![
             MicroOp::Append {
                 key: key("l"),
@@ -412,7 +412,7 @@ mod tests {
 
     #[test]
     fn an_overflowing_sum_is_refused_rather_than_wrapped() {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         let add = |amount| {
             Command::Txn(vec![MicroOp::Add {
                 key: key("n"),
@@ -429,7 +429,7 @@ mod tests {
 
     #[test]
     fn a_failed_comparison_tells_what_was_there() {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         let cas = |expected, new| Command::Cas {
             key: key("x"),
             expected,
@@ -446,7 +446,7 @@ mod tests {
 
     #[test]
     fn a_deleted_key_keeps_its_version_so_that_versions_never_fall() {
-        let mut store = Store::default();
+        let mut store = KvStore::default();
         apply(
             &mut store,
             1,
@@ -468,7 +468,7 @@ mod tests {
 
     #[test]
     fn the_hash_depends_on_the_state_and_not_on_the_way_to_it() {
-        let mut long = Store::default();
+        let mut long = KvStore::default();
         for position in 1..50 {
             let name = format!("k{}", position % 5);
             apply(
@@ -486,7 +486,7 @@ mod tests {
             };
             apply(&mut long, position, Command::Txn(vec![element])).expect("appended");
         }
-        let short: Store = long
+        let short: KvStore = long
             .iter()
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();

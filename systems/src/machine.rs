@@ -10,9 +10,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Command, Failure, Reply, Request, Session, Value};
-use crate::atomicity::{Aside, Atomicity};
+use crate::atomicity::{Atomicity, MutantState};
 use crate::digest::scatter;
-use crate::kv::{Store, Versioned, at_the_end};
+use crate::kv::{KvStore, Versioned, at_the_end};
 use crate::sessions::{Admission, Outcome, SessionState, Sessions};
 
 /// Where a command stands in a system's order: a number that rises, and whatever else the system knows it by.
@@ -63,14 +63,14 @@ pub(crate) struct ApplyResult {
 
 /// The state machine.
 #[derive(Clone, Debug, Default)]
-pub struct Machine<P = u64> {
-    store: Store,
+pub struct StateMachine<P = u64> {
+    store: KvStore,
     sessions: Sessions,
     applied: P,
     /// This node's wall clock when it last looked for idle sessions.
     looked: Duration,
     /// What a planted mistake keeps of transactions; none without one.
-    aside: Option<Box<Aside>>,
+    aside: Option<Box<MutantState>>,
 }
 
 /// The state as snapshots hold it.
@@ -87,8 +87,8 @@ impl MachineSnapshot {
     }
 
     /// The machine that is in this state after `applied`.
-    pub(crate) fn restore<P: Place>(self, applied: P) -> Machine<P> {
-        Machine {
+    pub(crate) fn restore<P: Place>(self, applied: P) -> StateMachine<P> {
+        StateMachine {
             store: self.keys.into_iter().collect(),
             sessions: self.sessions.into_iter().collect(),
             applied,
@@ -98,7 +98,7 @@ impl MachineSnapshot {
     }
 }
 
-impl<P: Place> Machine<P> {
+impl<P: Place> StateMachine<P> {
     /// The state, to be put in a snapshot; it belongs there whole, and only a planted mistake leaves the sessions out.
     pub(crate) fn to_snapshot(&self, with_sessions: bool) -> MachineSnapshot {
         let keys = self.store.iter();
@@ -120,7 +120,7 @@ impl<P: Place> Machine<P> {
     }
 
     /// The store.
-    pub(crate) fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &KvStore {
         &self.store
     }
 

@@ -281,7 +281,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
 
     /// The connection with another node broke, and there is a new one from now on. Of use to those that declare
     /// [`Replica::FIFO`].
-    fn disconnected(&mut self, peer: NodeId, cx: &mut Context<Self>) {
+    fn on_disconnected(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         let _ = (peer, cx);
     }
 
@@ -305,7 +305,7 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     }
 
     /// The term, ballot number or epoch that it claims to lead, if it does.
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         let status = self.status();
         (status.role == Role::Leader).then_some(status.term)
     }

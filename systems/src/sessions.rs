@@ -51,7 +51,7 @@ impl SessionEntry {
 }
 
 /// So many places that are of no use any more are kept at least.
-const USELESS: usize = 64;
+const MAX_STALE_ENTRIES: usize = 64;
 
 /// The table.
 #[derive(Clone, Debug, Default)]
@@ -134,7 +134,7 @@ impl Sessions {
             };
             self.forget_answer(client, position);
         }
-        if self.heard.len() > 2 * self.answered + USELESS {
+        if self.heard.len() > 2 * self.answered + MAX_STALE_ENTRIES {
             let clients = &self.clients;
             self.heard.retain(|(position, client)| {
                 let kept = clients.get(client);
@@ -271,7 +271,7 @@ mod tests {
         for position in 1..=1_000 {
             sessions.record(session(position % 3, position), position, answer(position), 3);
             assert!(
-                sessions.heard.len() <= 2 * 3 + USELESS,
+                sessions.heard.len() <= 2 * 3 + MAX_STALE_ENTRIES,
                 "what is of no use is cleared away"
             );
         }

@@ -95,7 +95,7 @@ pub type Forger<M> = fn(&M) -> Option<M>;
 
 /// A false message, for the story of a run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Lied<M> {
+pub struct FalseMessage<M> {
     /// Its receiver.
     pub to: NodeId,
     /// The message that was sent.
@@ -105,11 +105,11 @@ pub struct Lied<M> {
 }
 
 /// Earlier messages that are kept of each kind.
-const REMEMBERED: usize = 8;
+const REMEMBERED_MESSAGES: usize = 8;
 /// Attempts at a change after which a message can still be decoded.
-const TRIES: usize = 6;
+const MAX_TRIES: usize = 6;
 /// Lies that are kept until the environment takes them.
-const LOGGED: usize = 64;
+const MAX_LOGGED_LIES: usize = 64;
 
 /// The rewriter of one node's messages.
 #[derive(Clone, Debug)]
@@ -118,7 +118,7 @@ pub(crate) struct Liar<R: Replica> {
     mutator: Mutator,
     /// The last message that was changed, encoded, and the result: all receivers of a broadcast hear the same lie.
     latest: Option<(Vec<u8>, R::Message)>,
-    pub(crate) log: VecDeque<Lied<R::Message>>,
+    pub(crate) log: VecDeque<FalseMessage<R::Message>>,
 }
 
 impl<R: Replica> Liar<R> {
@@ -173,10 +173,10 @@ impl<R: Replica> Liar<R> {
             let message = truth.clone();
             out.insert(out.len() - usize::from(!deceived), Output::Send { to, message });
         }
-        if self.log.len() == LOGGED {
+        if self.log.len() == MAX_LOGGED_LIES {
             self.log.pop_front();
         }
-        self.log.push_back(Lied {
+        self.log.push_back(FalseMessage {
             to,
             said,
             instead_of: truth,
@@ -197,7 +197,7 @@ impl<R: Replica> Liar<R> {
         {
             return Some(lie.clone());
         }
-        for _ in 0..TRIES {
+        for _ in 0..MAX_TRIES {
             let changed = change(&mut self.mutator, &encoded);
             if changed != encoded
                 && let Ok((lie, [])) = postcard::take_from_bytes::<R::Message>(&changed)
@@ -242,10 +242,10 @@ impl Mutator {
     fn splice(&mut self, message: &[u8]) -> Vec<u8> {
         let (cut, index) = (
             self.draw_position(message.len()),
-            self.rng.random_range(0..REMEMBERED),
+            self.rng.random_range(0..REMEMBERED_MESSAGES),
         );
         let earlier = self.earlier.entry(message[0]).or_default();
-        earlier.resize_with(REMEMBERED, || message.to_vec());
+        earlier.resize_with(REMEMBERED_MESSAGES, || message.to_vec());
         let old = std::mem::replace(&mut earlier[index], message.to_vec());
         [&message[..cut], old.get(cut..).unwrap_or_default()].concat()
     }

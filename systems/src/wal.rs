@@ -67,7 +67,7 @@ pub fn half_written<R: Serialize + DeserializeOwned>(record: &R, before: Option<
 
 /// How a segment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum SegmentEnd {
     /// With its last frame.
     Clean,
     /// With a frame that was cut short or damaged at this byte, and nothing valid after it.
@@ -76,14 +76,14 @@ pub enum End {
 
 /// A record that had been durable is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Corrupt {
+pub struct CorruptRecord {
     /// The byte at which the damaged frame begins.
     pub offset: usize,
     /// The last position that was read before it.
     pub after: Lsn,
 }
 
-impl fmt::Display for Corrupt {
+impl fmt::Display for CorruptRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -93,33 +93,35 @@ impl fmt::Display for Corrupt {
     }
 }
 
-impl std::error::Error for Corrupt {}
+impl std::error::Error for CorruptRecord {}
 
 /// The frames of one segment: positions and payloads, in order, and how it ends.
-pub type Frames<'a> = (Vec<(Lsn, &'a [u8])>, End);
+pub type Frames<'a> = (Vec<(Lsn, &'a [u8])>, SegmentEnd);
 
 /// Reads a segment. `last` says whether it is the newest one: only its end may be torn.
 ///
 /// # Errors
-/// [`Corrupt`], if a frame is damaged that a crash cannot have torn.
-pub fn scan(segment: &[u8], last: bool) -> Result<Frames<'_>, Corrupt> {
+/// [`CorruptRecord`], if a frame is damaged that a crash cannot have torn.
+pub fn scan(segment: &[u8], last: bool) -> Result<Frames<'_>, CorruptRecord> {
     let mut frames: Vec<(Lsn, &[u8])> = Vec::new();
     let mut offset = 0;
     while offset < segment.len() {
         let after = frames.last().map_or(Lsn(0), |(lsn, _)| *lsn);
-        match frame(&segment[offset..]) {
+        match read_frame(&segment[offset..]) {
             Some((lsn, payload)) if frames.is_empty() || lsn.0 == after.0 + 1 => {
                 frames.push((lsn, payload));
                 offset += HEADER_BYTES + payload.len();
             }
-            _ if last && !any_frame(&segment[offset + 1..], after) => return Ok((frames, End::Torn(offset))),
-            _ => return Err(Corrupt { offset, after }),
+            _ if last && !any_frame(&segment[offset + 1..], after) => {
+                return Ok((frames, SegmentEnd::Torn(offset)));
+            }
+            _ => return Err(CorruptRecord { offset, after }),
         }
     }
-    Ok((frames, End::Clean))
+    Ok((frames, SegmentEnd::Clean))
 }
 
-fn frame(bytes: &[u8]) -> Option<(Lsn, &[u8])> {
+fn read_frame(bytes: &[u8]) -> Option<(Lsn, &[u8])> {
     let position: [u8; 8] = bytes.get(..8)?.try_into().ok()?;
     let length: [u8; 4] = bytes.get(8..12)?.try_into().ok()?;
     let crc: [u8; 4] = bytes.get(12..HEADER_BYTES)?.try_into().ok()?;
@@ -138,7 +140,7 @@ fn any_frame(bytes: &[u8], after: Lsn) -> bool {
     const NEAR: u64 = 1 << 24;
     (0..bytes.len().saturating_sub(HEADER_BYTES - 1)).any(|start| {
         let position = u64::from_le_bytes(bytes[start..start + 8].try_into().expect("eight bytes"));
-        position > after.0 && position - after.0 < NEAR && frame(&bytes[start..]).is_some()
+        position > after.0 && position - after.0 < NEAR && read_frame(&bytes[start..]).is_some()
     })
 }
 
@@ -159,7 +161,7 @@ mod tests {
         let bytes = log(&[b"one", b"", b"three"]);
         let (frames, end) = scan(&bytes, true).expect("no damage");
         assert_eq!(frames, [(Lsn(1), &b"one"[..]), (Lsn(2), b""), (Lsn(3), b"three")]);
-        assert_eq!(end, End::Clean);
+        assert_eq!(end, SegmentEnd::Clean);
     }
 
     #[test]
@@ -168,7 +170,11 @@ mod tests {
         let second = log(&[b"one", b"two"]).len();
         for cut in second + 1..whole.len() {
             let (frames, end) = scan(&whole[..cut], true).expect("torn, not corrupt");
-            assert_eq!((frames.len(), end), (2, End::Torn(second)), "cut at byte {cut}");
+            assert_eq!(
+                (frames.len(), end),
+                (2, SegmentEnd::Torn(second)),
+                "cut at byte {cut}"
+            );
         }
     }
 
@@ -182,7 +188,7 @@ mod tests {
             damaged[byte] ^= 0x10;
             assert_eq!(
                 scan(&damaged, true),
-                Err(Corrupt {
+                Err(CorruptRecord {
                     offset: first,
                     after: Lsn(1)
                 }),

@@ -12,10 +12,10 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 100;
@@ -23,25 +23,25 @@ const READS_PERCENT: u32 = 45;
 
 /// The workload `append`.
 #[derive(Clone, Debug)]
-pub struct Append {
-    keys: Keys,
-    elements: Values,
+pub struct AppendWorkload {
+    keys: RotatingKeys,
+    elements: ValueGenerator,
 }
 
-impl Append {
+impl AppendWorkload {
     /// An append workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Append {
-            keys: Keys::new(
+        AppendWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            elements: Values::new(None),
+            elements: ValueGenerator::new(None),
         }
     }
 }
 
-impl Workload for Append {
+impl Workload for AppendWorkload {
     fn name(&self) -> &'static str {
         "append"
     }
@@ -59,10 +59,10 @@ impl Workload for Append {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(FINAL_KEYS))
+        common::read_calls(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         true
     }
 
@@ -70,11 +70,11 @@ impl Workload for Append {
         vec![perjury_checker::check(history, &Cell::append_list(), options)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Cell::append_list())))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Append, 10)])
     }
 }

@@ -16,12 +16,12 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::transactions::{step, transaction_call};
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const ACCOUNTS: usize = 6;
 const READS_PERCENT: u32 = 40;
 /// The most that is moved at once.
-const MOST: i64 = 10;
+const MAX_AMOUNT: i64 = 10;
 
 /// Accounts begin empty, and may be overdrawn.
 const PROMISE: transactions::Bank = transactions::Bank {
@@ -67,7 +67,7 @@ impl Workload for Bank {
         }
         let from = rng.random_range(0..self.accounts.len());
         let to = (from + rng.random_range(1..self.accounts.len())) % self.accounts.len();
-        let amount = rng.random_range(1..=MOST);
+        let amount = rng.random_range(1..=MAX_AMOUNT);
         transaction_call(vec![
             step("add", &self.accounts[from], Value::Int(-amount)),
             step("add", &self.accounts[to], Value::Int(amount)),
@@ -78,7 +78,7 @@ impl Workload for Bank {
         vec![self.read()]
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         true
     }
 
@@ -86,11 +86,11 @@ impl Workload for Bank {
         vec![PROMISE.check(history)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(PROMISE.watch()))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 20)])
     }
 }

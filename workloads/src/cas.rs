@@ -13,10 +13,10 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const READS_PERCENT: u32 = 35;
@@ -27,9 +27,9 @@ const OUTDATED_PERCENT: u32 = 25;
 
 /// The workload `cas`.
 #[derive(Clone, Debug)]
-pub struct Cas {
-    keys: Keys,
-    values: Values,
+pub struct CasWorkload {
+    keys: RotatingKeys,
+    values: ValueGenerator,
     seen: Vec<SeenValues>,
 }
 
@@ -41,27 +41,27 @@ struct SeenValues {
 }
 
 impl SeenValues {
-    fn see(&mut self, value: Value) {
+    fn record_value(&mut self, value: Value) {
         if value != self.last {
             self.before = std::mem::replace(&mut self.last, value);
         }
     }
 }
 
-impl Cas {
+impl CasWorkload {
     /// A compare-and-set workload of this shape.
     pub fn new(options: &Options) -> Self {
         let share = if options.values.is_some() { 100 } else { 300 };
-        let keys = Keys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share));
-        Cas {
-            seen: vec![SeenValues::default(); keys.places().len()],
+        let keys = RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share));
+        CasWorkload {
+            seen: vec![SeenValues::default(); keys.slot_count().len()],
             keys,
-            values: Values::new(options.values),
+            values: ValueGenerator::new(options.values),
         }
     }
 }
 
-impl Workload for Cas {
+impl Workload for CasWorkload {
     fn name(&self) -> &'static str {
         "cas"
     }
@@ -96,7 +96,7 @@ impl Workload for Cas {
         }
     }
 
-    fn completed(&mut self, operation: &Operation) {
+    fn on_completed(&mut self, operation: &Operation) {
         let Some(place) = operation.key.as_ref().and_then(|key| self.keys.find_place(key)) else {
             return;
         };
@@ -112,15 +112,15 @@ impl Workload for Cas {
             _ => None,
         };
         if let Some(seen) = seen {
-            self.seen[place].see(seen);
+            self.seen[place].record_value(seen);
         }
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(FINAL_KEYS))
+        common::read_calls(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -128,11 +128,11 @@ impl Workload for Cas {
         vec![perjury_checker::check(history, &Cell::cas_register(), options)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Cell::cas_register())))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)])
     }
 }

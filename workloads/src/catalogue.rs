@@ -13,7 +13,7 @@ use crate::{
 
 /// A workload that has a name.
 #[derive(Clone, Copy)]
-pub struct Entry {
+pub struct NamedWorkload {
     /// The name on the command line.
     pub name: &'static str,
     /// A description in one sentence.
@@ -23,133 +23,133 @@ pub struct Entry {
     pub(crate) make: fn(&Options) -> Box<dyn Workload>,
 }
 
-impl Entry {
+impl NamedWorkload {
     /// A workload of this name.
     pub fn make(&self, options: &Options) -> Box<dyn Workload> {
         (self.make)(options)
     }
 }
 
-impl fmt::Debug for Entry {
+impl fmt::Debug for NamedWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Entry").field(&self.name).finish()
     }
 }
 
 /// Every workload, as `list workloads` shows them.
-pub const MENU: &[Entry] = &[
-    Entry {
+pub const MENU: &[NamedWorkload] = &[
+    NamedWorkload {
         name: "register",
         about: "reads and writes of a few keys; no value is written twice",
         models: &["register"],
-        make: |options| Box::new(register::Register::new(options)),
+        make: |options| Box::new(register::RegisterWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "cas",
         about: "reads, writes and compare-and-sets that fight over a few keys; no value is written twice",
         models: &["cas-register"],
-        make: |options| Box::new(cas::Cas::new(options)),
+        make: |options| Box::new(cas::CasWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "append",
         about: "appends a unique element to a key's list, reads the whole list: what is lost, doubled or reordered shows; \
                 unknown outcomes are retried in the same session",
         models: &["append-list"],
-        make: |options| Box::new(append::Append::new(options)),
+        make: |options| Box::new(append::AppendWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "counter",
         about: "increments that must not be applied twice, though unknown outcomes are retried in the same session",
         models: &["counter"],
-        make: |options| Box::new(counter::Counter::new(options)),
+        make: |options| Box::new(counter::CounterWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "delete",
         about: "reads, writes and removals of a few keys: what was removed must not come back",
         models: &["key-value"],
-        make: |options| Box::new(delete::Delete::new(options)),
+        make: |options| Box::new(delete::DeleteWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "once",
         about: "compare-and-sets from nil and reads of registers that are written once",
         models: &["cas-register"],
-        make: |options| Box::new(once::Once::new(options)),
+        make: |options| Box::new(once::OnceWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "probe",
         about: "reads and writes at every node, steadily: each client stays at its node, as one that a partition holds there",
         models: &["register"],
-        make: |options| Box::new(probe::Probe::new(options)),
+        make: |options| Box::new(probe::ProbeWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "probe-once",
         about: "the same for registers that are written once",
         models: &["cas-register"],
-        make: |options| Box::new(probe::Probe::once(options)),
+        make: |options| Box::new(probe::ProbeWorkload::once(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "probe-add",
         about: "the same for stores that cannot overwrite: one addition to each key",
         models: &[],
-        make: |options| Box::new(probe::Probe::adding(options)),
+        make: |options| Box::new(probe::ProbeWorkload::adding(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "view",
         about: "reads, writes, removals and members' lists at every node: once nothing is written any more all nodes agree, nothing \
                 acknowledged is missing, nothing removed comes back, and failures are detected",
         models: &["key-value"],
-        make: |options| Box::new(view::View::new(options)),
+        make: |options| Box::new(view::ViewWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "set",
         about: "adds unique elements, reads all at the end: nothing acknowledged is lost, nothing comes back twice",
         models: &["set"],
-        make: |options| Box::new(set::Set::new(options)),
+        make: |options| Box::new(set::SetWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "txn-append",
         about: "transactions that append unique elements to several lists and read them whole: they must be strictly \
                 serializable, also when unknown outcomes are retried in the same session",
         models: &["list-append"],
-        make: |options| Box::new(transactions::Transactions::append(options)),
+        make: |options| Box::new(transactions::TransactionsWorkload::append(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "txn-register",
         about: "transactions that write and read several registers; no value is written twice",
         models: &["rw-register"],
-        make: |options| Box::new(transactions::Transactions::register(options)),
+        make: |options| Box::new(transactions::TransactionsWorkload::register(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "bank",
         about: "transfers among accounts, and reads of all: what they hold together never changes",
         models: &["bank"],
         make: |options| Box::new(bank::Bank::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "long-fork",
         about: "keys that are written once and read in groups: no two reads see two writes in different orders",
         models: &["long-fork", "rw-register"],
         make: |options| Box::new(long_fork::LongFork::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "commit",
         about: "transactions that append to rows of several participants, some of which have to refuse: each takes effect \
                 everywhere or nowhere",
         models: &[],
-        make: |options| Box::new(commit::Commit::new(options)),
+        make: |options| Box::new(commit::CommitWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "orders",
         about: "orders that one participant takes or refuses, and of which others hear: each has its effect once, in the same \
                 order",
         models: &[],
-        make: |options| Box::new(orders::Orders::new(options)),
+        make: |options| Box::new(orders::OrdersWorkload::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "transfers",
         about: "transfers between accounts of several participants: the sum stays what was paid in, and no account is overdrawn",
         models: &[],
-        make: |options| Box::new(transfers::Transfers::new(options)),
+        make: |options| Box::new(transfers::TransfersWorkload::new(options)),
     },
 ];
 

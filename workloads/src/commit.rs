@@ -14,11 +14,11 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 60;
@@ -30,27 +30,27 @@ const FINAL_KEYS: usize = 60;
 
 /// The workload `commit`.
 #[derive(Clone, Debug)]
-pub struct Commit {
-    keys: Keys,
-    numbers: Values,
+pub struct CommitWorkload {
+    keys: RotatingKeys,
+    numbers: ValueGenerator,
     isolated: bool,
 }
 
-impl Commit {
+impl CommitWorkload {
     /// A workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Commit {
-            keys: Keys::new(
+        CommitWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            numbers: Values::new(None),
+            numbers: ValueGenerator::new(None),
             isolated: options.promise == Promise::Linearizable,
         }
     }
 }
 
-impl Workload for Commit {
+impl Workload for CommitWorkload {
     fn name(&self) -> &'static str {
         "commit"
     }
@@ -82,7 +82,7 @@ impl Workload for Commit {
         rows::final_reads(self.keys.used_keys(FINAL_KEYS), self.isolated)
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -90,7 +90,7 @@ impl Workload for Commit {
         commitment::check(history, self.isolated)
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 5), (Function::Txn, 10)])
     }
 }

@@ -7,7 +7,7 @@ use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::workload::{Call, Minimum};
+use crate::workload::{Call, MinimumCoverage};
 
 /// How many operations must have succeeded while each kind of fault was active.
 const DURING_EACH_FAULT: u64 = 3;
@@ -17,14 +17,14 @@ pub(crate) const FINAL_KEYS: usize = 500;
 
 /// Values to write: each once, counted from 1, or drawn from 1 to a limit.
 #[derive(Clone, Debug)]
-pub(crate) struct Values {
+pub(crate) struct ValueGenerator {
     last: i64,
     limit: Option<u32>,
 }
 
-impl Values {
+impl ValueGenerator {
     pub(crate) fn new(limit: Option<u32>) -> Self {
-        Values { last: 0, limit }
+        ValueGenerator { last: 0, limit }
     }
 
     pub(crate) fn next(&mut self, rng: &mut ChaCha8Rng) -> i64 {
@@ -51,12 +51,12 @@ pub(crate) fn read(key: Key) -> Call {
     }
 }
 
-pub(crate) fn reads(keys: &[Key]) -> Vec<Call> {
+pub(crate) fn read_calls(keys: &[Key]) -> Vec<Call> {
     keys.iter().cloned().map(read).collect()
 }
 
 /// The same history, in which nil is written where a key was removed.
-pub(crate) fn writing_nil(history: &History) -> History {
+pub(crate) fn deletes_as_nil_writes(history: &History) -> History {
     let mut history = history.clone();
     let removals = history
         .operations
@@ -69,8 +69,8 @@ pub(crate) fn writing_nil(history: &History) -> History {
 }
 
 /// At least so many of each function.
-pub(crate) fn minimum(functions: &[(Function, u64)]) -> Minimum {
-    Minimum {
+pub(crate) fn minimum(functions: &[(Function, u64)]) -> MinimumCoverage {
+    MinimumCoverage {
         succeeded: functions
             .iter()
             .map(|(f, least)| (f.name().to_owned(), *least))

@@ -11,9 +11,9 @@ use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
-use crate::keys::Keys;
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 300;
@@ -21,15 +21,15 @@ const READS_PERCENT: u32 = 40;
 
 /// The workload `counter`.
 #[derive(Clone, Debug)]
-pub struct Counter {
-    keys: Keys,
+pub struct CounterWorkload {
+    keys: RotatingKeys,
 }
 
-impl Counter {
+impl CounterWorkload {
     /// A counter workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Counter {
-            keys: Keys::new(
+        CounterWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
@@ -37,7 +37,7 @@ impl Counter {
     }
 }
 
-impl Workload for Counter {
+impl Workload for CounterWorkload {
     fn name(&self) -> &'static str {
         "counter"
     }
@@ -56,10 +56,10 @@ impl Workload for Counter {
 
     /// Every key: only the read at rest has bounds that meet.
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(usize::MAX))
+        common::read_calls(self.keys.used_keys(usize::MAX))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         true
     }
 
@@ -67,7 +67,7 @@ impl Workload for Counter {
         vec![perjury_checker::counter::check(history, 0)]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Increment, 10)])
     }
 }

@@ -15,35 +15,35 @@ use perjury_checker::{Finding, Function, History, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values};
-use crate::keys::Keys;
+use crate::common::{self, FINAL_KEYS, ValueGenerator};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 100;
 
 /// The workload `delete`.
 #[derive(Clone, Debug)]
-pub struct Delete {
-    keys: Keys,
-    values: Values,
+pub struct DeleteWorkload {
+    keys: RotatingKeys,
+    values: ValueGenerator,
     promise: Promise,
 }
 
-impl Delete {
+impl DeleteWorkload {
     /// A workload of this shape.
     pub fn new(options: &Options) -> Self {
         let share = options.ops_per_key.unwrap_or(OPS_PER_KEY);
-        Delete {
-            keys: Keys::new(options.keys.unwrap_or(KEYS), share),
-            values: Values::new(options.values),
+        DeleteWorkload {
+            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), share),
+            values: ValueGenerator::new(options.values),
             promise: options.promise,
         }
     }
 }
 
-impl Workload for Delete {
+impl Workload for DeleteWorkload {
     fn name(&self) -> &'static str {
         "delete"
     }
@@ -66,10 +66,10 @@ impl Workload for Delete {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(FINAL_KEYS))
+        common::read_calls(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -79,14 +79,14 @@ impl Workload for Delete {
             findings.extend(quorum::evidence(history, self.promise));
             return findings;
         }
-        quorum::judge(&common::writing_nil(history), self.promise, options)
+        quorum::judge(&common::deletes_as_nil_writes(history), self.promise, options)
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         common::online_checker(Cell::key_value(), self.promise)
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Write, 10), (Function::Delete, 5)])
     }
 }
@@ -109,7 +109,7 @@ mod tests {
             history.invoke(0, 0, f, "k0", argument).expect("it is free");
             history.complete(0, 0, Outcome::Ok, result).expect("it is busy");
         }
-        let workload = Delete::new(&Options {
+        let workload = DeleteWorkload::new(&Options {
             promise,
             ..Options::default()
         });

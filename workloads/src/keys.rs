@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 /// A few keys at a time, each replaced by a fresh one when it has had its share of operations: contention stays
 /// high, and each key's history stays short enough to be checked and understood.
 #[derive(Clone, Debug)]
-pub(crate) struct Keys {
+pub(crate) struct RotatingKeys {
     active: Vec<ActiveKey>,
     used: Vec<Key>,
     share: u64,
@@ -21,22 +21,22 @@ struct ActiveKey {
     left: u64,
 }
 
-impl Keys {
+impl RotatingKeys {
     /// `count` keys (at least one) at a time, each for `share` operations (at least one).
     pub(crate) fn new(count: usize, share: u64) -> Self {
-        let mut keys = Keys {
+        let mut keys = RotatingKeys {
             active: Vec::new(),
             used: Vec::new(),
             share: share.max(1),
         };
         for _ in 0..count.max(1) {
-            let fresh = keys.fresh();
+            let fresh = keys.fresh_key();
             keys.active.push(fresh);
         }
         keys
     }
 
-    fn fresh(&mut self) -> ActiveKey {
+    fn fresh_key(&mut self) -> ActiveKey {
         let key: Key = format!("k{}", self.used.len()).into();
         self.used.push(key.clone());
         ActiveKey {
@@ -50,7 +50,7 @@ impl Keys {
         let place = rng.random_range(0..self.active.len());
         let spent = self.active[place].left == 0;
         if spent {
-            self.active[place] = self.fresh();
+            self.active[place] = self.fresh_key();
         }
         let active = &mut self.active[place];
         let fresh = spent || active.left == self.share;
@@ -64,7 +64,7 @@ impl Keys {
     }
 
     /// How many places there are.
-    pub(crate) fn places(&self) -> Range<usize> {
+    pub(crate) fn slot_count(&self) -> Range<usize> {
         0..self.active.len()
     }
 

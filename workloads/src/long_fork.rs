@@ -17,17 +17,17 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::transactions::{step, transaction_call};
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Keys of a group.
-const SIZE: usize = 3;
+const KEYS_PER_GROUP: usize = 3;
 /// Groups at a time.
 const GROUPS: usize = 2;
 const READS_PERCENT: u32 = 65;
 
 /// A group of keys, and those that nobody has written yet.
 #[derive(Clone, Debug)]
-struct Group {
+struct KeyGroup {
     keys: Vec<Key>,
     unwritten: Vec<usize>,
 }
@@ -35,7 +35,7 @@ struct Group {
 /// The workload `long-fork`.
 #[derive(Clone, Debug)]
 pub struct LongFork {
-    groups: Vec<Group>,
+    groups: Vec<KeyGroup>,
     made: usize,
     size: usize,
     reads: u32,
@@ -44,7 +44,10 @@ pub struct LongFork {
 impl LongFork {
     /// Groups of as many keys as a transaction has steps; `keys` are in use at a time.
     pub fn new(options: &Options) -> Self {
-        let size = options.txn_length.map_or(SIZE, |length| length as usize).max(2);
+        let size = options
+            .txn_length
+            .map_or(KEYS_PER_GROUP, |length| length as usize)
+            .max(2);
         let groups = options.keys.map_or(GROUPS, |keys| keys.div_ceil(size)).max(1);
         let mut workload = LongFork {
             groups: Vec::new(),
@@ -53,16 +56,16 @@ impl LongFork {
             reads: options.reads.unwrap_or(READS_PERCENT).min(95),
         };
         for _ in 0..groups {
-            let group = workload.group();
+            let group = workload.build_group();
             workload.groups.push(group);
         }
         workload
     }
 
-    fn group(&mut self) -> Group {
+    fn build_group(&mut self) -> KeyGroup {
         let number = self.made;
         self.made += 1;
-        Group {
+        KeyGroup {
             keys: (0..self.size)
                 .map(|key| format!("g{number}-{key}").into())
                 .collect(),
@@ -71,7 +74,7 @@ impl LongFork {
     }
 }
 
-fn read(group: &Group) -> Call {
+fn read(group: &KeyGroup) -> Call {
     transaction_call(group.keys.iter().map(|key| step("r", key, Value::Nil)).collect())
 }
 
@@ -86,7 +89,7 @@ impl Workload for LongFork {
             return read(&self.groups[place]);
         }
         if self.groups[place].unwritten.is_empty() {
-            self.groups[place] = self.group();
+            self.groups[place] = self.build_group();
         }
         let group = &mut self.groups[place];
         let next = group
@@ -99,7 +102,7 @@ impl Workload for LongFork {
         self.groups.iter().map(read).collect()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         true
     }
 
@@ -111,11 +114,11 @@ impl Workload for LongFork {
             .collect()
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Level::STRICT_SERIALIZABLE)))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 20)])
     }
 }

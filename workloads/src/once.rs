@@ -13,10 +13,10 @@ use perjury_checker::models::Cell;
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 12;
@@ -24,25 +24,25 @@ const READS_PERCENT: u32 = 45;
 
 /// The workload `once`.
 #[derive(Clone, Debug)]
-pub struct Once {
-    keys: Keys,
-    values: Values,
+pub struct OnceWorkload {
+    keys: RotatingKeys,
+    values: ValueGenerator,
 }
 
-impl Once {
+impl OnceWorkload {
     /// Write-once registers of this shape.
     pub fn new(options: &Options) -> Self {
-        Once {
-            keys: Keys::new(
+        OnceWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            values: Values::new(options.values),
+            values: ValueGenerator::new(options.values),
         }
     }
 }
 
-impl Workload for Once {
+impl Workload for OnceWorkload {
     fn name(&self) -> &'static str {
         "once"
     }
@@ -60,10 +60,10 @@ impl Workload for Once {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(FINAL_KEYS))
+        common::read_calls(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -71,11 +71,11 @@ impl Workload for Once {
         vec![perjury_checker::check(history, &Cell::cas_register(), options)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Cell::cas_register())))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Cas, 10)])
     }
 }

@@ -12,11 +12,11 @@ use perjury_checker::{Finding, Function, History, Value, commitment};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, part, row, transaction};
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 60;
@@ -28,25 +28,25 @@ const FINAL_KEYS: usize = 60;
 
 /// The workload `orders`.
 #[derive(Clone, Debug)]
-pub struct Orders {
-    keys: Keys,
-    numbers: Values,
+pub struct OrdersWorkload {
+    keys: RotatingKeys,
+    numbers: ValueGenerator,
 }
 
-impl Orders {
+impl OrdersWorkload {
     /// A workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Orders {
-            keys: Keys::new(
+        OrdersWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            numbers: Values::new(None),
+            numbers: ValueGenerator::new(None),
         }
     }
 }
 
-impl Workload for Orders {
+impl Workload for OrdersWorkload {
     fn name(&self) -> &'static str {
         "orders"
     }
@@ -78,7 +78,7 @@ impl Workload for Orders {
         rows::final_reads(self.keys.used_keys(FINAL_KEYS), false)
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -88,7 +88,7 @@ impl Workload for Orders {
         findings
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 10)])
     }
 }

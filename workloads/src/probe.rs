@@ -17,9 +17,9 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, chance_percent};
+use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const SHARED_KEYS: usize = 2;
 const WRITES_PER_KEY: u64 = 8;
@@ -42,21 +42,21 @@ enum ProbeWrite {
 
 /// The workloads `probe`, `probe-once` and `probe-add`.
 #[derive(Clone, Debug)]
-pub struct Probe {
+pub struct ProbeWorkload {
     does: ProbeWrite,
     writes_per_key: u64,
-    shared: Vec<Place>,
+    shared: Vec<KeySlot>,
     /// By client.
-    own: Vec<Place>,
+    own: Vec<KeySlot>,
     used: Vec<Key>,
-    values: Values,
+    values: ValueGenerator,
     promise: Promise,
     agrees_within_ms: u64,
 }
 
 /// A key, and the one that it took the place of.
 #[derive(Clone, Debug)]
-struct Place {
+struct KeySlot {
     name: String,
     key: Key,
     before: Option<Key>,
@@ -64,9 +64,9 @@ struct Place {
     left: u64,
 }
 
-impl Place {
+impl KeySlot {
     fn new(name: String, writes: u64) -> Self {
-        Place {
+        KeySlot {
             key: format!("{name}-0").into(),
             name,
             before: None,
@@ -83,7 +83,7 @@ impl Place {
     }
 }
 
-impl Probe {
+impl ProbeWorkload {
     /// Registers that are written again and again.
     pub fn new(options: &Options) -> Self {
         Self::with(options, ProbeWrite::Write)
@@ -113,15 +113,15 @@ impl Probe {
         };
         let writes_per_key = options.ops_per_key.unwrap_or(usual).max(1);
         let shared = 0..options.keys.unwrap_or(SHARED_KEYS).max(1);
-        let mut probe = Probe {
+        let mut probe = ProbeWorkload {
             does,
             writes_per_key,
             shared: shared
-                .map(|place| Place::new(format!("all{place}"), writes_per_key))
+                .map(|place| KeySlot::new(format!("all{place}"), writes_per_key))
                 .collect(),
             own: Vec::new(),
             used: Vec::new(),
-            values: Values::new(None),
+            values: ValueGenerator::new(None),
             promise: options.promise,
             agrees_within_ms: options.agrees_within_ms,
         };
@@ -129,7 +129,7 @@ impl Probe {
         probe
     }
 
-    fn place(&mut self, shared: bool, place: usize) -> &mut Place {
+    fn slot_mut(&mut self, shared: bool, place: usize) -> &mut KeySlot {
         if shared {
             &mut self.shared[place]
         } else {
@@ -139,7 +139,7 @@ impl Probe {
 
     fn renew(&mut self, shared: bool, place: usize) {
         let writes = self.writes_per_key;
-        let place = self.place(shared, place);
+        let place = self.slot_mut(shared, place);
         place.renew(writes);
         let fresh = place.key.clone();
         self.used.push(fresh);
@@ -147,10 +147,10 @@ impl Probe {
 
     /// The key of the next write to a place.
     fn draw(&mut self, shared: bool, place: usize) -> Key {
-        if self.place(shared, place).left == 0 {
+        if self.slot_mut(shared, place).left == 0 {
             self.renew(shared, place);
         }
-        let place = self.place(shared, place);
+        let place = self.slot_mut(shared, place);
         place.left -= 1;
         place.key.clone()
     }
@@ -174,7 +174,7 @@ pub fn additions_as_writes(mut history: History) -> History {
     history
 }
 
-impl Workload for Probe {
+impl Workload for ProbeWorkload {
     fn name(&self) -> &'static str {
         match self.does {
             ProbeWrite::Write => "probe",
@@ -185,7 +185,7 @@ impl Workload for Probe {
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
         while self.own.len() <= client {
-            let place = Place::new(format!("c{}", self.own.len()), self.writes_per_key);
+            let place = KeySlot::new(format!("c{}", self.own.len()), self.writes_per_key);
             self.used.push(place.key.clone());
             self.own.push(place);
         }
@@ -221,13 +221,13 @@ impl Workload for Probe {
         Call { f, key, value }
     }
 
-    fn completed(&mut self, operation: &Operation) {
+    fn on_completed(&mut self, operation: &Operation) {
         if operation.f == Function::Read || operation.completion.outcome != Outcome::Info {
             return;
         }
         for shared in [true, false] {
             let places = if shared { &self.shared } else { &self.own };
-            let of = |place: &Place| Some(&place.key) == operation.key.as_ref();
+            let of = |place: &KeySlot| Some(&place.key) == operation.key.as_ref();
             if let Some(place) = places.iter().position(of) {
                 self.renew(shared, place);
             }
@@ -238,14 +238,14 @@ impl Workload for Probe {
     fn final_calls(&mut self) -> Vec<Call> {
         let every = self.used.len().div_ceil(FINAL_KEYS).max(1);
         let some: Vec<Key> = self.used.iter().step_by(every).cloned().collect();
-        common::reads(&some)
+        common::read_calls(&some)
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
-    fn stays(&self) -> bool {
+    fn pins_clients(&self) -> bool {
         true
     }
 
@@ -261,7 +261,7 @@ impl Workload for Probe {
         }
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         let write = match self.does {
             ProbeWrite::Once => Function::Cas,
             ProbeWrite::Add => Function::Increment,
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn each_client_has_keys_that_nobody_else_writes_and_everybody_reads() {
-        let mut probe = Probe::new(&Options::default());
+        let mut probe = ProbeWorkload::new(&Options::default());
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let (mut writers, mut readers) = (BTreeMap::new(), BTreeMap::new());
         for turn in 0..4_000 {

@@ -15,35 +15,35 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, FINAL_KEYS, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const READS_PERCENT: u32 = 50;
 
 /// The workload `register`.
 #[derive(Clone, Debug)]
-pub struct Register {
-    keys: Keys,
-    values: Values,
+pub struct RegisterWorkload {
+    keys: RotatingKeys,
+    values: ValueGenerator,
     promise: Promise,
 }
 
-impl Register {
+impl RegisterWorkload {
     /// A register workload of this shape.
     pub fn new(options: &Options) -> Self {
         let share = if options.values.is_some() { 100 } else { 300 };
-        Register {
-            keys: Keys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share)),
-            values: Values::new(options.values),
+        RegisterWorkload {
+            keys: RotatingKeys::new(options.keys.unwrap_or(KEYS), options.ops_per_key.unwrap_or(share)),
+            values: ValueGenerator::new(options.values),
             promise: options.promise,
         }
     }
 }
 
-impl Workload for Register {
+impl Workload for RegisterWorkload {
     fn name(&self) -> &'static str {
         "register"
     }
@@ -61,10 +61,10 @@ impl Workload for Register {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(FINAL_KEYS))
+        common::read_calls(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -72,11 +72,11 @@ impl Workload for Register {
         quorum::judge(history, self.promise, options)
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         common::online_checker(Cell::register(), self.promise)
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Write, 10)])
     }
 }

@@ -10,10 +10,10 @@
 use perjury_checker::{Finding, Function, History, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 500;
@@ -21,25 +21,25 @@ const READS_PERCENT: u32 = 10;
 
 /// The workload `set`.
 #[derive(Clone, Debug)]
-pub struct Set {
-    keys: Keys,
-    elements: Values,
+pub struct SetWorkload {
+    keys: RotatingKeys,
+    elements: ValueGenerator,
 }
 
-impl Set {
+impl SetWorkload {
     /// A set workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Set {
-            keys: Keys::new(
+        SetWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            elements: Values::new(None),
+            elements: ValueGenerator::new(None),
         }
     }
 }
 
-impl Workload for Set {
+impl Workload for SetWorkload {
     fn name(&self) -> &'static str {
         "set"
     }
@@ -58,10 +58,10 @@ impl Workload for Set {
 
     /// Every key: what is not read at the end cannot be said to be lost.
     fn final_calls(&mut self) -> Vec<Call> {
-        common::reads(self.keys.used_keys(usize::MAX))
+        common::read_calls(self.keys.used_keys(usize::MAX))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -69,7 +69,7 @@ impl Workload for Set {
         vec![perjury_checker::sets::check_every_read(history)]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
     }
 }

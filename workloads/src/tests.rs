@@ -9,7 +9,7 @@ use perjury_checker::{Completion, Function, Key, Moment, Operation, Outcome, Val
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use crate::{Call, Entry, MENU, Options, Workload, build};
+use crate::{Call, MENU, NamedWorkload, Options, Workload, build};
 
 fn rng() -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(7)
@@ -90,7 +90,7 @@ fn whole(call: &Call) -> &str {
 #[test]
 fn a_key_is_replaced_when_it_has_had_its_share() {
     // Transactions are filed under no key; and where each client has keys of its own, there are as many at a time.
-    let filed = |entry: &&Entry| {
+    let filed = |entry: &&NamedWorkload| {
         let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
         !of_clients && calls(entry.name, &Options::default(), 1)[0].f != Function::Txn
     };
@@ -157,7 +157,7 @@ fn a_compare_and_set_expects_what_was_last_seen_or_what_was_seen_before() {
     let fresh = expects(workload.as_mut(), &mut rng);
     assert_eq!(fresh, BTreeSet::from([Value::Nil]), "a fresh key is absent");
     for (call, outcome, value, observed, expected) in cases {
-        workload.completed(&completed(&call, outcome, value, observed));
+        workload.on_completed(&completed(&call, outcome, value, observed));
         assert_eq!(
             expects(workload.as_mut(), &mut rng),
             BTreeSet::from(expected),
@@ -168,7 +168,7 @@ fn a_compare_and_set_expects_what_was_last_seen_or_what_was_seen_before() {
         key: Key::from("k9"),
         ..write(5)
     };
-    workload.completed(&completed(&other, Outcome::Ok, Value::Nil, None));
+    workload.on_completed(&completed(&other, Outcome::Ok, Value::Nil, None));
     let unmoved = expects(workload.as_mut(), &mut rng);
     assert!(
         !unmoved.contains(&Value::Int(5)),
@@ -198,7 +198,7 @@ fn a_fresh_key_is_not_expected_to_hold_what_its_predecessor_did() {
             assert_eq!(pair[0], Value::Nil);
         }
         key = call.key.clone();
-        workload.completed(&completed(
+        workload.on_completed(&completed(
             &Call {
                 f: Function::Read,
                 ..call
@@ -245,7 +245,7 @@ fn the_menu_is_what_it_says() {
             .iter()
             .map(|call| call.f.name().to_owned())
             .collect();
-        for function in workload.minimum().succeeded.keys() {
+        for function in workload.minimum_coverage().succeeded.keys() {
             assert!(
                 drawn.contains(function),
                 "{} demands {function}, which it never calls",

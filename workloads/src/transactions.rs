@@ -14,10 +14,10 @@ use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
 /// Steps on a key before a fresh one takes its place: lists stay short enough to be read.
@@ -31,24 +31,24 @@ const FINAL_KEYS: usize = 250;
 
 /// The workloads `txn-append` and `txn-register`.
 #[derive(Clone, Debug)]
-pub struct Transactions {
+pub struct TransactionsWorkload {
     model: TransactionModel,
-    keys: Keys,
-    values: Values,
+    keys: RotatingKeys,
+    values: ValueGenerator,
     length: u32,
     reads: u32,
 }
 
-impl Transactions {
+impl TransactionsWorkload {
     /// Transactions that append to lists.
     pub fn append(options: &Options) -> Self {
-        Transactions {
+        TransactionsWorkload {
             model: TransactionModel::ListAppend,
-            keys: Keys::new(
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            values: Values::new(None),
+            values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),
         }
@@ -56,9 +56,9 @@ impl Transactions {
 
     /// Transactions that write registers.
     pub fn register(options: &Options) -> Self {
-        Transactions {
+        TransactionsWorkload {
             model: TransactionModel::RwRegister,
-            ..Transactions::append(options)
+            ..TransactionsWorkload::append(options)
         }
     }
 }
@@ -85,7 +85,7 @@ pub(crate) fn read_all_keys(keys: &[Key]) -> Vec<Call> {
         .collect()
 }
 
-impl Workload for Transactions {
+impl Workload for TransactionsWorkload {
     fn name(&self) -> &'static str {
         match self.model {
             TransactionModel::RwRegister => "txn-register",
@@ -114,7 +114,7 @@ impl Workload for Transactions {
         read_all_keys(self.keys.used_keys(FINAL_KEYS))
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         true
     }
 
@@ -122,11 +122,11 @@ impl Workload for Transactions {
         vec![self.model.check(history, Level::STRICT_SERIALIZABLE)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(Level::STRICT_SERIALIZABLE)))
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 20)])
     }
 }

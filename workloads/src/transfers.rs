@@ -13,10 +13,10 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
-use crate::keys::Keys;
+use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 2;
 const OPS_PER_KEY: u64 = 100;
@@ -29,23 +29,23 @@ const TOGETHER_PERCENT: u32 = 40;
 const DEPOSIT: i64 = 50;
 
 /// The most that is moved at once.
-const LARGEST: i64 = 40;
+const MAX_AMOUNT: i64 = 40;
 
 /// Of these many keys all accounts are counted in the end.
 const FINAL_KEYS: usize = 60;
 
 /// The workload `transfers`.
 #[derive(Clone, Debug)]
-pub struct Transfers {
-    keys: Keys,
+pub struct TransfersWorkload {
+    keys: RotatingKeys,
     isolated: bool,
 }
 
-impl Transfers {
+impl TransfersWorkload {
     /// A workload of this shape.
     pub fn new(options: &Options) -> Self {
-        Transfers {
-            keys: Keys::new(
+        TransfersWorkload {
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
@@ -54,7 +54,7 @@ impl Transfers {
     }
 }
 
-impl Workload for Transfers {
+impl Workload for TransfersWorkload {
     fn name(&self) -> &'static str {
         "transfers"
     }
@@ -83,7 +83,7 @@ impl Workload for Transfers {
         let mut sum = 0;
         let mut parts = Vec::new();
         for place in places {
-            let amount = rng.random_range(1..=LARGEST);
+            let amount = rng.random_range(1..=MAX_AMOUNT);
             sum += amount;
             parts.push(add(place, -amount));
         }
@@ -95,7 +95,7 @@ impl Workload for Transfers {
         rows::final_reads(self.keys.used_keys(FINAL_KEYS), false)
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -103,7 +103,7 @@ impl Workload for Transfers {
         commitment::transfers(history, self.isolated)
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 10)])
     }
 }

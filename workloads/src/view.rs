@@ -11,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::probe::Probe;
-use crate::workload::{Call, Minimum, Workload};
+use crate::probe::ProbeWorkload;
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const LISTS_PERCENT: u32 = 10;
 const LOCKS_PERCENT: u32 = 2;
@@ -22,17 +22,17 @@ const ATTEMPTS_PER_LOCK: i64 = 3;
 
 /// The workload `view`.
 #[derive(Clone, Debug)]
-pub struct View {
-    probe: Probe,
+pub struct ViewWorkload {
+    probe: ProbeWorkload,
     attempts: i64,
     locks_refused: bool,
 }
 
-impl View {
+impl ViewWorkload {
     /// A workload of this shape.
     pub fn new(options: &Options) -> Self {
-        View {
-            probe: Probe::new(options),
+        ViewWorkload {
+            probe: ProbeWorkload::new(options),
             attempts: 0,
             locks_refused: false,
         }
@@ -48,7 +48,7 @@ fn hide_operations(mut history: History, hidden: fn(&Operation) -> bool) -> Hist
     history
 }
 
-impl Workload for View {
+impl Workload for ViewWorkload {
     fn name(&self) -> &'static str {
         "view"
     }
@@ -73,10 +73,10 @@ impl Workload for View {
         call
     }
 
-    fn completed(&mut self, operation: &Operation) {
+    fn on_completed(&mut self, operation: &Operation) {
         self.locks_refused |=
             operation.f == Function::Cas && operation.completion.error.as_deref() == Some("invalid");
-        self.probe.completed(operation);
+        self.probe.on_completed(operation);
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
@@ -85,11 +85,11 @@ impl Workload for View {
         calls
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
-    fn stays(&self) -> bool {
+    fn pins_clients(&self) -> bool {
         true
     }
 
@@ -101,7 +101,9 @@ impl Workload for View {
         let registers = hide_operations(history.clone(), |one| {
             one.f == Function::Cas || one.key.as_deref() == Some(MEMBERS_KEY)
         });
-        let mut findings = self.probe.judge(&common::writing_nil(&registers), options);
+        let mut findings = self
+            .probe
+            .judge(&common::deletes_as_nil_writes(&registers), options);
         // Without a time within which nodes agree, that they do not proves nothing.
         let rest_ns = self.rests_ms().saturating_mul(1_000_000);
         findings.extend((rest_ns > 0).then(|| convergence::check(&registers, rest_ns)));
@@ -116,7 +118,7 @@ impl Workload for View {
         findings
     }
 
-    fn minimum(&self) -> Minimum {
-        self.probe.minimum()
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        self.probe.minimum_coverage()
     }
 }

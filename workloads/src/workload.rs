@@ -48,17 +48,17 @@ pub trait Workload: Send {
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call;
 
     /// Tells what came of a call; `operation` has its completion. Most workloads draw the next whatever came of the last.
-    fn completed(&mut self, _operation: &Operation) {}
+    fn on_completed(&mut self, _operation: &Operation) {}
 
     /// The reads to make once everything is healed. Each is retried until it succeeds, within the limit.
     fn final_calls(&mut self) -> Vec<Call>;
 
     /// Whether a call whose outcome is unknown is sent again under the same client and sequence number.
-    fn retries(&self) -> bool;
+    fn retries_unknown(&self) -> bool;
 
     /// Whether each client stays at one node, whatever this answers, instead of looking for one that serves it. It still
     /// goes on to the node that this one names, if no partition is between them.
-    fn stays(&self) -> bool {
+    fn pins_clients(&self) -> bool {
         false
     }
 
@@ -72,17 +72,17 @@ pub trait Workload: Send {
 
     /// An observer of the growing history, so that a run can stop at the first proven violation;
     /// none if this workload's properties can only be judged in the end.
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         None
     }
 
     /// The successes without which a verdict means nothing.
-    fn minimum(&self) -> Minimum;
+    fn minimum_coverage(&self) -> MinimumCoverage;
 }
 
 /// The least that a run must have covered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Minimum {
+pub struct MinimumCoverage {
     /// Function → how many must have succeeded (for a compare-and-set, compared and differed counts too).
     pub succeeded: BTreeMap<String, u64>,
     /// How many operations must have succeeded while each kind of fault was active, where such faults left a
@@ -94,7 +94,7 @@ pub struct Minimum {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// Function → how many succeeded, failed, and remained unknown.
-    pub functions: BTreeMap<String, Counts>,
+    pub functions: BTreeMap<String, OutcomeCounts>,
     /// Fault kind → function → how many were invoked and succeeded while such a fault was active.
     pub during: BTreeMap<String, BTreeMap<String, u64>>,
     /// Fault kind → how many were injected, and how many of these bit.
@@ -117,7 +117,7 @@ pub struct Coverage {
 
 /// Outcomes, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
+pub struct OutcomeCounts {
     /// Succeeded.
     pub ok: u64,
     /// Surely did not happen.
@@ -129,7 +129,7 @@ pub struct Counts {
     pub info: u64,
 }
 
-impl Counts {
+impl OutcomeCounts {
     /// How many did what they are for: succeeded, or compared and differed.
     pub fn count_succeeded(&self) -> u64 {
         self.ok + self.differed

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{reads, writes_by_key};
+use super::serve::{is_read, writes_by_key};
 use super::{Partition, Phase, end_time, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::words;
@@ -40,9 +40,9 @@ impl Fate {
     }
 }
 
-pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
+pub(super) fn find_fates(history: &History, partition: &Partition) -> Fate {
     let mut late: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
-    for read in history.operations.iter().filter(reads) {
+    for read in history.operations.iter().filter(is_read) {
         let counts = read.completion.outcome == Outcome::Ok && read.invoked.time >= partition.until;
         if let Some(key) = read.key.as_ref().filter(|_| counts) {
             late.entry(key).or_default().push(read);
@@ -80,7 +80,7 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
                 let lost = last.iter().all(|read| behind(&read));
                 fate.lost += u64::from(lost);
                 fate.differing += u64::from(!lost);
-                fate.tell(
+                fate.record_story(
                     missed_writes(read, &writes, partition.until).last().copied(),
                     read,
                 );
@@ -94,7 +94,7 @@ pub(super) fn fate(history: &History, partition: &Partition) -> Fate {
             .find(|read| read.completion.value != last[0].completion.value);
         if let Some(other) = other.filter(|_| quiet) {
             fate.differing += 1;
-            fate.tell(Some(last[0]), other);
+            fate.record_story(Some(last[0]), other);
         }
     }
     fate.agreed_after_ns = fate.is_good().then_some(agreed_after);
@@ -134,7 +134,7 @@ fn count_discarded(partition: &Partition, writes: &[&Operation], last: &[&Operat
 }
 
 impl Fate {
-    fn tell(&mut self, one: Option<&Operation>, other: &Operation) {
+    fn record_story(&mut self, one: Option<&Operation>, other: &Operation) {
         if self.story.is_empty() {
             self.story = one
                 .into_iter()

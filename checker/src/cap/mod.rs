@@ -32,7 +32,7 @@ pub use serve::{Served, Stretch};
 pub use sessions::{Guarantee, Lag, Session};
 pub use verdict::probe;
 
-pub(crate) use serve::reads;
+pub(crate) use serve::is_read;
 
 /// A partition, and the times before and after it, in nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]

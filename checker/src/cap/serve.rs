@@ -77,12 +77,12 @@ pub(super) fn operations_on_side<'h>(
     })
 }
 
-pub(crate) fn reads(operation: &&Operation) -> bool {
+pub(crate) fn is_read(operation: &&Operation) -> bool {
     operation.f == Function::Read
 }
 
 pub(super) fn measure_service<'h>(operations: impl Iterator<Item = &'h Operation> + Clone) -> [Served; 2] {
-    let of = |reading: bool| Served::of(operations.clone().filter(|one| reads(one) == reading));
+    let of = |reading: bool| Served::of(operations.clone().filter(|one| is_read(one) == reading));
     [of(true), of(false)]
 }
 
@@ -106,7 +106,7 @@ pub(super) fn service_by_phase(history: &History, partition: &Partition) -> Vec<
             let operations = operations_on_side(history, partition, side, partition.phase_times(phase));
             let [reads, others] = measure_service(operations.clone());
             let (mut stale, mut behind_ns) = (0, 0);
-            for read in operations.filter(|one| self::reads(one) && one.completion.outcome == Outcome::Ok) {
+            for read in operations.filter(|one| self::is_read(one) && one.completion.outcome == Outcome::Ok) {
                 let of_key = read.key.as_ref().and_then(|key| writes.get(key));
                 let missed = of_key.map_or(Vec::new(), |writes| {
                     missed_writes(read, writes, read.invoked.time)

@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{reads, writes_by_key};
+use super::serve::{is_read, writes_by_key};
 use super::{Partition, Phase, end_time, written_value};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::words;
@@ -73,14 +73,14 @@ type Sighting<'h> = (&'h Operation, &'h Operation);
 
 /// The writes that each process has seen so far.
 #[derive(Default)]
-struct Sightings<'h> {
+struct SeenWrites<'h> {
     /// By write and reader: the first read.
     readers: BTreeMap<usize, BTreeMap<u64, &'h Operation>>,
     /// By reader and writer: the latest write.
     latest: BTreeMap<u64, BTreeMap<u64, Sighting<'h>>>,
 }
 
-impl<'h> Sightings<'h> {
+impl<'h> SeenWrites<'h> {
     fn add(&mut self, read: &'h Operation, write: &'h Operation) {
         self.readers
             .entry(write.id)
@@ -134,11 +134,11 @@ pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, 
         phase,
         versions: [0; INTERVALS],
     });
-    let (mut sessions, mut sightings) = (BTreeMap::new(), Sightings::default());
+    let (mut sessions, mut sightings) = (BTreeMap::new(), SeenWrites::default());
     for read in history
         .operations
         .iter()
-        .filter(|one| reads(one) && one.completion.outcome == Outcome::Ok)
+        .filter(|one| is_read(one) && one.completion.outcome == Outcome::Ok)
     {
         let (process, at) = (read.process, read.invoked.time);
         let session = sessions.entry(process).or_insert(Session {

@@ -11,8 +11,8 @@
 
 use std::collections::BTreeMap;
 
-use super::fate::fate;
-use super::serve::{Served, measure_service, operations_on_side, reads, service_by_phase, writes_by_key};
+use super::fate::find_fates;
+use super::serve::{Served, is_read, measure_service, operations_on_side, service_by_phase, writes_by_key};
 use super::{Kind, Partition, Phase, Probed, end_time, is_answered, missed_writes};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::linearizability::Options;
@@ -22,10 +22,10 @@ use crate::verdict::{Finding, Verdict};
 use crate::words;
 
 /// The share of a side's requests that must be answered for it to be available.
-const AVAILABLE: f64 = 0.99;
+const MIN_AVAILABLE_SHARE: f64 = 0.99;
 
 /// With fewer requests of a kind on a side nothing is decided.
-const ENOUGH: u64 = 5;
+const MIN_REQUESTS: u64 = 5;
 
 /// Says what a store is that promises so much, from a history in which clients stayed at their nodes through this
 /// partition. The registers' values were written once each.
@@ -42,8 +42,8 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
         Promise::Eventual => quorum::validity(history),
     };
     let seen = SettledService::new(history, partition);
-    let fate = fate(history, partition);
-    let unserved = seen.not_again();
+    let fate = find_fates(history, partition);
+    let unserved = seen.find_unanswered_after_heal();
     let broken = |why: String, operations: Vec<String>| (Kind::Broken, why, operations);
     let (kind, sentence, operations) = if kept.verdict == Verdict::Invalid {
         let story = kept.witnesses.first().map(|witness| witness.story.clone());
@@ -152,18 +152,19 @@ impl<'h> SettledService<'h> {
     }
 
     /// The last request to each node that answered such requests before the partition, and none in the second half after it.
-    fn not_again(&self) -> Vec<&'h Operation> {
+    fn find_unanswered_after_heal(&self) -> Vec<&'h Operation> {
         let mut groups: BTreeMap<_, (bool, Vec<&Operation>)> = BTreeMap::new();
         for operation in &self.history.operations {
-            let (served_before, later) = groups.entry((&operation.node, reads(&operation))).or_default();
+            let (served_before, later) = groups.entry((&operation.node, is_read(&operation))).or_default();
             *served_before |= is_answered(operation) && end_time(operation) < self.partition.from;
             // Final reads count too: a node that answers them was only slow.
             if operation.invoked.time >= self.partition.settled_half(Phase::Healed).start {
                 later.push(operation);
             }
         }
-        let never =
-            |later: &[&Operation]| later.len() as u64 >= ENOUGH && !later.iter().any(|one| is_answered(one));
+        let never = |later: &[&Operation]| {
+            later.len() as u64 >= MIN_REQUESTS && !later.iter().any(|one| is_answered(one))
+        };
         groups
             .into_values()
             .filter(|(served_before, later)| *served_before && never(later))
@@ -188,7 +189,7 @@ impl<'h> SettledService<'h> {
             } else {
                 [reads, writes]
             };
-            reads.asked + writes.asked >= ENOUGH && writes.asked > 0
+            reads.asked + writes.asked >= MIN_REQUESTS && writes.asked > 0
         };
         if self.served.len() < 2 || !self.sides().all(enough) {
             return undecided(
@@ -196,7 +197,11 @@ impl<'h> SettledService<'h> {
             );
         }
         let linearizable = linearizability.verdict;
-        let all = |kind: usize| self.served.iter().all(|side| side[kind].share() >= AVAILABLE);
+        let all = |kind: usize| {
+            self.served
+                .iter()
+                .all(|side| side[kind].share() >= MIN_AVAILABLE_SHARE)
+        };
         let any = |kind: usize| self.served.iter().filter(|side| side[kind].answered > 0).count();
         if any(0) + any(1) == 0 {
             let why = "Nobody was served, on whichever side.".to_owned();
@@ -288,7 +293,7 @@ impl<'h> SettledService<'h> {
         });
         let done = |side: &usize| {
             self.settled_operations(*side)
-                .find(|one| is_answered(one) && !reads(one))
+                .find(|one| is_answered(one) && !is_read(one))
         };
         operations.extend(on.first().and_then(done).map(words::describe_operation));
         (Kind::Cp, why, operations)
@@ -299,7 +304,7 @@ impl<'h> SettledService<'h> {
         let times = self.partition.phase_times(Phase::Partitioned);
         let from = times.start;
         let written = operations_on_side(self.history, self.partition, side, times)
-            .filter(|operation| !reads(operation) && operation.completion.outcome == Outcome::Ok);
+            .filter(|operation| !is_read(operation) && operation.completion.outcome == Outcome::Ok);
         written.map(|write| end_time(write) - from).min()
     }
 
@@ -308,7 +313,7 @@ impl<'h> SettledService<'h> {
         let refused = |side| {
             self.settled_operations(side)
                 .filter(|one| !is_answered(one))
-                .min_by_key(reads)
+                .min_by_key(is_read)
         };
         sides
             .into_iter()
@@ -323,7 +328,7 @@ impl<'h> SettledService<'h> {
         for side in self.sides() {
             for read in self
                 .settled_operations(side)
-                .filter(|one| reads(one) && is_answered(one))
+                .filter(|one| is_read(one) && is_answered(one))
             {
                 let Some(of_key) = read.key.as_ref().and_then(|key| writes.get(key)) else {
                     continue;
@@ -336,7 +341,7 @@ impl<'h> SettledService<'h> {
                     continue;
                 };
                 let later = self.history.operations[read.id..].iter().find(|later| {
-                    reads(later)
+                    is_read(later)
                         && later.key == read.key
                         && later.completion.outcome == Outcome::Ok
                         && later.invoked.time > self.partition.until

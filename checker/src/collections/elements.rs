@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::Discipline;
+use super::RemovalOrder;
 use crate::budget::Budget;
 use crate::history::{Operation, Outcome, Value};
 use crate::models::{Decision, QueueAction, Refutation};
@@ -45,12 +45,12 @@ pub(super) struct Element {
 
 impl Element {
     /// Between these positions it must be inside; none if it may have left as soon as it came.
-    pub(super) fn inside(&self) -> Option<(u64, u64)> {
+    pub(super) fn certain_presence(&self) -> Option<(u64, u64)> {
         (self.put.returned < self.take.invoked).then_some((self.put.returned, self.take.invoked))
     }
 
     /// Whether nobody was seen to remove it.
-    pub(super) fn stays(&self) -> bool {
+    pub(super) fn is_never_removed(&self) -> bool {
         self.taken_by.is_none()
     }
 }
@@ -80,7 +80,7 @@ pub(super) enum Conflict {
 type Moves<'h> = [(&'h Operation, QueueAction)];
 
 /// One object's history.
-pub(super) struct Problem<'m> {
+pub(super) struct CollectionHistory<'m> {
     moves: &'m Moves<'m>,
     elements: Vec<Element>,
     empties: Vec<EmptyRemoval>,
@@ -88,7 +88,7 @@ pub(super) struct Problem<'m> {
     pending: Vec<usize>,
 }
 
-impl<'m> Problem<'m> {
+impl<'m> CollectionHistory<'m> {
     /// None where a value was put in more than once.
     pub(super) fn new(moves: &'m Moves<'m>) -> Option<Result<Self, Refutation>> {
         let mut places: FxHashMap<&Value, usize> = FxHashMap::default();
@@ -125,7 +125,7 @@ impl<'m> Problem<'m> {
             let element = &mut elements[element];
             let put = moves[element.put_by].0;
             if let Some(other) = element.taken_by.replace(place) {
-                return Some(Err(twice(put, moves[other].0, operation, value)));
+                return Some(Err(duplicate_removal(put, moves[other].0, operation, value)));
             }
             element.take = Window::of(operation);
             if element.take.returned < element.put.invoked {
@@ -133,8 +133,8 @@ impl<'m> Problem<'m> {
             }
         }
         let required = |element: &Element| moves[element.put_by].0.completion.outcome != Outcome::Info;
-        elements.retain(|element| !element.stays() || required(element));
-        Some(Ok(Problem {
+        elements.retain(|element| !element.is_never_removed() || required(element));
+        Some(Ok(CollectionHistory {
             moves,
             elements,
             empties,
@@ -147,7 +147,7 @@ impl<'m> Problem<'m> {
         clippy::option_option,
         reason = "outer: is it decided; inner: is there a conflict"
     )]
-    pub(super) fn decide(&self, discipline: Discipline, budget: &Budget) -> Option<Option<Conflict>> {
+    pub(super) fn decide(&self, discipline: RemovalOrder, budget: &Budget) -> Option<Option<Conflict>> {
         let conflict =
             |elements: &[Element]| super::find_conflict(discipline, elements, &self.empties, budget).ok();
         let found = conflict(&self.elements)?;
@@ -161,7 +161,7 @@ impl<'m> Problem<'m> {
             return Some(Some(found));
         }
         let mut order: Vec<usize> = (0..self.elements.len())
-            .filter(|&index| self.elements[index].stays())
+            .filter(|&index| self.elements[index].is_never_removed())
             .collect();
         order.sort_unstable_by_key(|&index| self.elements[index].put.invoked);
         for backwards in [false, true] {
@@ -185,7 +185,7 @@ impl<'m> Problem<'m> {
         for (index, element) in elements
             .iter_mut()
             .enumerate()
-            .filter(|(_, element)| element.stays())
+            .filter(|(_, element)| element.is_never_removed())
         {
             if let Some(invoked) = from(index) {
                 element.take.invoked = invoked;
@@ -215,7 +215,7 @@ impl<'m> Problem<'m> {
             places.extend(element.taken_by);
         }
         // Were they left out, it would not be said that they do not help.
-        if elements.iter().any(Element::stays) {
+        if elements.iter().any(Element::is_never_removed) {
             places.extend(&self.pending);
         }
         let mut ids: Vec<usize> = places.into_iter().map(|place| self.moves[place].0.id).collect();
@@ -234,7 +234,7 @@ fn unheard_of(take: &Operation, value: &Value) -> Refutation {
     }
 }
 
-fn twice(put: &Operation, one: &Operation, other: &Operation, value: &Value) -> Refutation {
+fn duplicate_removal(put: &Operation, one: &Operation, other: &Operation, value: &Value) -> Refutation {
     Refutation {
         core: vec![put.id, one.id, other.id],
         what: format!("{value} came out twice"),
@@ -303,7 +303,7 @@ fn too_many(moves: &Moves<'_>, value: &Value, last: &Operation, at: u64) -> Refu
         },
         (1, Some(put), [one, other]) => Refutation {
             core: puts.iter().chain(&takes).map(|operation| operation.id).collect(),
-            ..twice(put, one, other, value)
+            ..duplicate_removal(put, one, other, value)
         },
         _ => Refutation {
             core: puts.iter().chain(&takes).map(|operation| operation.id).collect(),

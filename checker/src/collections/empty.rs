@@ -7,7 +7,7 @@ pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> O
     if empties.is_empty() {
         return None;
     }
-    let mut inside: Vec<(u64, u64)> = elements.iter().filter_map(Element::inside).collect();
+    let mut inside: Vec<(u64, u64)> = elements.iter().filter_map(Element::certain_presence).collect();
     inside.sort_unstable();
     // Stretches without a gap. The instants between two events are the position of the first.
     let mut stretches: Vec<(u64, u64)> = Vec::new();
@@ -32,7 +32,7 @@ pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> O
 fn find_cover(elements: &[Element], nothing: &EmptyRemoval) -> Vec<Element> {
     let mut sorted: Vec<(u64, u64, &Element)> = elements
         .iter()
-        .filter_map(|element| element.inside().map(|(from, to)| (from, to, element)))
+        .filter_map(|element| element.certain_presence().map(|(from, to)| (from, to, element)))
         .collect();
     sorted.sort_unstable_by_key(|&(from, ..)| from);
     let (mut chosen, mut at, mut next) = (Vec::new(), nothing.window.invoked, 0);

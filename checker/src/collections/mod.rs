@@ -34,11 +34,11 @@ use crate::budget::Budget;
 use crate::history::Operation;
 use crate::models::{Decision, QueueAction, Refutation, Unsupported};
 
-use elements::{Conflict, Element, Problem};
+use elements::{CollectionHistory, Conflict, Element};
 
 /// The order in which values come out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Discipline {
+pub(crate) enum RemovalOrder {
     /// First in, first out.
     Fifo,
     /// Last in, first out.
@@ -52,7 +52,7 @@ const BYTES_PER_OPERATION: u64 = 512;
 
 /// Decides one object; none where values repeat, where pending removals leave it open, or without the budget.
 pub(crate) fn decide(
-    discipline: Discipline,
+    discipline: RemovalOrder,
     operations: &[&Operation],
     budget: &Budget,
     action: impl Fn(&Operation) -> Result<Option<QueueAction>, Unsupported>,
@@ -66,12 +66,12 @@ pub(crate) fn decide(
             moves.push((*operation, action));
         }
     }
-    if discipline == Discipline::Any
+    if discipline == RemovalOrder::Any
         && let Some(decision) = elements::check_balance(&moves)
     {
         return Some(decision);
     }
-    let problem = match Problem::new(&moves)? {
+    let problem = match CollectionHistory::new(&moves)? {
         Ok(problem) => problem,
         Err(refutation) => return Some(Decision::Illegal(refutation)),
     };
@@ -84,7 +84,7 @@ pub(crate) fn decide(
 
 /// Operations that have no legal order, given what each removal took.
 fn find_conflict(
-    discipline: Discipline,
+    discipline: RemovalOrder,
     elements: &[Element],
     empties: &[elements::EmptyRemoval],
     budget: &Budget,
@@ -93,19 +93,19 @@ fn find_conflict(
         return Ok(Some(conflict));
     }
     match discipline {
-        Discipline::Any => Ok(None),
-        Discipline::Fifo => Ok(order::find_conflict(elements)),
-        Discipline::Lifo => stack::find_conflict(elements, budget),
+        RemovalOrder::Any => Ok(None),
+        RemovalOrder::Fifo => Ok(order::find_conflict(elements)),
+        RemovalOrder::Lifo => stack::find_conflict(elements, budget),
     }
 }
 
 /// The budget is spent.
 struct BudgetSpent;
 
-impl Problem<'_> {
-    fn refute(&self, discipline: Discipline, conflict: &Conflict) -> Refutation {
+impl CollectionHistory<'_> {
+    fn refute(&self, discipline: RemovalOrder, conflict: &Conflict) -> Refutation {
         let (inside, taken) = match discipline {
-            Discipline::Lifo => ("pushed", "popped"),
+            RemovalOrder::Lifo => ("pushed", "popped"),
             _ => ("enqueued", "dequeued"),
         };
         let name = |element: &Element| self.value(element).to_string();
@@ -117,7 +117,7 @@ impl Problem<'_> {
                     format!(
                         "{one} had been {inside} before anyone asked to have {other} {inside}, yet {other} was {taken} \
                          {}.",
-                        if first.stays() {
+                        if first.is_never_removed() {
                             format!("and {one} never was")
                         } else {
                             format!("before anyone asked for {one}")

@@ -24,7 +24,7 @@ use crate::budget::Budget;
 /// How often the budget's clock is read, in values.
 const BETWEEN_CLOCK_READINGS: usize = 4096;
 /// Work that making a conflict smaller may cost, in values looked at.
-const SHRINKING: usize = 4_000_000;
+const MAX_SHRINK_WORK: usize = 4_000_000;
 
 /// Values that have no order in which the last in is the first out, few of them.
 pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Option<Conflict>, BudgetSpent> {
@@ -34,9 +34,9 @@ pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Opt
     // Leave out halves, quarters, …, and single values, as long as the rest has no order either.
     let mut work = 0;
     let mut chunk = crossed.len() / 2;
-    while chunk >= 1 && work < SHRINKING {
+    while chunk >= 1 && work < MAX_SHRINK_WORK {
         let (mut start, mut reduced) = (0, false);
-        while start < crossed.len() && work < SHRINKING {
+        while start < crossed.len() && work < MAX_SHRINK_WORK {
             let end = (start + chunk).min(crossed.len());
             let rest = [&crossed[..start], &crossed[end..]].concat();
             work += rest.len();
@@ -63,11 +63,11 @@ struct Peeling<'e> {
     /// Of each value, in places among the moments.
     inside: Vec<(usize, usize)>,
     /// How many values must be inside, from moment to moment.
-    cover: Cover,
+    cover: RangeCountTree,
     /// When those were invoked whose push may not yet be first.
-    pushes: Least,
+    pushes: MinimumTree,
     /// When those complete whose pop may not yet be last, turned round.
-    pops: Least,
+    pops: MinimumTree,
     /// For each value: may its push be first, may its pop be last.
     outer: Vec<(bool, bool)>,
     /// Values for which both hold.
@@ -79,7 +79,7 @@ impl<'e> Peeling<'e> {
     fn new(elements: &'e [Element]) -> Self {
         let mut sorted: Vec<(u64, u64, &Element)> = elements
             .iter()
-            .filter_map(|element| element.inside().map(|(from, to)| (from, to, element)))
+            .filter_map(|element| element.certain_presence().map(|(from, to)| (from, to, element)))
             .collect();
         sorted.sort_unstable_by_key(|&(from, ..)| from);
         let mut moments: Vec<u64> = sorted.iter().flat_map(|&(from, to, _)| [from, to]).collect();
@@ -90,14 +90,14 @@ impl<'e> Peeling<'e> {
             .iter()
             .map(|&(from, to, _)| (place(from), place(to)))
             .collect();
-        let mut cover = Cover::new(moments.len());
+        let mut cover = RangeCountTree::new(moments.len());
         for &(from, to) in &inside {
             cover.add(from, to, 1);
         }
         let elements: Vec<&Element> = sorted.into_iter().map(|(_, _, element)| element).collect();
         Peeling {
-            pushes: Least::new(elements.iter().map(|element| element.put.invoked)),
-            pops: Least::new(elements.iter().map(|element| !element.take.returned)),
+            pushes: MinimumTree::new(elements.iter().map(|element| element.put.invoked)),
+            pops: MinimumTree::new(elements.iter().map(|element| !element.take.returned)),
             outer: vec![(false, false); elements.len()],
             alive: vec![true; elements.len()],
             candidates: BTreeSet::new(),
@@ -164,16 +164,16 @@ impl<'e> Peeling<'e> {
 }
 
 /// A tree of counts over time that grow and shrink by stretches.
-struct Cover {
+struct RangeCountTree {
     leaves: usize,
     /// Per node: the least and the greatest count below it, without what its ancestors add, and what it adds.
     nodes: Vec<(i64, i64, i64)>,
 }
 
-impl Cover {
+impl RangeCountTree {
     fn new(length: usize) -> Self {
         let leaves = length.next_power_of_two().max(1);
-        Cover {
+        RangeCountTree {
             leaves,
             nodes: vec![(0, 0, 0); 2 * leaves],
         }
@@ -238,12 +238,12 @@ impl Cover {
 }
 
 /// A tree of numbers in which one below a limit is found quickly.
-struct Least {
+struct MinimumTree {
     leaves: usize,
     nodes: Vec<u64>,
 }
 
-impl Least {
+impl MinimumTree {
     fn new(numbers: impl ExactSizeIterator<Item = u64>) -> Self {
         let leaves = numbers.len().next_power_of_two();
         let mut nodes = vec![u64::MAX; 2 * leaves];
@@ -253,7 +253,7 @@ impl Least {
         for node in (1..leaves).rev() {
             nodes[node] = nodes[2 * node].min(nodes[2 * node + 1]);
         }
-        Least { leaves, nodes }
+        MinimumTree { leaves, nodes }
     }
 
     fn clear(&mut self, place: usize) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Look, build_finding, observations, parse_parts};
+use super::{RowObservation, build_finding, observations, parse_parts};
 use crate::counter;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
@@ -143,12 +143,12 @@ fn restore_transactions(witness: &mut Witness, original: &BTreeMap<usize, &Opera
 }
 
 fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
-    let overdrawn = |look: &Look| matches!(look.saw, Value::Int(..0));
+    let overdrawn = |look: &RowObservation| matches!(look.saw, Value::Int(..0));
     let all = observations(history, single_rows);
     let witnesses: Vec<Witness> = all
         .iter()
         .filter(|look| overdrawn(look))
-        .take(super::WITNESSES)
+        .take(super::MAX_WITNESSES)
         .map(|look| Witness {
             key: look.by.key.clone(),
             operations: vec![look.by.clone()],

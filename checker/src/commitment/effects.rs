@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Look, Part, observations, parse_parts};
+use super::{RowObservation, TransactionPart, observations, parse_parts};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::verdict::Witness;
 use crate::words;
@@ -55,45 +55,45 @@ impl Property {
 /// A transaction that appends an element of its own to each of its rows.
 struct Transaction<'h> {
     by: &'h Operation,
-    appends: Vec<Part<'h>>,
+    appends: Vec<TransactionPart<'h>>,
     /// An account that it would overdraw.
     overdraws: Option<&'h str>,
 }
 
 /// How it is certain that a transaction took effect, and from when on.
 #[derive(Clone, Copy)]
-enum Proof<'h> {
+enum CommitEvidence<'h> {
     /// Its client was told.
     Told(u64),
     /// A row showed it.
-    Seen(Look<'h>),
+    Seen(RowObservation<'h>),
 }
 
-impl Proof<'_> {
+impl CommitEvidence<'_> {
     fn at(&self) -> u64 {
         match self {
-            Proof::Told(at) => *at,
-            Proof::Seen(look) => look.by.returned(),
+            CommitEvidence::Told(at) => *at,
+            CommitEvidence::Seen(look) => look.by.returned(),
         }
     }
 }
 
 /// A history, sorted by rows.
-pub(super) struct Effects<'h> {
+pub(super) struct RowHistories<'h> {
     transactions: Vec<Transaction<'h>>,
     /// The looks at each row, each with the elements that it showed.
-    rows: BTreeMap<&'h str, Vec<(Look<'h>, BTreeSet<&'h Value>)>>,
+    rows: BTreeMap<&'h str, Vec<(RowObservation<'h>, BTreeSet<&'h Value>)>>,
 }
 
-impl<'h> Effects<'h> {
+impl<'h> RowHistories<'h> {
     pub(super) fn new(history: &'h History, single_rows: bool) -> Self {
         let changes = |operation: &&Operation| operation.f == Function::Txn;
-        let mut all: Vec<(&Operation, Vec<Part>)> = Vec::new();
+        let mut all: Vec<(&Operation, Vec<TransactionPart>)> = Vec::new();
         for by in history.operations.iter().filter(changes) {
             all.extend(parse_parts(&by.argument).map(|parts| (by, parts)));
         }
         // Who was paid could be rich.
-        let pays = |part: &&Part| match (part.name, part.value) {
+        let pays = |part: &&TransactionPart| match (part.name, part.value) {
             ("add", Value::Int(amount)) => *amount > 0,
             ("write" | "append", _) => true,
             _ => false,
@@ -103,7 +103,7 @@ impl<'h> Effects<'h> {
             .flat_map(|(_, parts)| parts.iter().filter(pays))
             .map(|part| part.row)
             .collect();
-        let overdraws = |part: &&Part| {
+        let overdraws = |part: &&TransactionPart| {
             part.name == "add" && matches!(part.value, Value::Int(..0)) && !paid.contains(part.row)
         };
         let transactions = all.iter().map(|&(by, ref parts)| Transaction {
@@ -124,14 +124,14 @@ impl<'h> Effects<'h> {
             };
             rows.entry(look.row).or_default().push((look, shown));
         }
-        Effects { transactions, rows }
+        RowHistories { transactions, rows }
     }
 
-    pub(super) fn transactions(&self) -> usize {
+    pub(super) fn count_transactions(&self) -> usize {
         self.transactions.len()
     }
 
-    pub(super) fn looks(&self) -> usize {
+    pub(super) fn count_looks(&self) -> usize {
         self.rows.values().map(Vec::len).sum()
     }
 
@@ -144,7 +144,7 @@ impl<'h> Effects<'h> {
     }
 
     /// The first look at a row that shows an element.
-    fn first_seen(&self, part: &Part<'h>) -> Option<Look<'h>> {
+    fn first_seen(&self, part: &TransactionPart<'h>) -> Option<RowObservation<'h>> {
         let looks = self.rows.get(part.row)?.iter();
         let shown = looks.filter(|(_, shown)| shown.contains(part.value));
         shown.map(|(look, _)| *look).min_by_key(|look| look.by.returned())
@@ -162,7 +162,7 @@ impl<'h> Effects<'h> {
 
     /// The violations of a transaction.
     fn judge(&self, one: &Transaction<'h>) -> Option<(Property, Witness)> {
-        let seen: Vec<Look> = one
+        let seen: Vec<RowObservation> = one
             .appends
             .iter()
             .filter_map(|part| self.first_seen(part))
@@ -190,14 +190,14 @@ impl<'h> Effects<'h> {
             );
             return Some((Property::Answers, build_witness(one.by, Some(*look), None, end)));
         }
-        let told = is_told.then(|| Proof::Told(one.by.returned()));
-        let proof = [told, first.map(|look| Proof::Seen(*look))];
-        let proof = proof.into_iter().flatten().min_by_key(Proof::at)?;
+        let told = is_told.then(|| CommitEvidence::Told(one.by.returned()));
+        let proof = [told, first.map(|look| CommitEvidence::Seen(*look))];
+        let proof = proof.into_iter().flatten().min_by_key(CommitEvidence::at)?;
         // What one transaction read, it read at one instant.
         let together: BTreeSet<usize> = self.seen_together(one);
         let (part, missing) = one.appends.iter().find_map(|part| {
             let mut looks = self.rows.get(part.row)?.iter();
-            let lacks = |(look, shown): &&(Look, BTreeSet<&Value>)| {
+            let lacks = |(look, shown): &&(RowObservation, BTreeSet<&Value>)| {
                 let late = look.by.invoked.index > proof.at() || together.contains(&look.by.id);
                 late && !shown.contains(part.value)
             };
@@ -213,7 +213,9 @@ impl<'h> Effects<'h> {
                 );
                 (Property::Atomicity, Some(*other), end)
             }
-            (None, Some(earlier), Proof::Seen(_)) if earlier.by.returned() < missing.by.invoked.index => {
+            (None, Some(earlier), CommitEvidence::Seen(_))
+                if earlier.by.returned() < missing.by.invoked.index =>
+            {
                 let end = format!(
                     "{} showed transaction {}, and later did not.",
                     part.row,
@@ -311,7 +313,7 @@ impl<'h> Effects<'h> {
 }
 
 /// The row, and who answered if that is who owns it: `k0.3 on n4`.
-fn describe_place(look: &Look) -> String {
+fn describe_place(look: &RowObservation) -> String {
     match &look.by.completion.node {
         Some(node) if look.by.f == Function::Read => format!("{} on {node}", look.row),
         _ => look.row.to_owned(),
@@ -319,7 +321,12 @@ fn describe_place(look: &Look) -> String {
 }
 
 /// The transaction, where it was seen, and where it was missed.
-fn build_witness(by: &Operation, shows: Option<Look>, lacks: Option<Look>, end: String) -> Witness {
+fn build_witness(
+    by: &Operation,
+    shows: Option<RowObservation>,
+    lacks: Option<RowObservation>,
+    end: String,
+) -> Witness {
     let culprit = lacks.or(shows).map_or(by.id, |look| look.by.id);
     let mut operations = vec![by.clone()];
     for look in [shows, lacks].into_iter().flatten() {

@@ -28,59 +28,59 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 pub use accounts::transfers;
-use effects::{Effects, Property};
+use effects::{Property, RowHistories};
 
 /// The most witnesses that a finding carries.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// One part of a transaction, as it stands in a history: `["append", "k0.1", 17]`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Part<'h> {
+pub(crate) struct TransactionPart<'h> {
     pub(crate) name: &'h str,
     pub(crate) row: &'h str,
     pub(crate) value: &'h Value,
 }
 
 /// The parts that a value lists; none where it is no transaction.
-pub(crate) fn parse_parts(value: &Value) -> Option<Vec<Part<'_>>> {
+pub(crate) fn parse_parts(value: &Value) -> Option<Vec<TransactionPart<'_>>> {
     match value {
-        Value::List(parts) => parts.iter().map(part).collect(),
+        Value::List(parts) => parts.iter().map(parse_part).collect(),
         _ => None,
     }
 }
 
-fn part(value: &Value) -> Option<Part<'_>> {
+fn parse_part(value: &Value) -> Option<TransactionPart<'_>> {
     let Value::List(words) = value else {
         return None;
     };
     match &words[..] {
-        [Value::Text(name), Value::Text(row), value] => Some(Part { name, row, value }),
+        [Value::Text(name), Value::Text(row), value] => Some(TransactionPart { name, row, value }),
         _ => None,
     }
 }
 
 /// A row as somebody saw it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Look<'h> {
+pub(crate) struct RowObservation<'h> {
     pub(crate) by: &'h Operation,
     pub(crate) row: &'h str,
     pub(crate) saw: &'h Value,
 }
 
 /// Everything that clients saw; of reads of single rows only if these count.
-pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<Look<'_>> {
+pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<RowObservation<'_>> {
     let mut looks = Vec::new();
     let done = |operation: &&Operation| operation.completion.outcome == Outcome::Ok;
     for by in history.operations.iter().filter(done) {
         let saw = &by.completion.value;
         match (&by.f, by.key.as_deref()) {
-            (Function::Read, Some(row)) if single_rows => looks.push(Look { by, row, saw }),
+            (Function::Read, Some(row)) if single_rows => looks.push(RowObservation { by, row, saw }),
             (Function::Txn, _) => {
                 let read = parse_parts(saw)
                     .into_iter()
                     .flatten()
                     .filter(|part| part.name == "read");
-                looks.extend(read.map(|part| Look {
+                looks.extend(read.map(|part| RowObservation {
                     by,
                     row: part.row,
                     saw: part.value,
@@ -97,10 +97,10 @@ pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<Look<'_>
 /// `isolated`: nobody sees a transaction half done. Where that is not promised, as of a saga, only what transactions read
 /// counts, and not what reads of single rows saw.
 pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
-    let effects = Effects::new(history, isolated);
+    let effects = RowHistories::new(history, isolated);
     let mut left = effects.find_broken();
-    let transactions = effects.transactions();
-    let looks = effects.looks();
+    let transactions = effects.count_transactions();
+    let looks = effects.count_looks();
     let half_done = if isolated { 0 } else { half_done(history) };
     Property::ALL
         .iter()
@@ -110,7 +110,7 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
             left = others;
             let count = broken.len();
             let witnesses = broken.into_iter().map(|(_, witness)| witness);
-            let witnesses: Vec<Witness> = witnesses.take(WITNESSES).collect();
+            let witnesses: Vec<Witness> = witnesses.take(MAX_WITNESSES).collect();
             let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
                 Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, count)),
                 None if looks == 0 => (
@@ -132,11 +132,11 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
 
 /// Judges whether what began in one row comes in the same order everywhere, as events do that are delivered in order.
 pub fn in_order(history: &History) -> Finding {
-    let effects = Effects::new(history, false);
+    let effects = RowHistories::new(history, false);
     let witnesses = effects.find_disordered();
     let (verdict, sentence) = match witnesses.first().and_then(|witness| witness.story.last()) {
         Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, witnesses.len())),
-        None if effects.looks() == 0 => (
+        None if effects.count_looks() == 0 => (
             Verdict::Unknown,
             words::describe_undecided(&["nobody saw what the rows hold".to_owned()]),
         ),
@@ -145,14 +145,14 @@ pub fn in_order(history: &History) -> Finding {
             "What began in one row is in the same order everywhere.".to_owned(),
         ),
     };
-    let witnesses = witnesses.into_iter().take(WITNESSES).collect();
+    let witnesses = witnesses.into_iter().take(MAX_WITNESSES).collect();
     build_finding(history, "order", verdict, sentence, witnesses)
 }
 
 /// How many transactions somebody saw half done, or saw and then not any more. Where nothing isolates them that is no
 /// violation, but what it costs.
 pub fn half_done(history: &History) -> usize {
-    let broken = Effects::new(history, true).find_broken();
+    let broken = RowHistories::new(history, true).find_broken();
     let seen = |property: &Property| matches!(property, Property::Atomicity | Property::Permanence);
     broken.iter().filter(|(property, _)| seen(property)).count()
 }

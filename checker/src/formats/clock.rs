@@ -13,11 +13,11 @@ const UNITS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
 /// The unit of a file's times: nanoseconds, unless one of them has a fraction. Then they are seconds, or the largest smaller
 /// unit in which that time fits: milliseconds since 1970 are too many to be seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Clock {
+pub(super) struct TimeUnit {
     unit_ns: Option<u64>,
 }
 
-impl Clock {
+impl TimeUnit {
     /// A time in nanoseconds; none for null and for -1, which Jepsen writes where it has none.
     ///
     /// # Errors
@@ -29,12 +29,12 @@ impl Clock {
                 let time = u64::try_from(*number)
                     .ok()
                     .and_then(|whole| self.to_nanoseconds(whole));
-                time.ok_or_else(|| unreadable(&number.to_string(), line))
+                time.ok_or_else(|| unreadable_time(&number.to_string(), line))
             }
             Edn::Number(text) | Edn::Text(text) | Edn::Symbol(text) => {
-                self.parse(text.trim()).ok_or_else(|| unreadable(text, line))
+                self.parse(text.trim()).ok_or_else(|| unreadable_time(text, line))
             }
-            _ => Err(unreadable("…", line)),
+            _ => Err(unreadable_time("…", line)),
         };
         time.map(Some)
     }
@@ -94,7 +94,7 @@ fn parse_date(text: &str) -> Option<u64> {
     u64::try_from(timestamp.as_nanosecond()).ok()
 }
 
-fn unreadable(text: &str, line: u64) -> FormatError {
+fn unreadable_time(text: &str, line: u64) -> FormatError {
     FormatError::new(
         line,
         format!("the time {text:?} cannot be read, or is out of range"),

@@ -47,10 +47,10 @@ pub(super) enum Notation {
 }
 
 /// How deep data may be nested.
-const DEEPEST: usize = 200;
+const MAX_DEPTH: usize = 200;
 
 /// Reads data one after the other.
-pub(super) struct Reader<R> {
+pub(super) struct EdnReader<R> {
     input: R,
     notation: Notation,
     /// A byte that was taken too early.
@@ -65,9 +65,9 @@ pub(super) struct Reader<R> {
     names: BTreeSet<Arc<str>>,
 }
 
-impl<R: BufRead> Reader<R> {
+impl<R: BufRead> EdnReader<R> {
     pub(super) fn new(input: R, notation: Notation) -> Self {
-        Reader {
+        EdnReader {
             input,
             notation,
             ahead: None,
@@ -121,7 +121,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     #[inline]
-    fn take(&mut self) -> Result<Option<u8>, FormatError> {
+    fn take_byte(&mut self) -> Result<Option<u8>, FormatError> {
         let Some(next) = self.peek()? else {
             return Ok(None);
         };
@@ -142,27 +142,27 @@ impl<R: BufRead> Reader<R> {
             match next {
                 b';' if self.notation == Notation::Edn => {
                     while self.peek()?.is_some_and(|next| next != b'\n') {
-                        self.take()?;
+                        self.take_byte()?;
                     }
                 }
                 b'#' if self.notation == Notation::Edn && self.ahead.is_none() => {
-                    self.take()?;
+                    self.take_byte()?;
                     if self.peek()? != Some(b'_') {
                         self.ahead = Some(b'#');
                         // What stands in `ahead` is taken again, and what follows it is still in the input.
                         return Ok(());
                     }
-                    self.take()?;
+                    self.take_byte()?;
                     self.expect_datum(depth + 1)?;
                 }
                 b',' => {
-                    self.take()?;
+                    self.take_byte()?;
                 }
                 b':' if self.notation == Notation::Json => {
-                    self.take()?;
+                    self.take_byte()?;
                 }
                 next if next.is_ascii_whitespace() => {
-                    self.take()?;
+                    self.take_byte()?;
                 }
                 _ => return Ok(()),
             }
@@ -170,12 +170,12 @@ impl<R: BufRead> Reader<R> {
         Ok(())
     }
 
-    /// Enters a list or vector, if one comes next; its items are then read one by one with [`Reader::next`].
+    /// Enters a list or vector, if one comes next; its items are then read one by one with [`EdnReader::next`].
     pub(super) fn enter_sequence(&mut self) -> Result<bool, FormatError> {
         self.skip(0)?;
         let enters = matches!(self.peek()?, Some(b'[' | b'('));
         if enters {
-            self.take()?;
+            self.take_byte()?;
         }
         Ok(enters)
     }
@@ -188,12 +188,12 @@ impl<R: BufRead> Reader<R> {
 
     /// The next datum, or what stands in its place. A closing bracket is consumed.
     pub(super) fn next(&mut self) -> Result<NextItem, FormatError> {
-        self.datum(0)
+        self.read_datum(0)
     }
 
-    fn datum(&mut self, depth: usize) -> Result<NextItem, FormatError> {
-        if depth > DEEPEST {
-            return Err(self.error(format!("data are nested deeper than {DEEPEST}")));
+    fn read_datum(&mut self, depth: usize) -> Result<NextItem, FormatError> {
+        if depth > MAX_DEPTH {
+            return Err(self.error(format!("data are nested deeper than {MAX_DEPTH}")));
         }
         self.skip(depth)?;
         let Some(next) = self.peek()? else {
@@ -201,30 +201,30 @@ impl<R: BufRead> Reader<R> {
         };
         Ok(NextItem::Datum(match next {
             b']' | b')' | b'}' => {
-                self.take()?;
+                self.take_byte()?;
                 return Ok(NextItem::Close(char::from(next)));
             }
-            b'[' => Edn::Items(self.items(b']', depth)?),
-            b'(' => Edn::Items(self.items(b')', depth)?),
-            b'{' => self.map(depth)?,
+            b'[' => Edn::Items(self.read_items(b']', depth)?),
+            b'(' => Edn::Items(self.read_items(b')', depth)?),
+            b'{' => self.read_map(depth)?,
             b'"' => self.parse_string()?,
-            b'\\' => self.character()?,
-            b'#' => return self.dispatch(depth),
-            _ => self.atom()?,
+            b'\\' => self.read_character()?,
+            b'#' => return self.read_dispatch(depth),
+            _ => self.read_atom()?,
         }))
     }
 
     /// A datum that has to be there.
     fn expect_datum(&mut self, depth: usize) -> Result<Edn, FormatError> {
-        match self.datum(depth)? {
+        match self.read_datum(depth)? {
             NextItem::Datum(datum) => Ok(datum),
             NextItem::Close(close) => Err(self.error(format!("{close:?} where a datum was due"))),
             NextItem::End => Err(self.truncation_error("the text ends where a datum was due")),
         }
     }
 
-    fn items(&mut self, close: u8, depth: usize) -> Result<Vec<Edn>, FormatError> {
-        self.take()?;
+    fn read_items(&mut self, close: u8, depth: usize) -> Result<Vec<Edn>, FormatError> {
+        self.take_byte()?;
         let mut items = Vec::new();
         while !self.take_closing(close, depth)? {
             items.push(self.expect_datum(depth + 1)?);
@@ -240,7 +240,7 @@ impl<R: BufRead> Reader<R> {
                 Err(self.truncation_error(format!("the text ends before a closing {:?}", char::from(close))))
             }
             Some(next) if next == close => {
-                self.take()?;
+                self.take_byte()?;
                 Ok(true)
             }
             Some(next @ (b']' | b')' | b'}')) => {
@@ -251,8 +251,8 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Edn, FormatError> {
-        self.take()?;
+    fn read_map(&mut self, depth: usize) -> Result<Edn, FormatError> {
+        self.take_byte()?;
         let mut pairs = Vec::new();
         while !self.take_closing(b'}', depth)? {
             let key = self.expect_datum(depth + 1)?;
@@ -265,14 +265,14 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn parse_string(&mut self) -> Result<Edn, FormatError> {
-        self.take()?;
+        self.take_byte()?;
         self.token.clear();
         loop {
-            match self.take()? {
+            match self.take_byte()? {
                 None => return Err(self.truncation_error("the text ends inside a string")),
                 Some(b'"') => break,
                 Some(b'\\') => {
-                    let Some(escape) = self.take()? else {
+                    let Some(escape) = self.take_byte()? else {
                         return Err(self.truncation_error("the text ends inside a string"));
                     };
                     match escape {
@@ -297,13 +297,13 @@ impl<R: BufRead> Reader<R> {
 
     /// The letter of `\u` and four digits; above U+FFFF it takes two such, a surrogate pair.
     fn parse_unicode_escape(&mut self) -> Result<char, FormatError> {
-        let first = self.digits()?;
+        let first = self.read_digits()?;
         let code = if (0xd800..0xdc00).contains(&first) && self.peek()? == Some(b'\\') {
-            self.take()?;
-            if self.take()? != Some(b'u') {
+            self.take_byte()?;
+            if self.take_byte()? != Some(b'u') {
                 return Err(self.error(format!("\\u{first:04x} is half a character")));
             }
-            let low = self.digits()?.checked_sub(0xdc00).filter(|low| *low < 0x400);
+            let low = self.read_digits()?.checked_sub(0xdc00).filter(|low| *low < 0x400);
             let low = low.ok_or_else(|| self.error(format!("\\u{first:04x} is half a character")))?;
             0x10000 + ((first - 0xd800) << 10) + low
         } else {
@@ -312,7 +312,7 @@ impl<R: BufRead> Reader<R> {
         char::from_u32(code).ok_or_else(|| self.error(format!("\\u{first:04x} is not a character")))
     }
 
-    fn digits(&mut self) -> Result<u32, FormatError> {
+    fn read_digits(&mut self) -> Result<u32, FormatError> {
         let mut code = 0;
         for _ in 0..4 {
             let digit = match self.peek()? {
@@ -320,16 +320,16 @@ impl<R: BufRead> Reader<R> {
                 Some(byte) => char::from(byte).to_digit(16),
             };
             let digit = digit.ok_or_else(|| self.error("\\u needs four hexadecimal digits"))?;
-            self.take()?;
+            self.take_byte()?;
             code = code << 4 | digit;
         }
         Ok(code)
     }
 
-    fn character(&mut self) -> Result<Edn, FormatError> {
-        self.take()?;
+    fn read_character(&mut self) -> Result<Edn, FormatError> {
+        self.take_byte()?;
         self.token.clear();
-        if let Some(first) = self.take()? {
+        if let Some(first) = self.take_byte()? {
             self.token.push(first);
         }
         self.rest_of_token()?;
@@ -346,10 +346,10 @@ impl<R: BufRead> Reader<R> {
         ))
     }
 
-    fn dispatch(&mut self, depth: usize) -> Result<NextItem, FormatError> {
-        self.take()?;
+    fn read_dispatch(&mut self, depth: usize) -> Result<NextItem, FormatError> {
+        self.take_byte()?;
         if self.peek()? == Some(b'{') {
-            return Ok(NextItem::Datum(Edn::Set(self.items(b'}', depth)?)));
+            return Ok(NextItem::Datum(Edn::Set(self.read_items(b'}', depth)?)));
         }
         if self.peek()? == Some(b'#') {
             // ##Inf, ##-Inf and ##NaN are numbers that have no digits.
@@ -370,7 +370,7 @@ impl<R: BufRead> Reader<R> {
             if next.is_ascii_whitespace() || b"[](){}\",;".contains(&next) {
                 break;
             }
-            self.take()?;
+            self.take_byte()?;
             self.token.push(next);
         }
         Ok(())
@@ -380,12 +380,12 @@ impl<R: BufRead> Reader<R> {
         std::str::from_utf8(&self.token).map_err(|_| FormatError::not_utf8(self.line))
     }
 
-    fn atom(&mut self) -> Result<Edn, FormatError> {
+    fn read_atom(&mut self) -> Result<Edn, FormatError> {
         self.token.clear();
         self.rest_of_token()?;
         if self.token.is_empty() {
             // A byte that ends tokens and begins nothing, such as a semicolon in JSON.
-            let stray = self.take()?.map(char::from);
+            let stray = self.take_byte()?.map(char::from);
             return Err(self.error(format!("{:?} where a datum was due", stray.unwrap_or(' '))));
         }
         let token = self.text()?;
@@ -429,7 +429,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<NextItem, FormatError> {
-        Reader::new(text.as_bytes(), Notation::Edn).next()
+        EdnReader::new(text.as_bytes(), Notation::Edn).next()
     }
 
     fn keyword(name: &str) -> Edn {
@@ -473,7 +473,7 @@ mod tests {
         let write = Edn::Items(vec![texts("w"), texts("x"), Edn::Nil]);
         let value = Edn::Items(vec![write, Edn::Bool(true), Edn::Number("-1e3".into())]);
         assert_eq!(
-            Reader::new(text.as_bytes(), Notation::Json).next(),
+            EdnReader::new(text.as_bytes(), Notation::Json).next(),
             Ok(NextItem::Datum(Edn::Map(vec![
                 (texts("f"), texts("r")),
                 (texts("value"), value),
@@ -482,7 +482,7 @@ mod tests {
         );
         for text in ["{\"a\":1;}", "[\"\\ud83e\"]", "[\"\\uzzzz\"]", "[\"\\u12"] {
             assert!(
-                Reader::new(text.as_bytes(), Notation::Json).next().is_err(),
+                EdnReader::new(text.as_bytes(), Notation::Json).next().is_err(),
                 "{text}"
             );
         }
@@ -502,6 +502,6 @@ mod tests {
         }
         assert!(read(&"[".repeat(10_000)).is_err());
         assert!(read(&"#_".repeat(10_000)).is_err());
-        assert!(Reader::new(&b"\"\xff\""[..], Notation::Edn).next().is_err());
+        assert!(EdnReader::new(&b"\"\xff\""[..], Notation::Edn).next().is_err());
     }
 }

@@ -8,9 +8,9 @@ use std::io::BufRead;
 
 use super::edn::{Edn, Notation};
 use super::maps::{Pairs, for_each_map};
-use super::operations::Operations;
+use super::operations::OperationCollector;
 use super::record::{to_text, whole_number};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::{Completion, Function, Key, Moment, Operation, Outcome, Value};
 
 /// The field of a map, in whichever case.
@@ -21,14 +21,14 @@ fn find_field<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Edn> {
     })
 }
 
-fn map<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Pairs> {
+fn find_map<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Pairs> {
     match find_field(pairs, wanted)? {
         Edn::Map(pairs) => Some(pairs),
         _ => None,
     }
 }
 
-fn maps<'e>(pairs: &'e Pairs, wanted: &str) -> Vec<&'e Pairs> {
+fn find_maps<'e>(pairs: &'e Pairs, wanted: &str) -> Vec<&'e Pairs> {
     let Some(Edn::Items(items)) = find_field(pairs, wanted) else {
         return Vec::new();
     };
@@ -45,13 +45,13 @@ fn name(pairs: &Pairs, wanted: &str) -> String {
     find_field(pairs, wanted).map(to_text).unwrap_or_default()
 }
 
-fn number(pairs: &Pairs, wanted: &str) -> Option<u64> {
+fn find_number(pairs: &Pairs, wanted: &str) -> Option<u64> {
     whole_number(find_field(pairs, wanted)?).and_then(|number| u64::try_from(number).ok())
 }
 
 /// Whether a map is such an operation.
 pub(super) fn is_operation(pairs: &Pairs) -> bool {
-    let request = map(pairs, "input");
+    let request = find_map(pairs, "input");
     request.is_some_and(|request| find_field(request, "type").is_some())
         && ["call", "output", "return"]
             .iter()
@@ -60,10 +60,10 @@ pub(super) fn is_operation(pairs: &Pairs) -> bool {
 
 /// A value, or the hash that stands for a long one.
 fn value_or_hash(pairs: &Pairs) -> Value {
-    let Some(inner) = map(pairs, "value") else {
+    let Some(inner) = find_map(pairs, "value") else {
         return Value::from(&*name(pairs, "value"));
     };
-    match number(inner, "hash") {
+    match find_number(inner, "hash") {
         Some(hash) if hash != 0 => Value::from(&*format!("#{hash}")),
         _ => Value::from(&*name(inner, "value")),
     }
@@ -73,20 +73,20 @@ fn value_or_hash(pairs: &Pairs) -> Value {
 ///
 /// # Errors
 /// The first that is none.
-pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
-    let mut operations = Operations::default();
+pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
+    let mut operations = OperationCollector::default();
     let torn = for_each_map(input, Notation::Json, |pairs, line| {
-        Etcd::new(&pairs, line)?.add_request(&mut operations);
+        EtcdOperation::new(&pairs, line)?.add_request(&mut operations);
         Ok(())
     })?;
-    Ok(Raw {
+    Ok(RawHistory {
         torn,
         ..operations.finish()
     })
 }
 
 /// One request with its response.
-struct Etcd<'e> {
+struct EtcdOperation<'e> {
     client: u64,
     request: &'e Pairs,
     response: &'e Pairs,
@@ -97,16 +97,16 @@ struct Etcd<'e> {
     line: u64,
 }
 
-impl<'e> Etcd<'e> {
+impl<'e> EtcdOperation<'e> {
     fn new(pairs: &'e Pairs, line: u64) -> Result<Self, FormatError> {
         let parts = || {
-            let (request, response) = (map(pairs, "input")?, map(pairs, "output")?);
-            Some(Etcd {
-                client: number(pairs, "clientid").unwrap_or(0),
+            let (request, response) = (find_map(pairs, "input")?, find_map(pairs, "output")?);
+            Some(EtcdOperation {
+                client: find_number(pairs, "clientid").unwrap_or(0),
                 request,
                 response,
-                call: number(pairs, "call")?,
-                end: number(pairs, "return")?,
+                call: find_number(pairs, "call")?,
+                end: find_number(pairs, "return")?,
                 answered: name(response, "error").is_empty()
                     && name(response, "clienterror").is_empty()
                     && find_field(response, "persisted")
@@ -124,27 +124,27 @@ impl<'e> Etcd<'e> {
     }
 
     /// Makes one operation for each key that the request touched. Each alone says less than all together, never more.
-    fn add_request(&self, operations: &mut Operations) {
+    fn add_request(&self, operations: &mut OperationCollector) {
         match &*name(self.request, "type") {
             "range" => {
-                if let Some(range) = map(self.request, "range") {
+                if let Some(range) = find_map(self.request, "range") {
                     // A read of an older revision says nothing of the present.
-                    if number(range, "revision").unwrap_or(0) == 0 {
-                        let found = map(self.response, "range").unwrap_or(self.response);
+                    if find_number(range, "revision").unwrap_or(0) == 0 {
+                        let found = find_map(self.response, "range").unwrap_or(self.response);
                         self.read(range, found, operations);
                     }
                 }
             }
-            "txn" => self.transaction(operations),
+            "txn" => self.add_transaction(operations),
             _ => {}
         }
     }
 
-    fn transaction(&self, operations: &mut Operations) {
-        let Some(request) = map(self.request, "txn") else {
+    fn add_transaction(&self, operations: &mut OperationCollector) {
+        let Some(request) = find_map(self.request, "txn") else {
             return;
         };
-        let response = map(self.response, "txn");
+        let response = find_map(self.response, "txn");
         let failed = response.and_then(|response| find_field(response, "failure")) == Some(&Edn::Bool(true));
         let branches: &[&str] = match (self.answered, failed) {
             (true, false) => &["operationsonsuccess"],
@@ -153,22 +153,22 @@ impl<'e> Etcd<'e> {
             (false, _) => &["operationsonsuccess", "operationsonfailure"],
         };
         let results = response
-            .map(|response| maps(response, "results"))
+            .map(|response| find_maps(response, "results"))
             .unwrap_or_default();
         for branch in branches {
-            for (place, step) in maps(request, branch).into_iter().enumerate() {
-                let part = |name| map(step, name).unwrap_or(step);
+            for (place, step) in find_maps(request, branch).into_iter().enumerate() {
+                let part = |name| find_map(step, name).unwrap_or(step);
                 match &*name(step, "type") {
                     "put-operation" | "put" => {
                         let put = part("put");
-                        self.effect(Function::Write, &name(put, "key"), value_or_hash(put), operations);
-                        if number(put, "leaseid").unwrap_or(0) > 0 {
+                        self.add_effect(Function::Write, &name(put, "key"), value_or_hash(put), operations);
+                        if find_number(put, "leaseid").unwrap_or(0) > 0 {
                             self.add_expiry(&name(put, "key"), operations);
                         }
                     }
                     "delete-operation" | "delete" => {
                         let key = name(part("delete"), "key");
-                        self.effect(Function::Delete, &key, Value::Nil, operations);
+                        self.add_effect(Function::Delete, &key, Value::Nil, operations);
                     }
                     "range-operation" | "range" if branches.len() == 1 => {
                         if let Some(found) = results.get(place) {
@@ -182,15 +182,15 @@ impl<'e> Etcd<'e> {
     }
 
     /// A deletion that nobody asked for, at some time or never.
-    fn add_expiry(&self, key: &str, operations: &mut Operations) {
-        let unanswered = Etcd {
+    fn add_expiry(&self, key: &str, operations: &mut OperationCollector) {
+        let unanswered = EtcdOperation {
             answered: false,
             ..*self
         };
-        unanswered.effect(Function::Delete, key, Value::Nil, operations);
+        unanswered.add_effect(Function::Delete, key, Value::Nil, operations);
     }
 
-    fn read(&self, range: &Pairs, found: &Pairs, operations: &mut Operations) {
+    fn read(&self, range: &Pairs, found: &Pairs, operations: &mut OperationCollector) {
         if !self.answered {
             return;
         }
@@ -199,10 +199,10 @@ impl<'e> Etcd<'e> {
             None => name(range, "key"),
         };
         let one = name(range, "end").is_empty() && find_field(range, "withprefix") != Some(&Edn::Bool(true));
-        let mut seen = maps(found, "kvs");
+        let mut seen = find_maps(found, "kvs");
         // A response may hold the key and its value side by side, or the value and its revision in one.
         for pair in seen.drain(..) {
-            let version = number(pair, "modrevision");
+            let version = find_number(pair, "modrevision");
             self.operation(
                 Function::Read,
                 &name(pair, "key"),
@@ -219,8 +219,8 @@ impl<'e> Etcd<'e> {
         }
     }
 
-    fn effect(&self, f: Function, key: &str, argument: Value, operations: &mut Operations) {
-        let version = number(self.response, "revision").filter(|_| f == Function::Write);
+    fn add_effect(&self, f: Function, key: &str, argument: Value, operations: &mut OperationCollector) {
+        let version = find_number(self.response, "revision").filter(|_| f == Function::Write);
         self.operation(f, key, argument.clone(), (argument, version), operations);
     }
 
@@ -230,7 +230,7 @@ impl<'e> Etcd<'e> {
         key: &str,
         argument: Value,
         (value, version): (Value, Option<u64>),
-        operations: &mut Operations,
+        operations: &mut OperationCollector,
     ) {
         let moment = |time| Moment { index: 0, time };
         let completion = if self.answered {

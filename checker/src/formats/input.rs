@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-use super::{FileFormat, FormatError, Raw};
+use super::{FileFormat, FormatError, RawHistory};
 
 /// How much of an input is looked at to tell its format, in bytes.
 const HEAD_BYTES: usize = 1 << 16;
@@ -22,24 +22,24 @@ pub(super) const JEPSEN: &[u8] = b"JEPSEN";
 pub(super) fn read(
     mut input: impl BufRead,
     format: Option<FileFormat>,
-) -> Result<(FileFormat, Raw), FormatError> {
+) -> Result<(FileFormat, RawHistory), FormatError> {
     let head = head_of(&mut input)?;
     let Some(encoding) = detect_utf16(&head) else {
-        return in_utf8(head, input, format);
+        return decode_to_utf8(head, input, format);
     };
     let text = DecodeReaderBytesBuilder::new()
         .encoding(Some(encoding))
         .build(io::Cursor::new(head).chain(input));
     let mut text = BufReader::new(text);
     let head = head_of(&mut text)?;
-    in_utf8(head, text, format)
+    decode_to_utf8(head, text, format)
 }
 
-fn in_utf8(
+fn decode_to_utf8(
     head: Vec<u8>,
     rest: impl BufRead,
     format: Option<FileFormat>,
-) -> Result<(FileFormat, Raw), FormatError> {
+) -> Result<(FileFormat, RawHistory), FormatError> {
     let start = if head.starts_with(BYTE_ORDER_MARK) {
         BYTE_ORDER_MARK.len()
     } else {
@@ -60,16 +60,16 @@ fn in_utf8(
     text.set_position(start as u64);
     let text = text.chain(rest);
     let raw = match returns {
-        true => format.raw(BufReader::new(Returns(text))),
-        false => format.raw(text),
+        true => format.read_raw(BufReader::new(CarriageReturnReader(text))),
+        false => format.read_raw(text),
     };
     Ok((format, raw?))
 }
 
 /// A text whose lines end with a carriage return alone, as those of old Macs and of some spreadsheets do.
-struct Returns<R>(R);
+struct CarriageReturnReader<R>(R);
 
-impl<R: Read> Read for Returns<R> {
+impl<R: Read> Read for CarriageReturnReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.0.read(buffer)?;
         for byte in buffer[..count].iter_mut().filter(|byte| **byte == b'\r') {

@@ -2,12 +2,12 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, NextItem, Notation, Reader};
-use super::lines::Lines;
+use super::edn::{Edn, EdnReader, NextItem, Notation};
+use super::lines::LineReader;
 use super::maps::map_to_event;
-use super::order::{Entry, Sequence};
+use super::order::{EventCollector, RawEvent};
 use super::record::{Record, parse_function};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
 /// The field of the first event that says that a file is Perjury's own.
@@ -18,12 +18,12 @@ const MARK: &[u8] = b"\"perjury\":";
 ///
 /// # Errors
 /// The first line that is not an event, or that is at odds with others.
-pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
-    let mut sequence = Sequence::default();
+pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
+    let mut sequence = EventCollector::default();
     let mut record = Record::default();
     let mut torn = None;
     let mut asked = false;
-    let mut lines = Lines::new(input);
+    let mut lines = LineReader::new(input);
     while lines.advance()? {
         let line = lines.bytes().trim_ascii();
         if line.is_empty() {
@@ -46,7 +46,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
         // What is whole was not cut short, whatever ends it. It may be an event in other words.
         if serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok() {
             let number = lines.number();
-            let mut reader = Reader::new(line, Notation::Json);
+            let mut reader = EdnReader::new(line, Notation::Json);
             let next = reader.next().map_err(|error| FormatError {
                 line: number,
                 ..error
@@ -67,10 +67,10 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
             "each line must be an object with process, type and f",
         ));
     }
-    Ok(Raw {
+    Ok(RawHistory {
         torn,
         own: record.own,
-        ..Raw::of(sequence.finish()?)
+        ..RawHistory::of(sequence.finish()?)
     })
 }
 
@@ -83,14 +83,14 @@ fn is_of_run(event: &Event, line: &[u8]) -> bool {
 }
 
 /// An event that has everything, as Perjury writes it.
-fn parse_own_event(mut event: Event, line: u64, record: &mut Record) -> Entry {
+fn parse_own_event(mut event: Event, line: u64, record: &mut Record) -> RawEvent {
     for name in [&mut event.key, &mut event.node, &mut event.error] {
         record.intern_text(name);
     }
     if let (Function::Other(name), Process::Client(_)) = (&event.f, event.process) {
         event.f = parse_function(name);
     }
-    Entry {
+    RawEvent {
         event,
         indexed: true,
         timed: true,
@@ -115,12 +115,12 @@ pub fn mark_as_own(line: &mut Vec<u8>) {
 /// Appends the event's line to `out`, newline included. The bytes are those that `serde_json` would write.
 pub fn write_event(event: &Event, out: &mut Vec<u8>) {
     out.extend_from_slice(b"{\"index\":");
-    integer(i128::from(event.index), out);
+    write_integer(i128::from(event.index), out);
     out.extend_from_slice(b",\"time\":");
-    integer(i128::from(event.time), out);
+    write_integer(i128::from(event.time), out);
     out.extend_from_slice(b",\"process\":");
     match event.process {
-        Process::Client(number) => integer(i128::from(number), out),
+        Process::Client(number) => write_integer(i128::from(number), out),
         Process::Nemesis => out.extend_from_slice(b"\"nemesis\""),
     }
     optional_text(b",\"node\":", event.node.as_deref(), out);
@@ -141,7 +141,7 @@ pub fn write_event(event: &Event, out: &mut Vec<u8>) {
     }
     if let Some(version) = event.version {
         out.extend_from_slice(b",\"version\":");
-        integer(i128::from(version), out);
+        write_integer(i128::from(version), out);
     }
     if let Some(quorum) = &event.quorum {
         out.extend_from_slice(b",\"quorum\":");
@@ -158,7 +158,7 @@ fn optional_text(name: &[u8], text: Option<&str>, out: &mut Vec<u8>) {
     }
 }
 
-fn integer(mut number: i128, out: &mut Vec<u8>) {
+fn write_integer(mut number: i128, out: &mut Vec<u8>) {
     if number < 0 {
         out.push(b'-');
         number = -number;
@@ -184,7 +184,7 @@ fn value(value_: &Value, out: &mut Vec<u8>) {
         Value::Nil => out.extend_from_slice(b"null"),
         Value::Bool(true) => out.extend_from_slice(b"true"),
         Value::Bool(false) => out.extend_from_slice(b"false"),
-        Value::Int(number) => integer(i128::from(*number), out),
+        Value::Int(number) => write_integer(i128::from(*number), out),
         Value::Text(text) => write_quoted(text, out),
         Value::List(elements) => {
             out.push(b'[');

@@ -7,7 +7,7 @@ use std::io::BufRead;
 
 use super::edn::Notation;
 use super::maps::{self, Odd};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
 /// Whether a text begins as such a log does. The end of the text may be missing.
@@ -23,7 +23,7 @@ pub(super) fn detect(text: &str) -> bool {
 ///
 /// # Errors
 /// The first line that is not an event, that cannot follow those before it, or that Porcupine does not write.
-pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
+pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     maps::read_events(input, Notation::Edn, can_hold)
 }
 

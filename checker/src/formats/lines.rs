@@ -5,16 +5,16 @@ use std::io::{BufRead, ErrorKind};
 use super::FormatError;
 
 /// Reads one line after the other into one buffer.
-pub(super) struct Lines<R> {
+pub(super) struct LineReader<R> {
     input: R,
     buffer: Vec<u8>,
     number: u64,
     total: u64,
 }
 
-impl<R: BufRead> Lines<R> {
+impl<R: BufRead> LineReader<R> {
     pub(super) fn new(input: R) -> Self {
-        Lines {
+        LineReader {
             input,
             buffer: Vec::new(),
             number: 0,

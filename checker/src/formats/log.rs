@@ -11,11 +11,11 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, NextItem, Notation, Reader};
-use super::lines::Lines;
-use super::order::{Entry, Sequence};
+use super::edn::{Edn, EdnReader, NextItem, Notation};
+use super::lines::LineReader;
+use super::order::{EventCollector, RawEvent};
 use super::record::{Record, parse_function, to_text, to_value};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::{Event, EventKind, Function, PRECONDITION_FAILED, Process, Value};
 
 const TYPES: [(&str, EventKind); 4] = [
@@ -26,10 +26,10 @@ const TYPES: [(&str, EventKind); 4] = [
 ];
 
 /// Recorders that are killed leave whole blocks of this many bytes behind.
-const BLOCK: u64 = 4096;
+const BLOCK_BYTES: u64 = 4096;
 
 /// A line's parts.
-struct Line<'l> {
+struct LogLine<'l> {
     process: Process,
     kind: EventKind,
     f: &'l str,
@@ -44,16 +44,16 @@ struct Line<'l> {
 /// # Errors
 /// The first event that is at odds with others, or whose value cannot be read; the first line of a text of which every
 /// line is skipped.
-pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
+pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     let mut record = Record::default();
-    let mut sequence = Sequence::default();
-    let mut lines = Lines::new(input);
+    let mut sequence = EventCollector::default();
+    let mut lines = LineReader::new(input);
     let mut torn = None;
     let mut skipped = None;
     let mut of_etcd = false;
     while lines.advance()? {
         let (line, whole) = (lines.number(), lines.has_line_break());
-        let in_blocks = lines.total().is_multiple_of(BLOCK);
+        let in_blocks = lines.total().is_multiple_of(BLOCK_BYTES);
         let Some(parts) = split_line(lines.text()?) else {
             if !lines.bytes().trim_ascii().is_empty() {
                 if !whole {
@@ -69,7 +69,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
             Ok((_, false)) if !whole => torn = Some(line),
             Ok(_) if !whole && in_blocks => torn = Some(line),
             Err(_) if !whole => torn = Some(line),
-            Ok((event, _)) => sequence.push(Entry {
+            Ok((event, _)) => sequence.push(RawEvent {
                 event,
                 indexed: false,
                 timed: false,
@@ -87,16 +87,16 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
             "write events as PROCESS :TYPE :FUNCTION VALUE, as Jepsen's history.txt has them",
         ));
     }
-    Ok(Raw {
+    Ok(RawHistory {
         torn,
         certain: of_etcd,
-        ..Raw::of(sequence.finish()?)
+        ..RawHistory::of(sequence.finish()?)
     })
 }
 
 /// The event, and whether a value or an error ended it.
-fn parse_event(line: &Line<'_>, record: &mut Record) -> Result<(Event, bool), FormatError> {
-    let mut reader = Reader::new(line.rest.as_bytes(), Notation::Edn);
+fn parse_event(line: &LogLine<'_>, record: &mut Record) -> Result<(Event, bool), FormatError> {
+    let mut reader = EdnReader::new(line.rest.as_bytes(), Notation::Edn);
     let (mut carried, mut error, mut ended) = (Value::Nil, None, true);
     match reader.next()? {
         NextItem::Datum(Edn::Keyword(reason)) if matches!(line.kind, EventKind::Fail | EventKind::Info) => {
@@ -134,7 +134,7 @@ fn parse_event(line: &Line<'_>, record: &mut Record) -> Result<(Event, bool), Fo
 }
 
 /// The parts of a line, if it is an event.
-fn split_line(line: &str) -> Option<Line<'_>> {
+fn split_line(line: &str) -> Option<LogLine<'_>> {
     let (at, word, kind) = TYPES
         .iter()
         .filter_map(|(word, kind)| Some((line.find(word)?, *word, *kind)))
@@ -155,7 +155,7 @@ fn split_line(line: &str) -> Option<Line<'_>> {
     };
     let after = after.trim_start();
     let (f, rest) = after.split_once(char::is_whitespace).unwrap_or((after, ""));
-    Some(Line {
+    Some(LogLine {
         process,
         kind,
         f: f.strip_prefix(':').filter(|f| !f.is_empty())?,

@@ -2,10 +2,10 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, NextItem, Notation, Reader};
-use super::order::Sequence;
+use super::edn::{Edn, EdnReader, NextItem, Notation};
+use super::order::EventCollector;
 use super::record::{Record, to_value};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::Event;
 
 /// The entries of a map.
@@ -22,29 +22,29 @@ pub(super) fn read_events(
     input: impl BufRead,
     notation: Notation,
     belongs: impl Fn(&Event) -> Result<(), Odd>,
-) -> Result<Raw, FormatError> {
+) -> Result<RawHistory, FormatError> {
     let mut record = Record::default();
-    let mut sequence = Sequence::default();
+    let mut sequence = EventCollector::default();
     let torn = for_each_map(input, notation, |pairs, line| {
         let entry = map_to_event(&mut record, &mut sequence, pairs, line)?;
         belongs(&entry.event).map_err(|(problem, mend)| FormatError::new(line, problem, mend))?;
         sequence.push(entry);
         Ok(())
     })?;
-    Ok(Raw {
+    Ok(RawHistory {
         torn,
         own: record.own,
-        ..Raw::of(sequence.finish()?)
+        ..RawHistory::of(sequence.finish()?)
     })
 }
 
 /// The event that a map tells, after a sequence of others.
 pub(super) fn map_to_event(
     record: &mut Record,
-    sequence: &mut Sequence,
+    sequence: &mut EventCollector,
     pairs: Pairs,
     line: u64,
-) -> Result<super::order::Entry, FormatError> {
+) -> Result<super::order::RawEvent, FormatError> {
     let clock = record.clock;
     let entry = record.parse_event(pairs, line)?;
     if clock != record.clock {
@@ -62,7 +62,7 @@ pub(super) fn for_each_map(
     notation: Notation,
     mut take: impl FnMut(Pairs, u64) -> Result<(), FormatError>,
 ) -> Result<Option<u64>, FormatError> {
-    let mut reader = Reader::new(input, notation);
+    let mut reader = EdnReader::new(input, notation);
     let inside = reader.enter_sequence()?;
     loop {
         let line = reader.skip_to_datum()?;

@@ -38,7 +38,7 @@ const FENCES: [&str; 4] = ["fence", "token", "fencing-token", "fencing_token"];
 /// knows what is in what comes back.
 pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     let operations = &mut sequenced.history.operations;
-    if operations.iter().all(is_versioned) && operations.iter().any(tells_version) {
+    if operations.iter().all(is_versioned) && operations.iter().any(reports_version) {
         operations.iter_mut().for_each(take_version);
     }
     let mut drains = false;
@@ -124,7 +124,7 @@ fn is_versioned(operation: &Operation) -> bool {
     known && unknown_when_invoked && fits(&operation.argument) && completed
 }
 
-fn tells_version(operation: &Operation) -> bool {
+fn reports_version(operation: &Operation) -> bool {
     let told =
         |value: &Value| matches!(value, Value::List(pair) if matches!(pair.first(), Some(Value::Int(_))));
     let asked = matches!(&operation.argument, Value::List(pair) if pair.first() == Some(&Value::Nil));
@@ -163,7 +163,7 @@ fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
     })
 }
 
-fn one_of<'v>(map: &'v Value, names: &[&str]) -> Option<&'v Value> {
+fn find_any_field<'v>(map: &'v Value, names: &[&str]) -> Option<&'v Value> {
     names.iter().find_map(|name| find_field(map, name))
 }
 
@@ -183,7 +183,7 @@ fn interpret_records(operation: &mut Operation) {
         "read" | "write" | "cas" if count_fields(&completion.value).is_some() => {
             if let (Some(value), Some(Value::Int(version))) = (
                 find_field(&completion.value, "value"),
-                one_of(&completion.value, &VERSIONS),
+                find_any_field(&completion.value, &VERSIONS),
             ) {
                 completion.version = u64::try_from(*version).ok();
                 completion.value = value.clone();
@@ -192,7 +192,7 @@ fn interpret_records(operation: &mut Operation) {
         "acquire" | "release" | "renew" => {
             for value in [&mut operation.argument, &mut completion.value] {
                 if count_fields(value).is_some() {
-                    *value = one_of(value, &FENCES).cloned().unwrap_or_default();
+                    *value = find_any_field(value, &FENCES).cloned().unwrap_or_default();
                 }
             }
         }

@@ -48,7 +48,7 @@ use std::str::FromStr;
 use crate::history::{Event, History, Value};
 use crate::models::{ModelOptions, NilRead};
 
-use edn::{Edn, NextItem, Notation, Reader};
+use edn::{Edn, EdnReader, NextItem, Notation};
 use order::OrderedHistory;
 
 pub use jsonl::{mark_as_own, write_event};
@@ -136,7 +136,7 @@ impl FileFormat {
             .strip_prefix('{')
             .is_some_and(|rest| rest.trim_start().starts_with('"'));
         if object {
-            Some(Self::of_objects(text, line))
+            Some(Self::detect_json_format(text, line))
         } else if line.starts_with('#') && table::detect_separator(text).is_some() {
             // A comment above a table.
             Some(FileFormat::Csv)
@@ -157,8 +157,8 @@ impl FileFormat {
     }
 
     /// Tells formats of JSON apart by their first object.
-    fn of_objects(text: &str, line: &str) -> FileFormat {
-        let mut reader = Reader::new(text.as_bytes(), Notation::Json);
+    fn detect_json_format(text: &str, line: &str) -> FileFormat {
+        let mut reader = EdnReader::new(text.as_bytes(), Notation::Json);
         let first = reader.enter_sequence().and_then(|_| reader.next());
         match first {
             Ok(NextItem::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => FileFormat::EtcdOperations,
@@ -175,10 +175,10 @@ impl FileFormat {
     /// # Errors
     /// The first line that is malformed, or the one at which the input failed.
     pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
-        reading::parse_events(self, self.raw(input)?)
+        reading::parse_events(self, self.read_raw(input)?)
     }
 
-    fn raw(self, input: impl BufRead) -> Result<Raw, FormatError> {
+    fn read_raw(self, input: impl BufRead) -> Result<RawHistory, FormatError> {
         match self {
             FileFormat::Jsonl => jsonl::read(input),
             FileFormat::Edn => maps::read_events(input, Notation::Edn, |_| Ok(())),
@@ -207,7 +207,7 @@ impl FileFormat {
 
 /// A history as a reader found it, before it is settled what its recorder meant.
 #[derive(Debug, Default)]
-struct Raw {
+struct RawHistory {
     sequenced: OrderedHistory,
     /// The number of the last line if it was cut short and left out.
     torn: Option<u64>,
@@ -217,11 +217,11 @@ struct Raw {
     certain: bool,
 }
 
-impl Raw {
+impl RawHistory {
     fn of(sequenced: OrderedHistory) -> Self {
-        Raw {
+        RawHistory {
             sequenced,
-            ..Raw::default()
+            ..RawHistory::default()
         }
     }
 }

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::sync::Arc;
 
-use super::clock::Clock;
+use super::clock::TimeUnit;
 use super::edn::{Edn, Notation};
 use super::maps::{Pairs, for_each_map};
-use super::order::by_time;
+use super::order::order_by_time;
 use super::record::{Record, parse_function, to_text, to_value, whole_number};
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 
 /// The client of operations that name none, until all are read.
@@ -22,7 +22,7 @@ const ANONYMOUS: u64 = u64::MAX;
 
 /// The role of a field in a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Field {
+enum FieldRole {
     Client,
     Function,
     Key,
@@ -36,7 +36,7 @@ enum Field {
 }
 
 /// The field that a name stands for.
-fn field_named(name: &str) -> Option<Field> {
+fn field_named(name: &str) -> Option<FieldRole> {
     let mut plain: String = name
         .chars()
         .filter(|c| !matches!(c, '_' | '-' | ' ' | '.'))
@@ -47,21 +47,21 @@ fn field_named(name: &str) -> Option<Field> {
         .find_map(|end| plain.strip_suffix(end).filter(|rest| !rest.is_empty()));
     Some(match &*plain {
         "client" | "clientid" | "process" | "processid" | "worker" | "workerid" | "thread" | "threadid"
-        | "session" => Field::Client,
+        | "session" => FieldRole::Client,
         "op" | "f" | "function" | "operation" | "action" | "method" | "command" | "kind" | "type" => {
-            Field::Function
+            FieldRole::Function
         }
-        "key" => Field::Key,
-        "value" | "input" | "argument" | "arg" | "args" => Field::Input,
-        "output" | "result" | "response" => Field::Output,
-        "status" | "outcome" | "ok" | "success" => Field::Status,
-        "error" | "err" => Field::Error,
-        "node" | "server" | "endpoint" => Field::Node,
+        "key" => FieldRole::Key,
+        "value" | "input" | "argument" | "arg" | "args" => FieldRole::Input,
+        "output" | "result" | "response" => FieldRole::Output,
+        "status" | "outcome" | "ok" | "success" => FieldRole::Status,
+        "error" | "err" => FieldRole::Error,
+        "node" | "server" | "endpoint" => FieldRole::Node,
         _ => match short.unwrap_or(&plain) {
             "call" | "called" | "start" | "started" | "begin" | "began" | "invoke" | "invoked"
-            | "invocation" => Field::Begin,
+            | "invocation" => FieldRole::Begin,
             "return" | "returned" | "end" | "ended" | "finish" | "finished" | "complete" | "completed"
-            | "completion" | "stop" => Field::End,
+            | "completion" | "stop" => FieldRole::End,
             _ => return None,
         },
     })
@@ -69,8 +69,8 @@ fn field_named(name: &str) -> Option<Field> {
 
 /// Whether these are the names of such a record: it says what was done, and from when to when.
 pub(super) fn are_fields<'n>(names: impl Iterator<Item = &'n str>) -> bool {
-    let fields: Vec<Field> = names.filter_map(field_named).collect();
-    [Field::Function, Field::Begin, Field::End]
+    let fields: Vec<FieldRole> = names.filter_map(field_named).collect();
+    [FieldRole::Function, FieldRole::Begin, FieldRole::End]
         .iter()
         .all(|needed| fields.contains(needed))
 }
@@ -87,12 +87,12 @@ pub(super) fn is_operation(pairs: &Pairs) -> bool {
 ///
 /// # Errors
 /// The first that is none.
-pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
-    let mut operations = Operations::default();
+pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
+    let mut operations = OperationCollector::default();
     let torn = for_each_map(input, Notation::Json, |pairs, line| {
         operations.add_record(pairs, line)
     })?;
-    Ok(Raw {
+    Ok(RawHistory {
         torn,
         ..operations.finish()
     })
@@ -100,20 +100,20 @@ pub(super) fn read(input: impl BufRead) -> Result<Raw, FormatError> {
 
 /// Collects operations that tell when they began and ended.
 #[derive(Default)]
-pub(super) struct Operations {
+pub(super) struct OperationCollector {
     record: Record,
     clients: BTreeMap<Arc<str>, u64>,
     operations: Vec<Operation>,
     lines: Vec<u32>,
-    clock: Clock,
+    clock: TimeUnit,
 }
 
-impl Operations {
+impl OperationCollector {
     /// Takes the next record.
     pub(super) fn add_record(&mut self, pairs: Pairs, line: u64) -> Result<(), FormatError> {
         let mend = "an operation needs its client, what it does, and when it began and ended";
         let wrong = |problem: String| FormatError::new(line, problem, mend);
-        let mut told: BTreeMap<Field, Edn> = BTreeMap::new();
+        let mut told: BTreeMap<FieldRole, Edn> = BTreeMap::new();
         for (name, datum) in pairs {
             let (Edn::Text(name) | Edn::Keyword(name)) = name else {
                 continue;
@@ -123,18 +123,18 @@ impl Operations {
                 told.entry(field).or_insert(datum);
             }
         }
-        let Some(Edn::Text(name) | Edn::Keyword(name)) = told.get(&Field::Function) else {
+        let Some(Edn::Text(name) | Edn::Keyword(name)) = told.get(&FieldRole::Function) else {
             return Err(wrong("this operation does not say what it does".to_owned()));
         };
         let f = parse_function(name);
         let before = self.clock;
-        let time = |clock: &mut Clock, field| clock.read(told.get(&field).unwrap_or(&Edn::Nil), line);
-        let mut begin = time(&mut self.clock, Field::Begin)?;
-        let end = time(&mut self.clock, Field::End)?;
+        let time = |clock: &mut TimeUnit, field| clock.read(told.get(&field).unwrap_or(&Edn::Nil), line);
+        let mut begin = time(&mut self.clock, FieldRole::Begin)?;
+        let end = time(&mut self.clock, FieldRole::End)?;
         if before != self.clock {
             self.rescale_times();
             // The end may have been the first time with a fraction.
-            begin = time(&mut self.clock, Field::Begin)?;
+            begin = time(&mut self.clock, FieldRole::Begin)?;
         }
         let Some(begin) = begin else {
             return Err(wrong("this operation does not say when it began".to_owned()));
@@ -142,22 +142,23 @@ impl Operations {
         if end.is_some_and(|end| end < begin) {
             return Err(wrong("this operation ended before it began".to_owned()));
         }
-        let client = match told.get(&Field::Client) {
+        let client = match told.get(&FieldRole::Client) {
             None | Some(Edn::Nil) => ANONYMOUS,
             Some(datum) => self.client_number(datum),
         };
-        let carried = |field: Field| told.get(&field).map(to_value);
-        let input = carried(Field::Input);
-        let output = carried(Field::Output);
-        let ended = outcome_of(told.get(&Field::Status), told.get(&Field::Error)).ok_or_else(|| {
-            let status = told.get(&Field::Status).map(to_text).unwrap_or_default();
-            let mend = "write ok, fail if it surely did not happen, or info if nobody knows";
-            FormatError::new(
-                line,
-                format!("nobody says what the status {status:?} means"),
-                mend,
-            )
-        })?;
+        let carried = |field: FieldRole| told.get(&field).map(to_value);
+        let input = carried(FieldRole::Input);
+        let output = carried(FieldRole::Output);
+        let ended =
+            outcome_of(told.get(&FieldRole::Status), told.get(&FieldRole::Error)).ok_or_else(|| {
+                let status = told.get(&FieldRole::Status).map(to_text).unwrap_or_default();
+                let mend = "write ok, fail if it surely did not happen, or info if nobody knows";
+                FormatError::new(
+                    line,
+                    format!("nobody says what the status {status:?} means"),
+                    mend,
+                )
+            })?;
         let outcome = match end {
             None => Outcome::Info,
             Some(_) => ended,
@@ -181,11 +182,11 @@ impl Operations {
             (outcome, _) => outcome,
         };
         let moment = |time| Moment { index: 0, time };
-        let error = told.get(&Field::Error).filter(|error| **error != Edn::Nil);
+        let error = told.get(&FieldRole::Error).filter(|error| **error != Edn::Nil);
         let error = error.map(|error| self.record.intern_name(&to_text(error)));
-        let node = told.get(&Field::Node).filter(|node| **node != Edn::Nil);
+        let node = told.get(&FieldRole::Node).filter(|node| **node != Edn::Nil);
         let node = node.map(|node| self.record.intern_name(&to_text(node)));
-        let key = told.get(&Field::Key).filter(|key| **key != Edn::Nil);
+        let key = told.get(&FieldRole::Key).filter(|key| **key != Edn::Nil);
         let key = key.map(|key| self.record.intern_name(&to_text(key)));
         self.push(
             Operation {
@@ -237,7 +238,7 @@ impl Operations {
             .or_insert(next)
     }
 
-    pub(super) fn finish(mut self) -> Raw {
+    pub(super) fn finish(mut self) -> RawHistory {
         // Each gets a process of its own, so that nothing follows from whose it is.
         let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
         let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
@@ -245,7 +246,7 @@ impl Operations {
         for (operation, process) in anonymous.zip(unused..ANONYMOUS) {
             operation.process = process;
         }
-        Raw::of(by_time(self.operations, self.lines))
+        RawHistory::of(order_by_time(self.operations, self.lines))
     }
 }
 

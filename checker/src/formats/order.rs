@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::FormatError;
-use super::clock::Clock;
+use super::clock::TimeUnit;
 use crate::history::{
     Event, EventKind, Function, History, HistoryBuilder, Moment, Operation, Problem, Process,
 };
@@ -37,7 +37,7 @@ impl fmt::Display for Order {
 
 /// An event as a file tells it, which may leave some things out.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct RawEvent {
     /// With zero where the file has no index or no time, and process 0 where it has none.
     pub event: Event,
     pub indexed: bool,
@@ -90,7 +90,7 @@ impl OrderedHistory {
 
 /// Takes events as they come.
 #[derive(Debug, Default)]
-pub(super) struct Sequence {
+pub(super) struct EventCollector {
     builder: HistoryBuilder,
     /// The lines of each operation's invocation and completion.
     lines: Vec<(u32, u32)>,
@@ -105,21 +105,21 @@ pub(super) struct Sequence {
     /// Whether something began at the very time at which something else had ended.
     ties: bool,
     /// All events, since one did not fit behind those before it.
-    kept: Option<Vec<Entry>>,
+    kept: Option<Vec<RawEvent>>,
 }
 
-fn short(line: u64) -> u32 {
+fn narrow_line_number(line: u64) -> u32 {
     u32::try_from(line).unwrap_or(u32::MAX)
 }
 
-impl Sequence {
+impl EventCollector {
     /// How many events it was given.
     pub(super) fn is_empty(&self) -> bool {
         self.had.is_none()
     }
 
     /// Converts all times so far, which turned out not to be nanoseconds.
-    pub(super) fn rescale_times(&mut self, clock: Clock) {
+    pub(super) fn rescale_times(&mut self, clock: TimeUnit) {
         if let (None, Some(had)) = (&self.kept, self.had) {
             self.unpair(had);
         }
@@ -129,7 +129,7 @@ impl Sequence {
     }
 
     /// Takes the next event that the file has.
-    pub(super) fn push(&mut self, mut entry: Entry) {
+    pub(super) fn push(&mut self, mut entry: RawEvent) {
         if self.had.is_none() {
             self.first_time = entry.event.time;
         }
@@ -155,8 +155,11 @@ impl Sequence {
         self.kept.get_or_insert_default().push(entry);
     }
 
-    fn accept(&mut self, entry: Entry) {
-        let (line, invokes) = (short(entry.line), entry.event.kind == EventKind::Invoke);
+    fn accept(&mut self, entry: RawEvent) {
+        let (line, invokes) = (
+            narrow_line_number(entry.line),
+            entry.event.kind == EventKind::Invoke,
+        );
         let time = Some(entry.event.time);
         if invokes {
             self.ties |= self.last_end == time;
@@ -173,7 +176,7 @@ impl Sequence {
     /// Takes the history apart again.
     fn unpair(&mut self, (indexed, timed): (bool, bool)) {
         let History { operations, faults } = std::mem::take(&mut self.builder).finish();
-        let entry = |event, line: u32| Entry {
+        let entry = |event, line: u32| RawEvent {
             event,
             indexed,
             timed,
@@ -181,7 +184,7 @@ impl Sequence {
             named: true,
             line: line.into(),
         };
-        let mut entries: Vec<Entry> = Vec::with_capacity(2 * operations.len() + faults.len());
+        let mut entries: Vec<RawEvent> = Vec::with_capacity(2 * operations.len() + faults.len());
         for (operation, (invoked, completed)) in operations.into_iter().zip(std::mem::take(&mut self.lines)) {
             let (invocation, completion) = operation.into_events();
             entries.push(entry(invocation, invoked));
@@ -217,8 +220,9 @@ impl Sequence {
             })?;
         }
         let sorted_by = sort(&mut entries, order)?;
-        let invokes =
-            |entry: &Entry| entry.event.kind == EventKind::Invoke && entry.event.process != Process::Nemesis;
+        let invokes = |entry: &RawEvent| {
+            entry.event.kind == EventKind::Invoke && entry.event.process != Process::Nemesis
+        };
         if !entries.iter().any(invokes) {
             return Ok(add_invocations(entries, sorted_by));
         }
@@ -230,10 +234,10 @@ impl Sequence {
             }
             name_completion(entry, &self.builder);
             if let Some(problem) = self.builder.find_problem(&entry.event) {
-                return Err(at_odds(&entries, position, problem, order));
+                return Err(describe_conflict(&entries, position, problem, order));
             }
             // What is left behind only tells the next ones' lines and processes.
-            let rest = Entry {
+            let rest = RawEvent {
                 event: without_payload(&entry.event),
                 ..*entry
             };
@@ -254,7 +258,7 @@ impl Sequence {
 }
 
 /// Names a completion that does not say what it completes.
-fn name_completion(entry: &mut Entry, builder: &HistoryBuilder) {
+fn name_completion(entry: &mut RawEvent, builder: &HistoryBuilder) {
     if let (false, Process::Client(process)) = (entry.named, entry.event.process)
         && let Some(open) = builder.open(process)
     {
@@ -276,8 +280,8 @@ fn without_payload(event: &Event) -> Event {
 }
 
 /// The field that all clients' events can be ordered by.
-fn order_of(entries: &[Entry]) -> Order {
-    let all = |has: fn(&Entry) -> bool| {
+fn order_of(entries: &[RawEvent]) -> Order {
+    let all = |has: fn(&RawEvent) -> bool| {
         let mut clients = entries
             .iter()
             .filter(|entry| entry.event.process != Process::Nemesis);
@@ -294,9 +298,9 @@ fn order_of(entries: &[Entry]) -> Order {
 
 /// Refuses an event without a position if the others show that the lines are not in order: nothing says where it belongs.
 fn refuse_gaps(
-    entries: &[Entry],
+    entries: &[RawEvent],
     order: Order,
-    position: fn(&Entry) -> Option<u64>,
+    position: fn(&RawEvent) -> Option<u64>,
 ) -> Result<(), FormatError> {
     let clients = || {
         entries
@@ -314,13 +318,13 @@ fn refuse_gaps(
 }
 
 /// Whether times tell anything.
-fn times_differ(entries: &[Entry]) -> bool {
+fn times_differ(entries: &[RawEvent]) -> bool {
     let mut times = entries.iter().map(|entry| entry.event.time);
     times.next().is_some_and(|first| times.any(|time| time != first))
 }
 
 /// Puts events in order, and says by what if that moved any.
-fn sort(entries: &mut [Entry], order: Order) -> Result<Option<Order>, FormatError> {
+fn sort(entries: &mut [RawEvent], order: Order) -> Result<Option<Order>, FormatError> {
     // The nemesis may go without: then it stays behind what stands before it.
     let (mut last_index, mut last_time) = (0, 0);
     for entry in entries.iter_mut() {
@@ -332,7 +336,7 @@ fn sort(entries: &mut [Entry], order: Order) -> Result<Option<Order>, FormatErro
         }
         (last_index, last_time) = (entry.event.index, entry.event.time);
     }
-    let key = |entry: &Entry| match order {
+    let key = |entry: &RawEvent| match order {
         Order::Lines => 0,
         Order::Index => entry.event.index,
         Order::Time => entry.event.time,
@@ -361,7 +365,7 @@ fn sort(entries: &mut [Entry], order: Order) -> Result<Option<Order>, FormatErro
 }
 
 /// Operations that were only told when they were over: each is taken for an instant of its own.
-fn add_invocations(entries: Vec<Entry>, sorted_by: Option<Order>) -> OrderedHistory {
+fn add_invocations(entries: Vec<RawEvent>, sorted_by: Option<Order>) -> OrderedHistory {
     let mut sequenced = OrderedHistory {
         sorted_by,
         instants: true,
@@ -375,7 +379,7 @@ fn add_invocations(entries: Vec<Entry>, sorted_by: Option<Order>) -> OrderedHist
             if !entry.owned {
                 event.process = Process::Client(process + position);
             }
-            sequenced.lines.push(short(entry.line));
+            sequenced.lines.push(narrow_line_number(entry.line));
             builder.accept(Event {
                 kind: EventKind::Invoke,
                 ..event.clone()
@@ -401,7 +405,7 @@ fn begin_early(sequenced: &mut OrderedHistory) {
 }
 
 /// Operations that tell when they began and ended, in order.
-pub(super) fn by_time(operations: Vec<Operation>, lines: Vec<u32>) -> OrderedHistory {
+pub(super) fn order_by_time(operations: Vec<Operation>, lines: Vec<u32>) -> OrderedHistory {
     let mut sequenced = OrderedHistory {
         history: History {
             operations,
@@ -464,12 +468,12 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
 }
 
 /// Says which two lines are at odds.
-fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -> FormatError {
+fn describe_conflict(entries: &[RawEvent], position: usize, problem: Problem, order: Order) -> FormatError {
     let (before, rest) = entries.split_at(position);
     let (entry, after) = (&rest[0], &rest[1..]);
     let Event { process, f, kind, .. } = &entry.event;
     let of_process =
-        |other: &&Entry| other.event.process == *process && other.event.kind == EventKind::Invoke;
+        |other: &&RawEvent| other.event.process == *process && other.event.kind == EventKind::Invoke;
     let invoked = before.iter().rev().find(of_process);
     let who = match entry.owned {
         true => format!("process {process}"),
@@ -477,7 +481,7 @@ fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -
     };
     let (problem, mend) = match (problem, invoked) {
         (Problem::NothingOpen, _) => {
-            let same = |other: &&Entry| of_process(other) && (other.event.f == *f || !entry.named);
+            let same = |other: &&RawEvent| of_process(other) && (other.event.f == *f || !entry.named);
             match after.iter().find(same) {
                 Some(later) => (
                     format!(
@@ -525,7 +529,7 @@ fn at_odds(entries: &[Entry], position: usize, problem: Problem, order: Order) -
     FormatError::new(entry.line, problem, mend)
 }
 
-fn quote_entry(f: &Function, entry: &Entry) -> String {
+fn quote_entry(f: &Function, entry: &RawEvent) -> String {
     match entry.named {
         true => format!("`{f}`"),
         false => "an operation".to_owned(),

@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use super::order::{Order, OrderedHistory};
-use super::{FileFormat, FormatError, Parsed, Raw, clock, input, meaning, tuples};
+use super::{FileFormat, FormatError, Parsed, RawHistory, clock, input, meaning, tuples};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
 
@@ -79,7 +79,7 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
         return interpret_events(format, raw);
     };
     let in_order = std::mem::replace(&mut raw.sequenced, loose);
-    let in_order = Raw {
+    let in_order = RawHistory {
         sequenced: in_order,
         ..raw
     };
@@ -90,7 +90,7 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
 }
 
 /// Interprets events that stand in order.
-fn interpret_events(format: FileFormat, raw: Raw) -> Result<Reading, FormatError> {
+fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, FormatError> {
     let options = format.options();
     let (own, certain) = (raw.own || format == FileFormat::KvLog, raw.certain);
     let said = own || certain || format == FileFormat::EtcdOperations;
@@ -133,7 +133,7 @@ fn interpret_events(format: FileFormat, raw: Raw) -> Result<Reading, FormatError
 }
 
 /// The same without what [`open`] tells besides. Perjury's own format is taken as it stands.
-pub(super) fn parse_events(format: FileFormat, raw: Raw) -> Result<Parsed, FormatError> {
+pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed, FormatError> {
     let mut sequenced = raw.sequenced;
     if let Some(loose) = sequenced.with_widened_windows().filter(|_| sequenced.instants) {
         sequenced = loose;

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::FormatError;
-use super::clock::Clock;
+use super::clock::TimeUnit;
 use super::edn::Edn;
-use super::order::Entry;
+use super::order::RawEvent;
 use crate::history::{Event, EventKind, Function, Process, Value};
 
 /// Makes events, and keeps one copy of each name.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     names: BTreeSet<Arc<str>>,
-    pub clock: Clock,
+    pub clock: TimeUnit,
     /// Whether an event said that the file is Perjury's own, in which nothing has to be guessed.
     pub own: bool,
 }
@@ -23,7 +23,7 @@ impl Record {
     ///
     /// # Errors
     /// If there is no type or, for an invocation, no function, or if one of them is not what it should be.
-    pub(super) fn parse_event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<Entry, FormatError> {
+    pub(super) fn parse_event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<RawEvent, FormatError> {
         let wrong = |problem: String| FormatError::new(line, problem, "an event needs process, type and f");
         let (mut process, mut kind, mut f, mut key) = (None, None, None, None);
         let (mut index, mut time) = (None, Ok(None));
@@ -36,7 +36,7 @@ impl Record {
             let name = normalize_name(&name);
             match (&*name, &datum) {
                 ("process", Edn::Nil) => {}
-                ("process", datum) => process = Some(who(datum, line)?),
+                ("process", datum) => process = Some(parse_process(datum, line)?),
                 ("type", Edn::Keyword(name) | Edn::Text(name)) => {
                     kind = Some(match &*normalize_name(name) {
                         "invoke" => EventKind::Invoke,
@@ -93,7 +93,7 @@ impl Record {
         if f.is_none() && kind == EventKind::Invoke {
             return Err(wrong("this event lacks its function, f".to_owned()));
         }
-        Ok(Entry {
+        Ok(RawEvent {
             indexed: index.is_some(),
             timed: time.is_some(),
             owned: process.is_some(),
@@ -167,7 +167,7 @@ pub(super) fn parse_function(name: &Arc<str>) -> Function {
     }
 }
 
-fn who(datum: &Edn, line: u64) -> Result<Process, FormatError> {
+fn parse_process(datum: &Edn, line: u64) -> Result<Process, FormatError> {
     let wrong = |problem: String, mend: &str| Err(FormatError::new(line, problem, mend));
     if let Some(number) = whole_in_words(datum) {
         return match u64::try_from(number) {
@@ -200,7 +200,7 @@ pub(super) fn whole_number(datum: &Edn) -> Option<i128> {
 }
 
 /// The greatest integers up to which all are numbers with a point, too.
-const EXACT: f64 = 9_007_199_254_740_992.0;
+const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
 /// The same, also where it was written as a text.
 fn whole_in_words(datum: &Edn) -> Option<i128> {
@@ -212,7 +212,7 @@ fn whole_in_words(datum: &Edn) -> Option<i128> {
 
 pub(super) fn whole_float(digits: &str) -> Option<i64> {
     let number: f64 = digits.parse().ok()?;
-    (number.fract() == 0.0 && number.abs() <= EXACT).then_some(number as i64)
+    (number.fract() == 0.0 && number.abs() <= MAX_EXACT_INTEGER).then_some(number as i64)
 }
 
 /// A datum as a value. A number that is whole is the same with and without a point.

@@ -5,7 +5,7 @@ use crate::history::Value;
 
 /// Why scanning stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum ScanError {
     /// The text ends too early.
     Short,
     /// Something else was due.
@@ -130,7 +130,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Goes into the next map, past the brackets of a vector around all of them. False at the end.
-    pub(super) fn next_map(&mut self) -> Result<bool, Trouble> {
+    pub(super) fn next_map(&mut self) -> Result<bool, ScanError> {
         loop {
             match self.peek() {
                 None => return Ok(false),
@@ -139,15 +139,15 @@ impl<'a> Scanner<'a> {
                     return Ok(true);
                 }
                 Some(b'[' | b']' | b'(' | b')') => self.at += 1,
-                Some(_) => return Err(Trouble::Odd("an event must be a map".to_owned())),
+                Some(_) => return Err(ScanError::Odd("an event must be a map".to_owned())),
             }
         }
     }
 
     /// The next name in a map; none at its end. What follows is its datum.
     #[inline(always)]
-    pub(super) fn next_name(&mut self) -> Result<Option<&'a [u8]>, Trouble> {
-        if self.peek().ok_or(Trouble::Short)? == b'}' {
+    pub(super) fn next_name(&mut self) -> Result<Option<&'a [u8]>, ScanError> {
+        if self.peek().ok_or(ScanError::Short)? == b'}' {
             self.at += 1;
             return Ok(None);
         }
@@ -163,7 +163,7 @@ impl<'a> Scanner<'a> {
         take_usual!("index", "type", "f", "process", "time", "value");
         let quoted = self.text[self.at] == b'"';
         let Scalar::Text(name) = self.read_scalar()? else {
-            return Err(Trouble::Odd(
+            return Err(ScanError::Odd(
                 "an event must be a map of names and values".to_owned(),
             ));
         };
@@ -196,13 +196,13 @@ impl<'a> Scanner<'a> {
 
     /// The next datum, which must be no collection.
     #[inline(always)]
-    pub(super) fn read_scalar(&mut self) -> Result<Scalar<'a>, Trouble> {
+    pub(super) fn read_scalar(&mut self) -> Result<Scalar<'a>, ScanError> {
         match self.peek() {
-            None => Err(Trouble::Short),
+            None => Err(ScanError::Short),
             Some(b'"') => self.read_quoted(),
             Some(first) => match self.read_natural() {
                 Some(number) => Ok(Scalar::Int(number)),
-                None => self.word(first),
+                None => self.scan_word(first),
             },
         }
     }
@@ -226,12 +226,12 @@ impl<'a> Scanner<'a> {
     }
 
     #[inline(always)]
-    fn read_quoted(&mut self) -> Result<Scalar<'a>, Trouble> {
+    fn read_quoted(&mut self) -> Result<Scalar<'a>, ScanError> {
         let rest = &self.text[self.at..];
         let mut end = 1;
         loop {
             match rest.get(end) {
-                None => return Err(Trouble::Short),
+                None => return Err(ScanError::Short),
                 Some(b'"') => break,
                 Some(b'\\') => end += 2,
                 Some(_) => end += 1,
@@ -241,7 +241,7 @@ impl<'a> Scanner<'a> {
         Ok(Scalar::Text(&rest[1..end]))
     }
 
-    fn word(&mut self, first: u8) -> Result<Scalar<'a>, Trouble> {
+    fn scan_word(&mut self, first: u8) -> Result<Scalar<'a>, ScanError> {
         let rest = &self.text[self.at..];
         let keyword = usize::from(first == b':');
         let length = rest[keyword..]
@@ -249,7 +249,7 @@ impl<'a> Scanner<'a> {
             .take_while(|byte| !is_delimiter(**byte))
             .count();
         if length == 0 {
-            return Err(Trouble::Odd(format!(
+            return Err(ScanError::Odd(format!(
                 "{:?} where a value was due",
                 char::from(first)
             )));
@@ -296,8 +296,8 @@ impl<'a> Scanner<'a> {
     }
 
     /// The text of the next datum, whatever it is.
-    pub(super) fn read_datum(&mut self) -> Result<&'a [u8], Trouble> {
-        let first = self.peek().ok_or(Trouble::Short)?;
+    pub(super) fn read_datum(&mut self) -> Result<&'a [u8], ScanError> {
+        let first = self.peek().ok_or(ScanError::Short)?;
         let from = self.at;
         if !matches!(first, b'[' | b'(' | b'{') {
             self.read_scalar()?;
@@ -320,6 +320,6 @@ impl<'a> Scanner<'a> {
                 bytes.next();
             }
         }
-        Err(Trouble::Short)
+        Err(ScanError::Short)
     }
 }

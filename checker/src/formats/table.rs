@@ -8,17 +8,17 @@ use std::sync::Arc;
 
 use csv::{ReaderBuilder, StringRecord, Trim};
 
-use super::edn::{Edn, NextItem, Notation, Reader};
+use super::edn::{Edn, EdnReader, NextItem, Notation};
 use super::maps::{Pairs, map_to_event};
-use super::operations::{self, Operations};
-use super::order::Sequence;
+use super::operations::{self, OperationCollector};
+use super::order::EventCollector;
 use super::record::Record;
-use super::{FormatError, Raw};
+use super::{FormatError, RawHistory};
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// Lines that may stand above the one that names the columns.
-const ABOVE: usize = 20;
+const MAX_PREAMBLE_LINES: usize = 20;
 
 /// The meaning of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ fn row_of<'n>(names: impl Iterator<Item = &'n str> + Clone) -> Option<RowKind> {
 
 /// The separator of a table; none if the text is no table that we know.
 pub(super) fn detect_separator(text: &str) -> Option<char> {
-    text.lines().take(ABOVE).find_map(|line| {
+    text.lines().take(MAX_PREAMBLE_LINES).find_map(|line| {
         let names = |separator: &char| {
             let names = line.split(*separator).map(|name| name.trim().trim_matches('"'));
             row_of(names).is_some()
@@ -52,7 +52,7 @@ pub(super) fn detect_separator(text: &str) -> Option<char> {
 ///
 /// # Errors
 /// If no row names the columns; the first row that is not what the others are.
-pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
+pub(super) fn read(mut input: impl BufRead) -> Result<RawHistory, FormatError> {
     let head = input.fill_buf().map_err(|error| FormatError::input(1, &error))?;
     let nameless = || {
         let problem = "no line names the columns";
@@ -67,8 +67,8 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
         .trim(Trim::All)
         .from_reader(input);
     let mut columns: Option<(RowKind, Vec<Arc<str>>)> = None;
-    let (mut record, mut sequence) = (Record::default(), Sequence::default());
-    let mut operations = Operations::default();
+    let (mut record, mut sequence) = (Record::default(), EventCollector::default());
+    let mut operations = OperationCollector::default();
     let mut row = StringRecord::new();
     loop {
         let read = reader.read_record(&mut row);
@@ -76,7 +76,7 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
         match read {
             Ok(false) => break,
             Ok(true) => {}
-            Err(error) => return Err(unreadable(&error)),
+            Err(error) => return Err(to_format_error(&error)),
         }
         let Some((kind, names)) = &columns else {
             columns = row_of(row.iter()).map(|kind| (kind, row.iter().map(Arc::from).collect()));
@@ -101,11 +101,11 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Raw, FormatError> {
     match columns {
         None => Err(nameless()),
         Some((RowKind::Operation, _)) => Ok(operations.finish()),
-        Some((RowKind::Event, _)) => Ok(Raw::of(sequence.finish()?)),
+        Some((RowKind::Event, _)) => Ok(RawHistory::of(sequence.finish()?)),
     }
 }
 
-fn unreadable(error: &csv::Error) -> FormatError {
+fn to_format_error(error: &csv::Error) -> FormatError {
     let line = error.position().map_or(1, csv::Position::line);
     match error.kind() {
         csv::ErrorKind::Utf8 { .. } => FormatError::not_utf8(line),
@@ -138,7 +138,7 @@ fn parse_cell(text: &str, separator: char) -> Edn {
         return Edn::Number(text.replace(',', ".").into());
     }
     if text.starts_with(['[', '{', '(', '"']) {
-        let mut reader = Reader::new(text.as_bytes(), Notation::Json);
+        let mut reader = EdnReader::new(text.as_bytes(), Notation::Json);
         if let (Ok(NextItem::Datum(datum)), Ok(NextItem::End)) = (reader.next(), reader.next()) {
             return datum;
         }

@@ -9,8 +9,8 @@ use std::io::BufRead;
 use rustc_hash::FxHashMap;
 
 use super::FormatError;
-use super::lines::Lines;
-use super::scan::{Scalar, Scanner, Trouble};
+use super::lines::LineReader;
+use super::scan::{Scalar, ScanError, Scanner};
 use crate::history::{Moment, Outcome, Value};
 use crate::transactions::{Object, Transactions};
 
@@ -31,8 +31,8 @@ pub struct ReadTransactions {
 /// # Errors
 /// The first line that is no event of a transaction, or at which the input failed.
 pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
-    let mut lines = Lines::new(input);
-    let mut recorder = Recorder::default();
+    let mut lines = LineReader::new(input);
+    let mut recorder = TransactionCollector::default();
     // What was read and not yet understood: an event may go over several lines.
     let mut open: Vec<u8> = Vec::new();
     let mut began = 1;
@@ -51,8 +51,8 @@ pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
             match recorder.add_event(&mut scanner) {
                 Ok(true) => {}
                 Ok(false) => break text.len(),
-                Err(Trouble::Short) => break at,
-                Err(Trouble::Odd(problem)) => {
+                Err(ScanError::Short) => break at,
+                Err(ScanError::Odd(problem)) => {
                     let mend = "write {\"process\": 0, \"type\": \"ok\", \"value\": [[\"append\", \"x\", 1], [\"r\", \"y\", [2]]]}";
                     return Err(FormatError::new(lines.number(), problem, mend));
                 }
@@ -83,7 +83,7 @@ pub enum Recognised {
 /// Tells from the beginning of a file whether it holds transactions.
 pub fn recognise(head: &[u8]) -> Option<Recognised> {
     let mut scanner = Scanner::new(head.strip_prefix(b"\xef\xbb\xbf").unwrap_or(head));
-    while let Ok(Some(event)) = Event::read(&mut scanner) {
+    while let Ok(Some(event)) = TransactionEvent::read(&mut scanner) {
         let Some(value) = event.value else { continue };
         let mut value = Scanner::new(value);
         match value.open() {
@@ -107,7 +107,7 @@ pub fn recognise(head: &[u8]) -> Option<Recognised> {
 
 /// The parts of an event that count.
 #[derive(Default)]
-struct Event<'a> {
+struct TransactionEvent<'a> {
     process: Option<u64>,
     nemesis: bool,
     kind: &'a [u8],
@@ -121,13 +121,13 @@ struct Event<'a> {
     value: Option<&'a [u8]>,
 }
 
-impl<'a> Event<'a> {
+impl<'a> TransactionEvent<'a> {
     /// The next event; none if there is nothing but white space and the brackets of a vector around all.
-    fn read(scanner: &mut Scanner<'a>) -> Result<Option<Self>, Trouble> {
+    fn read(scanner: &mut Scanner<'a>) -> Result<Option<Self>, ScanError> {
         if !scanner.next_map()? {
             return Ok(None);
         }
-        let mut event = Event::default();
+        let mut event = TransactionEvent::default();
         while let Some(name) = scanner.next_name()? {
             match name {
                 b"value" => event.value = Some(scanner.read_datum()?),
@@ -170,7 +170,7 @@ struct OpenInvocation {
 }
 
 #[derive(Default)]
-struct Recorder {
+struct TransactionCollector {
     transactions: Transactions,
     lists: RecentLists,
     pending: FxHashMap<u64, OpenInvocation>,
@@ -192,10 +192,10 @@ struct Recorder {
 /// The process of events that do not tell theirs: they have to come one after the other.
 const NAMELESS: u64 = u64::MAX;
 
-impl Recorder {
+impl TransactionCollector {
     /// Takes the next event. False if there is none.
-    fn add_event(&mut self, scanner: &mut Scanner) -> Result<bool, Trouble> {
-        let Some(event) = Event::read(scanner)? else {
+    fn add_event(&mut self, scanner: &mut Scanner) -> Result<bool, ScanError> {
+        let Some(event) = TransactionEvent::read(scanner)? else {
             return Ok(false);
         };
         if event.nemesis {
@@ -236,7 +236,7 @@ impl Recorder {
                     )
                     .is_some()
                 {
-                    return Err(Trouble::Odd(match process {
+                    return Err(ScanError::Odd(match process {
                         NAMELESS => "transactions that do not tell their process overlap".to_owned(),
                         process => {
                             format!("process {process} begins a transaction before its last one ended")
@@ -250,7 +250,7 @@ impl Recorder {
             b"info" => Outcome::Info,
             other => {
                 let other = String::from_utf8_lossy(other);
-                return Err(Trouble::Odd(format!(
+                return Err(ScanError::Odd(format!(
                     "the type is {other:?}, not invoke, ok, fail or info"
                 )));
             }
@@ -329,7 +329,7 @@ impl RecentLists {
         scanner: &mut Scanner,
         key: u32,
         transactions: &mut Transactions,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ScanError> {
         let list = &mut self.0[key as usize % self.0.len()];
         if list.key != key || !scanner.skip_data(&list.text) {
             list.key = key;
@@ -354,10 +354,10 @@ fn steps_of(
     lists: &mut RecentLists,
     text: &[u8],
     ended_well: bool,
-) -> Result<(), Trouble> {
+) -> Result<(), ScanError> {
     let scanner = &mut Scanner::new(text);
     let odd = || {
-        Trouble::Odd(
+        ScanError::Odd(
             "the value is no list of steps such as [\"append\", \"x\", 1] or [\"r\", \"x\", null]".to_owned(),
         )
     };

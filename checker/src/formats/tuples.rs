@@ -40,7 +40,10 @@ pub(super) fn detect_keys(sequenced: &OrderedHistory) -> Result<KeyLocation, For
             KeyLocation::Elsewhere
         });
     }
-    match operations.iter().find(|one| !is_tuple(one) && !says_nothing(one)) {
+    match operations
+        .iter()
+        .find(|one| !is_tuple(one) && !is_uninformative(one))
+    {
         None => Ok(KeyLocation::Inside),
         Some(strange) => Err(FormatError::new(
             sequenced.invocation_line(strange.id),
@@ -126,7 +129,7 @@ fn is_tuple(operation: &Operation) -> bool {
 }
 
 /// Whether nothing can be concluded from it, whatever its key is.
-fn says_nothing(operation: &Operation) -> bool {
+fn is_uninformative(operation: &Operation) -> bool {
     match operation.completion.outcome {
         Outcome::Ok => false,
         Outcome::Fail => !operation.precondition_failed(),
@@ -140,7 +143,7 @@ fn may_be_tuple(operation: &Operation) -> bool {
     let pair = |value: &Value| matches!(value, Value::List(pair) if pair.len() == 2);
     let completion = &operation.completion;
     if operation.f == Function::Read && operation.argument == Value::Nil {
-        return says_nothing(operation) || split_pair(&completion.value).is_some();
+        return is_uninformative(operation) || split_pair(&completion.value).is_some();
     }
     let inside = split_pair(&operation.argument).map(|(_, value)| value);
     is_tuple(operation) && (operation.f != Function::Cas || inside.is_some_and(pair))

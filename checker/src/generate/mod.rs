@@ -14,7 +14,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::history::{Event, EventKind, Function, Key, Process, Value};
 use crate::models::ModelName;
 use object::{
-    ACQUIRE, ClientRequest, GENERATE, LEASE, Object, RELEASE, RENEW, Response, apply_micro_op, change_and_ask,
+    ACQUIRE, ClientRequest, GENERATE, LEASE_NS, RELEASE, RENEW, Response, SimulatedObject, apply_micro_op,
+    change_and_ask,
 };
 use plant::SceneStep;
 
@@ -110,21 +111,21 @@ impl Load {
             self,
             Load::AppendList | Load::Set | Load::LinearizableSet | Load::UniqueIds
         );
-        !(always_unique || self.takes() || self.locks() || self.counts())
+        !(always_unique || self.is_collection() || self.is_lock() || self.is_counter())
     }
 
     /// Whether it is about who holds something.
-    fn locks(self) -> bool {
+    fn is_lock(self) -> bool {
         matches!(self, Load::Mutex | Load::FencedLock | Load::Lease)
     }
 
     /// Whether it is about a sum.
-    fn counts(self) -> bool {
+    fn is_counter(self) -> bool {
         matches!(self, Load::Counter | Load::LinearizableCounter)
     }
 
     /// Whether values are put in and taken out.
-    fn takes(self) -> bool {
+    fn is_collection(self) -> bool {
         matches!(self, Load::FifoQueue | Load::UnorderedQueue | Load::Stack)
     }
 }
@@ -210,7 +211,7 @@ pub struct Generator {
     recipe: Recipe,
     rng: ChaCha8Rng,
     keys: Vec<Key>,
-    objects: Vec<Object>,
+    objects: Vec<SimulatedObject>,
     open: Vec<OpenOperation>,
     started: u64,
     unique: i64,
@@ -253,7 +254,7 @@ impl Generator {
             .collect();
         // Transactions are on one object, whose registers the keys are; and all ids come from one place.
         let single = matches!(load, Load::MultiRegister | Load::UniqueIds);
-        let objects = vec![Object::new(load, keys.len()); if single { 1 } else { keys.len() }];
+        let objects = vec![SimulatedObject::new(load, keys.len()); if single { 1 } else { keys.len() }];
         let plant = recipe.plant.filter(|plant| plant.fits(recipe.load));
         Generator {
             recipe: recipe.clone(),
@@ -272,7 +273,7 @@ impl Generator {
             remembered: Value::Nil,
             second: Value::Nil,
             planted: None,
-            last_reads: if load == Load::Set || load.takes() {
+            last_reads: if load == Load::Set || load.is_collection() {
                 keys.len()
             } else {
                 0
@@ -318,7 +319,8 @@ impl Generator {
             return true;
         }
         let Some(key) = self.last_reads.checked_sub(1) else {
-            if self.closing && self.recipe.load.takes() && self.recipe.plant == Some(Plant::LostWrite) {
+            if self.closing && self.recipe.load.is_collection() && self.recipe.plant == Some(Plant::LostWrite)
+            {
                 // That it is lost shows only when everything else has been taken out.
                 self.planted = Some(self.recorded - 1);
             }
@@ -375,7 +377,7 @@ impl Generator {
         self.recorded += 1;
     }
 
-    fn fresh(&mut self) -> Value {
+    fn fresh_value(&mut self) -> Value {
         match self.recipe.values.filter(|_| self.recipe.load.draws_values()) {
             Some(values) => Value::Int(self.rng.random_range(0..values.max(1)) as i64),
             None => self.unique_value(),
@@ -417,16 +419,16 @@ impl Generator {
                 (f.into(), element)
             }
             _ if choice < 50 || matches!(load, Load::Set | Load::LinearizableSet) => (ask, Value::Nil),
-            _ if load.counts() => (change, Value::Int(self.rng.random_range(1..6))),
+            _ if load.is_counter() => (change, Value::Int(self.rng.random_range(1..6))),
             Load::KeyValue | Load::VersionedRegister if choice < 55 => (Function::Delete, Value::Nil),
             Load::CasRegister | Load::KeyValue | Load::VersionedRegister if choice >= 70 => {
                 let expected = match self.recipe.values {
-                    Some(_) => self.fresh(),
+                    Some(_) => self.fresh_value(),
                     None => self.objects[key].state.clone(),
                 };
-                (Function::Cas, Value::from(vec![expected, self.fresh()]))
+                (Function::Cas, Value::from(vec![expected, self.fresh_value()]))
             }
-            _ => (change, self.fresh()),
+            _ => (change, self.fresh_value()),
         }
     }
 
@@ -439,7 +441,7 @@ impl Generator {
             (false, _) => ACQUIRE,
         };
         let length = if self.recipe.load == Load::Lease && f != RELEASE {
-            Value::Int(LEASE)
+            Value::Int(LEASE_NS)
         } else {
             Value::Nil
         };
@@ -459,7 +461,7 @@ impl Generator {
             steps.push(if self.rng.random_bool(0.5) {
                 apply_micro_op("read", register, Value::Nil)
             } else {
-                apply_micro_op("write", register, self.fresh())
+                apply_micro_op("write", register, self.fresh_value())
             });
         }
         steps.into()
@@ -486,8 +488,9 @@ impl Generator {
         let f = &self.open[chosen].f;
         // A client that does not know whether it holds the lock could never give it back.
         let lock = matches!(load, Load::Mutex | Load::FencedLock);
-        let always_known =
-            (lock && f.name() == RELEASE) || (load.takes() && *f == change_and_ask(load).1) || self.closing;
+        let always_known = (lock && f.name() == RELEASE)
+            || (load.is_collection() && *f == change_and_ask(load).1)
+            || self.closing;
         let unknown = self.rng.random_range(0..1000) < self.recipe.unknown_permille && !always_known;
         let happens = !unknown || (self.rng.random_bool(0.5) && !lock);
         let done = happens.then(|| self.apply(chosen));
@@ -519,7 +522,7 @@ impl Generator {
         let Some(done) = open.done.take() else { return };
         let kind = done.kind;
         self.record(&open, done);
-        if self.closing && self.recipe.load.takes() && kind == EventKind::Ok {
+        if self.closing && self.recipe.load.is_collection() && kind == EventKind::Ok {
             // There may be more.
             self.last_reads += 1;
         }

@@ -9,11 +9,11 @@ pub(super) const RELEASE: &str = "release";
 pub(super) const GENERATE: &str = "generate";
 
 /// How long a lease lasts, in nanoseconds: a few dozen events.
-pub(super) const LEASE: i64 = 2_000_000;
+pub(super) const LEASE_NS: i64 = 2_000_000;
 
 /// One object, whichever the load has.
 #[derive(Clone, Debug)]
-pub(super) struct Object {
+pub(super) struct SimulatedObject {
     /// Its value; of queues, stacks and sets a list.
     pub state: Value,
     /// The holder of the lock or the lease.
@@ -72,7 +72,7 @@ pub(super) struct ClientRequest<'a> {
     pub now: u64,
 }
 
-impl Object {
+impl SimulatedObject {
     pub(super) fn new(load: Load, registers: usize) -> Self {
         let state = match load {
             Load::Mutex => Value::Bool(false),
@@ -83,7 +83,7 @@ impl Object {
             }
             _ => Value::Nil,
         };
-        Object {
+        SimulatedObject {
             state,
             holder: None,
             number: 0,
@@ -93,7 +93,7 @@ impl Object {
 
     /// Lets an operation take effect; how it completes.
     pub(super) fn apply(&mut self, asked: &ClientRequest) -> Response {
-        let mut done = self.act(asked);
+        let mut done = self.apply_request(asked);
         if asked.load == Load::VersionedRegister {
             let changes = asked.f != &Function::Read && done.kind == EventKind::Ok;
             self.number += i64::from(changes);
@@ -102,14 +102,14 @@ impl Object {
         done
     }
 
-    fn act(&mut self, asked: &ClientRequest) -> Response {
+    fn apply_request(&mut self, asked: &ClientRequest) -> Response {
         let argument = asked.argument;
         let state = &mut self.state;
         let mut done = Response::ok(argument.clone());
         match (asked.f.name(), argument) {
             ("write", value) => *state = value.clone(),
             ("delete", _) => *state = Value::Nil,
-            ("add", element) if asked.load == Load::LinearizableSet && has(state, element) => {}
+            ("add", element) if asked.load == Load::LinearizableSet && list_contains(state, element) => {}
             ("append" | "add" | "enqueue" | "push", value) => *state = with_element(state, value),
             ("increment", Value::Int(more)) => *state = plus(state, *more),
             ("cas", Value::List(pair)) if pair[0] == *state => *state = pair[1].clone(),
@@ -119,7 +119,7 @@ impl Object {
             }
             ("read", _) => done.value = state.clone(),
             ("remove", element) => *state = without_elements(state, |other| other == element),
-            ("contains", element) => done.value = Value::Bool(has(state, element)),
+            ("contains", element) => done.value = Value::Bool(list_contains(state, element)),
             ("txn", Value::List(steps)) => done.value = apply_transaction(state, steps),
             ("dequeue" | "pop", _) => done = self.take_next(asked.load),
             (GENERATE, _) => {
@@ -155,7 +155,7 @@ impl Object {
 
     /// Removes a value from a queue or a stack, wherever it is. False if it is not there.
     pub(super) fn remove_value(&mut self, value: &Value) -> bool {
-        let there = has(&self.state, value);
+        let there = list_contains(&self.state, value);
         self.state = without_elements(&self.state, |other| other == value);
         there
     }
@@ -249,7 +249,7 @@ pub(super) fn elements(list: &Value) -> &[Value] {
     }
 }
 
-fn has(list: &Value, element: &Value) -> bool {
+fn list_contains(list: &Value, element: &Value) -> bool {
     elements(list).contains(element)
 }
 

@@ -67,33 +67,35 @@ impl Plant {
 
     /// Whether it can happen under this load. (A set may be late, so that a stale read of one proves nothing.)
     pub fn fits(self, load: Load) -> bool {
-        let values = !load.locks() && load != Load::UniqueIds;
+        let values = !load.is_lock() && load != Load::UniqueIds;
         match self {
-            Plant::StaleRead => values && !load.takes() && load != Load::Set,
+            Plant::StaleRead => values && !load.is_collection() && load != Load::Set,
             Plant::LostWrite | Plant::DirtyRead | Plant::Phantom => values,
             Plant::LostUpdate => matches!(load, Load::CasRegister | Load::KeyValue | Load::VersionedRegister),
-            Plant::DoubleGrant => load.locks(),
+            Plant::DoubleGrant => load.is_lock(),
             Plant::StaleToken => load == Load::FencedLock,
-            Plant::Doubled => load.takes() || load == Load::UniqueIds,
+            Plant::Doubled => load.is_collection() || load == Load::UniqueIds,
             Plant::OutOfOrder => matches!(load, Load::FifoQueue | Load::Stack),
         }
     }
 
     /// The steps of the scene, in order.
     pub(super) fn build_scene(self, load: Load) -> VecDeque<SceneStep> {
-        let grows = load.counts() || matches!(load, Load::AppendList | Load::Set | Load::LinearizableSet);
+        let grows = load.is_counter() || matches!(load, Load::AppendList | Load::Set | Load::LinearizableSet);
         match self {
             Plant::StaleRead if grows => vec![SceneStep::RememberAndChange, SceneStep::ReadRemembered],
             Plant::StaleRead => vec![SceneStep::Remember, SceneStep::Change, SceneStep::ReadRemembered],
             Plant::LostWrite if grows => vec![SceneStep::ChangeInVain, SceneStep::Read],
-            Plant::LostWrite if load.takes() => vec![SceneStep::ChangeInVain],
+            Plant::LostWrite if load.is_collection() => vec![SceneStep::ChangeInVain],
             Plant::LostWrite => vec![
                 SceneStep::Remember,
                 SceneStep::ChangeInVain,
                 SceneStep::ReadRemembered,
             ],
             Plant::DirtyRead if grows => vec![SceneStep::RememberButFail, SceneStep::Read],
-            Plant::DirtyRead if load.takes() => vec![SceneStep::RememberButFail, SceneStep::TakeRemembered],
+            Plant::DirtyRead if load.is_collection() => {
+                vec![SceneStep::RememberButFail, SceneStep::TakeRemembered]
+            }
             Plant::DirtyRead => vec![SceneStep::RememberButFail, SceneStep::ReadRemembered],
             Plant::Phantom => vec![SceneStep::ReadInvented],
             Plant::LostUpdate => vec![SceneStep::Remember, SceneStep::Update, SceneStep::Update],
@@ -104,7 +106,7 @@ impl Plant {
                 SceneStep::AcquireStale,
                 SceneStep::Release,
             ],
-            Plant::Doubled if load.takes() => {
+            Plant::Doubled if load.is_collection() => {
                 vec![
                     SceneStep::Remember,
                     SceneStep::TakeRemembered,
@@ -175,7 +177,7 @@ impl Generator {
         let (change, ask) = change_and_ask(load);
         // Long enough for whatever happens in between.
         let length = if load == Load::Lease {
-            Value::Int(MUCH)
+            Value::Int(HUGE_AMOUNT)
         } else {
             Value::Nil
         };
@@ -211,7 +213,7 @@ impl Generator {
             | SceneStep::RememberButFail
             | SceneStep::ChangeInVain => {
                 let value = match load {
-                    _ if load.counts() => Value::Int(MUCH),
+                    _ if load.is_counter() => Value::Int(HUGE_AMOUNT),
                     _ => self.unique_value(),
                 };
                 match step {
@@ -256,7 +258,7 @@ impl Generator {
                 Response::fail(argument, REFUSED)
             }
             SceneStep::ChangeInVain => Response::ok(argument),
-            SceneStep::AcquireHeld if load == Load::FencedLock => Response::ok(Value::Int(MUCH)),
+            SceneStep::AcquireHeld if load == Load::FencedLock => Response::ok(Value::Int(HUGE_AMOUNT)),
             SceneStep::AcquireHeld => Response::ok(argument),
             SceneStep::ReadRemembered => answer(self.remembered.clone()),
             SceneStep::ReadInvented => {
@@ -265,7 +267,7 @@ impl Generator {
                     Load::AppendList | Load::Set | Load::LinearizableSet => {
                         with_element(&state, &self.unique_value())
                     }
-                    _ if load.counts() => plus(&state, MUCH),
+                    _ if load.is_counter() => plus(&state, HUGE_AMOUNT),
                     _ => self.unique_value(),
                 })
             }
@@ -314,7 +316,7 @@ impl Generator {
 pub(super) const KEY: usize = 0;
 
 /// More than a counter comes to in any history: what a scene adds stands out.
-const MUCH: i64 = 1 << 40;
+const HUGE_AMOUNT: i64 = 1 << 40;
 
 impl FromStr for Plant {
     type Err = UnknownPlant;

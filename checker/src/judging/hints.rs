@@ -11,13 +11,13 @@ use crate::verdict::{Finding, Verdict};
 use crate::words;
 
 /// The most operations on a key with which guesses are tried.
-const MOST: usize = 100_000;
+const MAX_OPERATIONS: usize = 100_000;
 /// The configurations that trying a guess may take.
-const STATES: u64 = 100_000;
+const MAX_STATES: u64 = 100_000;
 /// The bytes that it may take.
 const BYTES: u64 = 32 << 20;
 /// How long all guesses may take together.
-const TIME: Duration = Duration::from_millis(200);
+const TIME_LIMIT: Duration = Duration::from_millis(200);
 
 /// Parts of the errors of operations that were given up, and may have happened all the same.
 const GIVEN_UP: [&str; 7] = [
@@ -53,11 +53,11 @@ pub(super) fn find_better_explanation(
         .operations
         .iter()
         .filter(|operation| operation.key == witness.key);
-    let operations: Vec<&Operation> = of_key.take(MOST + 1).collect();
-    if operations.len() > MOST {
+    let operations: Vec<&Operation> = of_key.take(MAX_OPERATIONS + 1).collect();
+    if operations.len() > MAX_OPERATIONS {
         return None;
     }
-    let budget = options.budget.side_budget(STATES, BYTES, TIME);
+    let budget = options.budget.side_budget(MAX_STATES, BYTES, TIME_LIMIT);
     let valid = |operations: Vec<Operation>, meaning: &ModelOptions| {
         let history = History {
             operations,

@@ -11,7 +11,7 @@ pub(super) const INITIAL: u32 = 0;
 
 /// An operation that saw or wrote a value, or both. Positions are shifted by one, so that 0 is before everything.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Act<'h> {
+pub(super) struct RegisterAccess<'h> {
     pub operation: &'h Operation,
     pub invoked: u64,
     pub returned: u64,
@@ -21,13 +21,13 @@ pub(super) struct Act<'h> {
     pub denied: Option<u32>,
 }
 
-impl Act<'_> {
+impl RegisterAccess<'_> {
     pub(super) fn is_pending(&self) -> bool {
         self.operation.completion.outcome == Outcome::Info
     }
 
     /// `the read of x by process 3 returned 7`.
-    pub(super) fn describe_result(&self, register: &Register<'_>) -> String {
+    pub(super) fn describe_result(&self, register: &RegisterHistory<'_>) -> String {
         let saw = self.saw.or(self.denied).map(|value| register.value(value));
         let brief = words::name_operation(self.operation);
         match (self.denied, saw) {
@@ -44,18 +44,18 @@ impl Act<'_> {
 }
 
 /// One value that clients read and change.
-pub(super) struct Register<'h> {
+pub(super) struct RegisterHistory<'h> {
     /// In the order of invocation, without pending writes that nobody saw.
-    pub acts: Vec<Act<'h>>,
+    pub acts: Vec<RegisterAccess<'h>>,
     /// Pending writes that nobody saw.
-    pub unseen: Vec<Act<'h>>,
+    pub unseen: Vec<RegisterAccess<'h>>,
     values: Vec<Value>,
     pub cell: Cell,
     /// Whether every value was written at most once, and the initial one never.
     pub unique: bool,
 }
 
-impl<'h> Register<'h> {
+impl<'h> RegisterHistory<'h> {
     /// None where the history has operations that are not about single values: appends.
     pub(super) fn new(cell: &Cell, operations: &[&'h Operation]) -> Option<Self> {
         let mut values = vec![cell.init()];
@@ -87,7 +87,7 @@ impl<'h> Register<'h> {
             if operation.completion.outcome == Outcome::Info && wrote.is_none() {
                 continue;
             }
-            acts.push(Act {
+            acts.push(RegisterAccess {
                 operation,
                 invoked: operation.invoked.index + 1,
                 returned: operation.returned().saturating_add(1),
@@ -96,7 +96,7 @@ impl<'h> Register<'h> {
                 denied,
             });
         }
-        let mut register = Register {
+        let mut register = RegisterHistory {
             acts,
             unseen: Vec::new(),
             values,
@@ -134,7 +134,9 @@ impl<'h> Register<'h> {
                 todo.extend(swaps.get(&value).into_iter().flatten());
             }
         }
-        let counts = |act: &Act<'_>| !act.is_pending() || act.wrote.is_some_and(|value| seen[value as usize]);
+        let counts = |act: &RegisterAccess<'_>| {
+            !act.is_pending() || act.wrote.is_some_and(|value| seen[value as usize])
+        };
         // Where something must have found the value to differ, any write may be what made it so.
         if self.acts.iter().all(|act| act.denied.is_none()) {
             let (acts, unseen) = std::mem::take(&mut self.acts).into_iter().partition(counts);
@@ -151,7 +153,7 @@ impl<'h> Register<'h> {
     }
 
     /// Why a level that needs unique values cannot be judged.
-    pub(super) fn repeats(&self) -> String {
+    pub(super) fn describe_repeated_value(&self) -> String {
         "a value was written more than once".to_owned()
     }
 }

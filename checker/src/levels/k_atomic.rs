@@ -16,7 +16,7 @@
 use std::collections::BTreeSet;
 use std::num::NonZero;
 
-use super::cell::{INITIAL, Register};
+use super::cell::{INITIAL, RegisterHistory};
 use crate::budget::Budget;
 use crate::history::{History, Operation, Value};
 use crate::linearizability::{Method, Options, check_keys};
@@ -24,20 +24,21 @@ use crate::models::{Cell, CellAction, Model, Unsupported};
 use crate::verdict::Verdict;
 
 /// The greatest *k* that is searched for.
-const GREATEST: u64 = 5;
+const MAX_K: u64 = 5;
 /// How often the budget's clock is read, in writes.
 const BETWEEN_CLOCK_READINGS: u64 = 1024;
 
 /// The bounds of the smallest *k* of a register that is not linearizable: no upper one if none was found, and the
 /// greatest number below if there is no such *k* at all.
 pub(super) fn smallest_k(
-    register: &Register<'_>,
+    register: &RegisterHistory<'_>,
     operations: &[&Operation],
     budget: &Budget,
 ) -> (u64, Option<u64>) {
-    let simple = |register: &Register<'_>| {
-        let plain =
-            |act: &super::cell::Act<'_>| act.denied.is_none() && (act.saw.is_none() || act.wrote.is_none());
+    let simple = |register: &RegisterHistory<'_>| {
+        let plain = |act: &super::cell::RegisterAccess<'_>| {
+            act.denied.is_none() && (act.saw.is_none() || act.wrote.is_none())
+        };
         register.unique && register.acts.iter().all(plain)
     };
     if from_nowhere(register) {
@@ -64,7 +65,7 @@ pub(super) fn smallest_k(
     {
         return (u64::MAX, None);
     }
-    while low <= GREATEST && high.is_none_or(|high| low < high) {
+    while low <= MAX_K && high.is_none_or(|high| low < high) {
         match search(operations, low, &register.cell, budget) {
             Verdict::Valid => high = Some(low),
             Verdict::Invalid => low += 1,
@@ -75,7 +76,7 @@ pub(super) fn smallest_k(
 }
 
 /// Whether a value was seen that cannot have been written by then.
-fn from_nowhere(register: &Register<'_>) -> bool {
+fn from_nowhere(register: &RegisterHistory<'_>) -> bool {
     let mut first = vec![u64::MAX; register.values()];
     first[INITIAL as usize] = 0;
     for act in &register.acts {
@@ -105,7 +106,7 @@ struct Writes {
 
 impl Writes {
     /// None if a value was read that had not been written by then.
-    fn new(register: &Register<'_>) -> Option<Self> {
+    fn new(register: &RegisterHistory<'_>) -> Option<Self> {
         let mut writes: Vec<Option<Write>> = vec![None; register.values()];
         writes[INITIAL as usize] = Some(Write {
             invoked: 0,
@@ -147,7 +148,7 @@ impl Writes {
         let mut invocations: Vec<u64> = by_return.iter().map(|(write, _)| write.invoked).collect();
         invocations.sort_unstable();
         // How many of the writes that have completed were invoked where.
-        let mut counts = Counts::new(invocations.len());
+        let mut counts = FenwickTree::new(invocations.len());
         let (mut completed, mut low, mut high) = (0, 1, 1);
         for &(invoked, value) in &self.reads {
             while let Some((write, _)) = by_return
@@ -160,7 +161,7 @@ impl Writes {
             let Some(own) = self.writes[value as usize] else {
                 continue;
             };
-            let between = counts.from(invocations.partition_point(|&at| at <= own.returned));
+            let between = counts.count_from(invocations.partition_point(|&at| at <= own.returned));
             low = low.max(1 + between);
             // The read comes right behind its write or behind all that had completed, whichever is later.
             let own = place[value as usize];
@@ -171,7 +172,7 @@ impl Writes {
 
     /// Whether it is 2-atomic; none if the budget is spent.
     fn two_atomic(&self, budget: &Budget) -> Option<bool> {
-        let mut left = Left {
+        let mut left = UnplacedWrites {
             by_invocation: BTreeSet::new(),
             by_return: BTreeSet::new(),
             alive: vec![false; self.writes.len()],
@@ -221,7 +222,7 @@ impl Writes {
     }
 
     /// Takes away the last write and all that it forces; false if that leads nowhere.
-    fn remove_epoch(&self, last: u32, left: &mut Left, reads: usize, taken: &mut Vec<u32>) -> bool {
+    fn remove_epoch(&self, last: u32, left: &mut UnplacedWrites, reads: usize, taken: &mut Vec<u32>) -> bool {
         let mut current = last;
         loop {
             let Some(write) = self.writes[current as usize] else {
@@ -260,13 +261,13 @@ impl Writes {
 }
 
 /// The writes that have no place yet.
-struct Left {
+struct UnplacedWrites {
     by_invocation: BTreeSet<(u64, u32)>,
     by_return: BTreeSet<(u64, u32)>,
     alive: Vec<bool>,
 }
 
-impl Left {
+impl UnplacedWrites {
     fn put(&mut self, write: Write, value: u32) {
         self.by_invocation.insert((write.invoked, value));
         self.by_return.insert((write.returned, value));
@@ -281,13 +282,13 @@ impl Left {
 }
 
 /// Counts at places, and how many there are from a place on (Fenwick, 1994).
-struct Counts {
+struct FenwickTree {
     sums: Vec<u64>,
 }
 
-impl Counts {
+impl FenwickTree {
     fn new(places: usize) -> Self {
-        Counts {
+        FenwickTree {
             sums: vec![0; places + 1],
         }
     }
@@ -301,7 +302,7 @@ impl Counts {
         }
     }
 
-    fn from(&self, place: usize) -> u64 {
+    fn count_from(&self, place: usize) -> u64 {
         let mut at = self.sums.len() - 1 - place;
         let mut sum = 0;
         while at > 0 {
@@ -331,7 +332,7 @@ fn search(operations: &[&Operation], k: u64, cell: &Cell, budget: &Budget) -> Ve
         witnesses: 0,
         ..Options::default()
     };
-    let model = Stale {
+    let model = KAtomicRegister {
         k: usize::try_from(k).unwrap_or(usize::MAX),
         cell: cell.clone(),
     };
@@ -339,12 +340,12 @@ fn search(operations: &[&Operation], k: u64, cell: &Cell, budget: &Budget) -> Ve
 }
 
 /// A register of which operations see one of the last `k` values.
-struct Stale {
+struct KAtomicRegister {
     k: usize,
     cell: Cell,
 }
 
-impl Model for Stale {
+impl Model for KAtomicRegister {
     /// The last values, the newest last.
     type State = Vec<Value>;
     type Action = CellAction;

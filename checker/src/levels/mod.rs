@@ -34,7 +34,7 @@ use crate::verdict::{REGULAR, SAFE, SEQUENTIAL, Verdict};
 
 pub use crate::verdict::{Level, strongest};
 
-use cell::Register;
+use cell::RegisterHistory;
 
 /// The levels, in the order in which they are told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,37 +94,39 @@ pub(crate) struct KeyLevels {
 }
 
 /// The configurations that a search for one level of one key may explore.
-const STATES: u64 = 100_000;
+const MAX_STATES: u64 = 100_000;
 /// The bytes that it may hold.
 const BYTES: u64 = 32 << 20;
 /// The most operations of a key that are looked at.
-const MOST: usize = 200_000;
+const MAX_OPERATIONS: usize = 200_000;
 /// The time limit of all levels of all keys together. The verdict is known by then, and waits for them.
-const TIME: Duration = Duration::from_millis(300);
+const TIME_LIMIT: Duration = Duration::from_millis(300);
 
 /// The budget for weaker properties, given that of the verdict.
 pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
-    of_verdict.side_budget(STATES, BYTES, TIME)
+    of_verdict.side_budget(MAX_STATES, BYTES, TIME_LIMIT)
 }
 
 /// Judges the operations of one key, which are not linearizable, in the order of invocation.
-pub(crate) fn of_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
-    if operations.len() > MOST || budget.expired() {
+pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
+    if operations.len() > MAX_OPERATIONS || budget.expired() {
         let reason = "it would have kept the verdict waiting".to_owned();
         return KeyLevels {
             held: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
             k: None,
         };
     }
-    let register = model.cell().and_then(|cell| Register::new(cell, operations));
+    let register = model
+        .cell()
+        .and_then(|cell| RegisterHistory::new(cell, operations));
     let Some(register) = register else {
-        let held = sequential::by_search(model, operations, budget);
+        let held = sequential::decide_by_search(model, operations, budget);
         return KeyLevels {
             held: vec![(Rank::Sequential, held)],
             k: None,
         };
     };
-    let sequential = in_sequence(&register, model, operations, budget);
+    let sequential = judge_sequential(&register, model, operations, budget);
     let [regular, safe] = regular::judge(&register);
     let k = k_atomic::smallest_k(&register, operations, budget);
     let mut held = vec![
@@ -139,19 +141,20 @@ pub(crate) fn of_key<M: Model>(operations: &[&Operation], model: &M, budget: &Bu
 /// Whether one order explains the operations of one key and agrees with each process's own.
 pub(crate) fn check_sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
     let budget = search_budget(budget);
-    match Register::new(cell, operations) {
-        Some(register) => in_sequence(&register, cell, operations, &budget),
-        None => sequential::by_search(cell, operations, &budget),
+    match RegisterHistory::new(cell, operations) {
+        Some(register) => judge_sequential(&register, cell, operations, &budget),
+        None => sequential::decide_by_search(cell, operations, &budget),
     }
 }
 
-fn in_sequence<M: Model>(
-    register: &Register<'_>,
+fn judge_sequential<M: Model>(
+    register: &RegisterHistory<'_>,
     model: &M,
     operations: &[&Operation],
     budget: &Budget,
 ) -> KeyVerdict {
-    sequential::of_register(register).unwrap_or_else(|| sequential::by_search(model, operations, budget))
+    sequential::decide_register(register)
+        .unwrap_or_else(|| sequential::decide_by_search(model, operations, budget))
 }
 
 /// The search's budget where only sequential consistency was promised.
@@ -159,14 +162,14 @@ fn search_budget(budget: &Budget) -> Budget {
     const BYTES: u64 = 256 << 20;
     budget
         .clone()
-        .with_states(budget.states.min(STATES))
+        .with_states(budget.states.min(MAX_STATES))
         .with_bytes(budget.bytes.min(BYTES))
 }
 
 /// The reads among one key's operations that no regular register may have answered so; none if the operations are not
 /// those of a register.
 pub(crate) fn irregular_reads<'h>(cell: &Cell, operations: &[&'h Operation]) -> Option<Vec<&'h Operation>> {
-    Some(regular::find_lies(&Register::new(cell, operations)?))
+    Some(regular::find_lies(&RegisterHistory::new(cell, operations)?))
 }
 
 /// Puts the keys' levels together; `open` says that other keys were not decided.

@@ -14,15 +14,15 @@
 //! is judged in O(log n).
 
 use super::KeyVerdict;
-use super::cell::{Act, INITIAL, Register};
+use super::cell::{INITIAL, RegisterAccess, RegisterHistory};
 use crate::history::Operation;
 
 /// Whether the register is regular, and whether it is safe.
-pub(super) fn judge(register: &Register<'_>) -> [KeyVerdict; 2] {
+pub(super) fn judge(register: &RegisterHistory<'_>) -> [KeyVerdict; 2] {
     let writes = Writes::new(register);
     let (mut regular, mut safe) = (KeyVerdict::Yes, KeyVerdict::Yes);
     for read in register.acts.iter().filter(|act| !act.is_pending()) {
-        if writes.may_say(read) {
+        if writes.permits_read(read) {
             continue;
         }
         if regular == KeyVerdict::Yes {
@@ -42,11 +42,11 @@ pub(super) fn judge(register: &Register<'_>) -> [KeyVerdict; 2] {
 }
 
 /// The reads that no regular register may have answered so.
-pub(super) fn find_lies<'h>(register: &Register<'h>) -> Vec<&'h Operation> {
+pub(super) fn find_lies<'h>(register: &RegisterHistory<'h>) -> Vec<&'h Operation> {
     let writes = Writes::new(register);
     let reads = register.acts.iter().filter(|act| !act.is_pending());
     reads
-        .filter(|act| !writes.may_say(act))
+        .filter(|act| !writes.permits_read(act))
         .map(|act| act.operation)
         .collect()
 }
@@ -73,7 +73,7 @@ struct Writes {
 }
 
 impl Writes {
-    fn new(register: &Register<'_>) -> Self {
+    fn new(register: &RegisterHistory<'_>) -> Self {
         let mut writes = vec![Write {
             invoked: 0,
             returned: 0,
@@ -104,8 +104,8 @@ impl Writes {
         let (mut by_id, mut by_value): (Latest, Latest) = ([None; 2], [None; 2]);
         let mut invoked = Vec::with_capacity(writes.len());
         for write in writes {
-            keep(&mut by_id, write, |one, other| one.id == other.id);
-            keep(&mut by_value, write, |one, other| one.value == other.value);
+            keep_latest(&mut by_id, write, |one, other| one.id == other.id);
+            keep_latest(&mut by_value, write, |one, other| one.value == other.value);
             invoked.push((write.invoked, by_id, by_value));
             let same = &mut of_value[write.value as usize];
             let latest = same.last().map_or(0, |&(_, latest)| latest);
@@ -119,7 +119,7 @@ impl Writes {
     }
 
     /// Whether a regular register may tell it what it saw.
-    fn may_say(&self, read: &Act<'_>) -> bool {
+    fn permits_read(&self, read: &RegisterAccess<'_>) -> bool {
         // The latest invocation of a write that had completed when the read began.
         let before = self
             .completed
@@ -140,7 +140,7 @@ impl Writes {
         saw && denied
     }
 
-    fn overlap(&self, read: &Act<'_>) -> bool {
+    fn overlap(&self, read: &RegisterAccess<'_>) -> bool {
         let (latest, _) = self.up_to(read);
         let other = latest
             .into_iter()
@@ -149,7 +149,7 @@ impl Writes {
         other.is_some_and(|write| write.returned > read.invoked)
     }
 
-    fn up_to(&self, read: &Act<'_>) -> (Latest, Latest) {
+    fn up_to(&self, read: &RegisterAccess<'_>) -> (Latest, Latest) {
         let count = self
             .invoked
             .partition_point(|&(invoked, ..)| invoked < read.returned);
@@ -158,7 +158,7 @@ impl Writes {
     }
 }
 
-fn keep(latest: &mut Latest, write: Write, same: impl Fn(&Write, &Write) -> bool) {
+fn keep_latest(latest: &mut Latest, write: Write, same: impl Fn(&Write, &Write) -> bool) {
     let [first, second] = latest;
     match first {
         Some(best) if write.returned > best.returned => {

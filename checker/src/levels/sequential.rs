@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::KeyVerdict;
-use super::cell::{INITIAL, Register};
-use crate::budget::{Budget, Meter, Spent};
+use super::cell::{INITIAL, RegisterHistory};
+use crate::budget::{Budget, BudgetMeter, Spent};
 use crate::history::{Operation, Outcome};
 use crate::models::Model;
 
@@ -21,7 +21,7 @@ const NONE: u32 = u32::MAX;
 
 /// Decides registers with unique values; none where they repeat, or where an operation was told only what the value
 /// was not.
-pub(super) fn of_register(register: &Register<'_>) -> Option<KeyVerdict> {
+pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdict> {
     if !register.unique
         || register
             .acts
@@ -144,7 +144,11 @@ fn is_acyclic(edges: &[Vec<u32>]) -> bool {
 }
 
 /// Decides any model by interleaving the processes.
-pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
+pub(super) fn decide_by_search<M: Model>(
+    model: &M,
+    operations: &[&Operation],
+    budget: &Budget,
+) -> KeyVerdict {
     let mut processes: BTreeMap<u64, Vec<M::Action>> = BTreeMap::new();
     // Pending operations may come at any time after what their process had done, or never.
     let mut pending: Vec<(u64, usize, M::Action)> = Vec::new();
@@ -164,7 +168,7 @@ pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: 
         }
     }
     let numbers: BTreeMap<u64, usize> = processes.keys().copied().zip(0..).collect();
-    let mut search = Search {
+    let mut search = InterleavingSearch {
         model,
         pending: pending
             .into_iter()
@@ -172,10 +176,10 @@ pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: 
             .collect(),
         processes: processes.into_values().collect(),
         seen: FxHashSet::default(),
-        meter: Meter::new(budget),
+        meter: BudgetMeter::new(budget),
         held: 0,
     };
-    let start = Place {
+    let start = Interleaving {
         positions: vec![0; search.processes.len()],
         used: vec![0; search.pending.len().div_ceil(64)],
         state: model.init(),
@@ -185,25 +189,25 @@ pub(super) fn by_search<M: Model>(model: &M, operations: &[&Operation], budget: 
 
 /// How far each process is, which pending operations took effect, and the state.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Place<S> {
+struct Interleaving<S> {
     positions: Vec<u32>,
     /// A bit for each.
     used: Vec<u64>,
     state: S,
 }
 
-struct Search<'a, M: Model> {
+struct InterleavingSearch<'a, M: Model> {
     model: &'a M,
     processes: Vec<Vec<M::Action>>,
     /// The process, how many of its operations come first, and what it asked for.
     pending: Vec<(usize, usize, M::Action)>,
-    seen: FxHashSet<Place<M::State>>,
-    meter: Meter<'a>,
+    seen: FxHashSet<Interleaving<M::State>>,
+    meter: BudgetMeter<'a>,
     held: u64,
 }
 
-impl<M: Model> Search<'_, M> {
-    fn run(&mut self, start: Place<M::State>) -> KeyVerdict {
+impl<M: Model> InterleavingSearch<'_, M> {
+    fn run(&mut self, start: Interleaving<M::State>) -> KeyVerdict {
         self.held = self.bytes(&start);
         let mut todo = vec![start];
         match self.search(&mut todo) {
@@ -215,7 +219,7 @@ impl<M: Model> Search<'_, M> {
         }
     }
 
-    fn search(&mut self, todo: &mut Vec<Place<M::State>>) -> Result<bool, Spent> {
+    fn search(&mut self, todo: &mut Vec<Interleaving<M::State>>) -> Result<bool, Spent> {
         while let Some(mut place) = todo.pop() {
             self.held -= self.bytes(&place);
             self.apply_reads(&mut place);
@@ -241,7 +245,7 @@ impl<M: Model> Search<'_, M> {
                 {
                     let mut next = place.clone();
                     next.used[word] |= bit;
-                    self.put_off(Place { state, ..next }, todo)?;
+                    self.put_off(Interleaving { state, ..next }, todo)?;
                 }
             }
             for process in 0..self.processes.len() {
@@ -249,7 +253,7 @@ impl<M: Model> Search<'_, M> {
                 if let Some(state) = action.and_then(|action| self.model.step(&place.state, action)) {
                     let mut next = place.clone();
                     next.positions[process] += 1;
-                    self.put_off(Place { state, ..next }, todo)?;
+                    self.put_off(Interleaving { state, ..next }, todo)?;
                 }
             }
         }
@@ -257,7 +261,11 @@ impl<M: Model> Search<'_, M> {
     }
 
     /// Keeps a place for later, and charges for it.
-    fn put_off(&mut self, place: Place<M::State>, todo: &mut Vec<Place<M::State>>) -> Result<(), Spent> {
+    fn put_off(
+        &mut self,
+        place: Interleaving<M::State>,
+        todo: &mut Vec<Interleaving<M::State>>,
+    ) -> Result<(), Spent> {
         self.held += self.bytes(&place);
         self.meter.may_hold(self.held)?;
         todo.push(place);
@@ -265,13 +273,13 @@ impl<M: Model> Search<'_, M> {
     }
 
     /// The bytes that a place takes, with what allocations cost.
-    fn bytes(&self, place: &Place<M::State>) -> u64 {
+    fn bytes(&self, place: &Interleaving<M::State>) -> u64 {
         let (positions, used) = (4 * place.positions.len(), 8 * place.used.len());
         (positions + used + self.model.bytes(&place.state) + 96) as u64
     }
 
     /// Lets everything take effect that changes nothing.
-    fn apply_reads(&self, place: &mut Place<M::State>) {
+    fn apply_reads(&self, place: &mut Interleaving<M::State>) {
         for (process, actions) in self.processes.iter().enumerate() {
             while let Some(action) = actions.get(place.positions[process] as usize)
                 && self.model.pure(action)

@@ -22,11 +22,11 @@
 
 use std::collections::BTreeMap;
 
-use super::cell::{INITIAL, Register};
+use super::cell::{INITIAL, RegisterHistory};
 use super::{KeyVerdict, Rank};
 
 /// Judges the four guarantees.
-pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, KeyVerdict)> {
+pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
     let ranks = [
         Rank::MonotonicReads,
         Rank::MonotonicWrites,
@@ -35,19 +35,19 @@ pub(super) fn judge(register: &Register<'_>) -> Vec<(Rank, KeyVerdict)> {
     ];
     if !register.unique {
         return ranks
-            .map(|rank| (rank, KeyVerdict::Unknown(register.repeats())))
+            .map(|rank| (rank, KeyVerdict::Unknown(register.describe_repeated_value())))
             .into();
     }
     let sessions = steps_by_process(register);
     let reads = edges(register, &sessions, monotonic_reads);
-    let together = |guarantee: fn(&[SessionStep], &mut Versions)| {
+    let together = |guarantee: fn(&[SessionStep], &mut VersionGraph)| {
         let mut versions = edges(register, &sessions, guarantee);
         let own = versions.edges.clone();
         versions.join(&reads);
-        versions.blame_guarantee(&own, reads.acyclic())
+        versions.blame_guarantee(&own, reads.is_acyclic())
     };
-    let alone = |versions: &Versions, what: &str| {
-        if versions.acyclic() {
+    let alone = |versions: &VersionGraph, what: &str| {
+        if versions.is_acyclic() {
             KeyVerdict::Yes
         } else {
             KeyVerdict::No(format!("no order of the versions lets every process {what}"))
@@ -71,7 +71,7 @@ struct SessionStep {
 }
 
 /// The steps of each process.
-fn steps_by_process(register: &Register<'_>) -> Vec<Vec<SessionStep>> {
+fn steps_by_process(register: &RegisterHistory<'_>) -> Vec<Vec<SessionStep>> {
     let mut sessions: BTreeMap<u64, Vec<SessionStep>> = BTreeMap::new();
     for act in &register.acts {
         sessions
@@ -87,17 +87,17 @@ fn steps_by_process(register: &Register<'_>) -> Vec<Vec<SessionStep>> {
 }
 
 /// Versions, by the numbers of their values, and which must not be after which. Further nodes stand for several.
-struct Versions {
+struct VersionGraph {
     values: usize,
     edges: Vec<Vec<u32>>,
 }
 
 fn edges(
-    register: &Register<'_>,
+    register: &RegisterHistory<'_>,
     sessions: &[Vec<SessionStep>],
-    guarantee: fn(&[SessionStep], &mut Versions),
-) -> Versions {
-    let mut versions = Versions {
+    guarantee: fn(&[SessionStep], &mut VersionGraph),
+) -> VersionGraph {
+    let mut versions = VersionGraph {
         values: register.values(),
         edges: vec![Vec::new(); register.values()],
     };
@@ -108,7 +108,7 @@ fn edges(
     versions
 }
 
-fn monotonic_reads(session: &[SessionStep], versions: &mut Versions) {
+fn monotonic_reads(session: &[SessionStep], versions: &mut VersionGraph) {
     let mut saws = session.iter().filter_map(|step| step.saw);
     let Some(mut before) = saws.next() else { return };
     for saw in saws {
@@ -119,7 +119,7 @@ fn monotonic_reads(session: &[SessionStep], versions: &mut Versions) {
     }
 }
 
-fn monotonic_writes(session: &[SessionStep], versions: &mut Versions) {
+fn monotonic_writes(session: &[SessionStep], versions: &mut VersionGraph) {
     let mut before = None;
     for step in session {
         let Some(wrote) = step.wrote else { continue };
@@ -133,11 +133,11 @@ fn monotonic_writes(session: &[SessionStep], versions: &mut Versions) {
     }
 }
 
-fn writes_follow_reads(session: &[SessionStep], versions: &mut Versions) {
+fn writes_follow_reads(session: &[SessionStep], versions: &mut VersionGraph) {
     let mut seen = None;
     for step in session {
         if let Some(saw) = step.saw {
-            let node = versions.node();
+            let node = versions.add_node();
             versions.add(saw, node);
             if let Some(seen) = seen {
                 versions.add(seen, node);
@@ -152,7 +152,7 @@ fn writes_follow_reads(session: &[SessionStep], versions: &mut Versions) {
 
 /// Every version that a process saw is not before any that it wrote until then, itself apart. A tree over its writes
 /// keeps that to a few edges for each read.
-fn read_your_writes(session: &[SessionStep], versions: &mut Versions) {
+fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
     let writes: Vec<u32> = session
         .iter()
         .filter(|step| !step.pending)
@@ -161,7 +161,7 @@ fn read_your_writes(session: &[SessionStep], versions: &mut Versions) {
     let leaves = writes.len().next_power_of_two();
     let root = versions.edges.len() as u32;
     for _ in 0..2 * leaves {
-        versions.node();
+        versions.add_node();
     }
     for node in 2..2 * leaves as u32 {
         versions.add(root + node, root + node / 2);
@@ -197,8 +197,8 @@ fn read_your_writes(session: &[SessionStep], versions: &mut Versions) {
     }
 }
 
-impl Versions {
-    fn node(&mut self) -> u32 {
+impl VersionGraph {
+    fn add_node(&mut self) -> u32 {
         self.edges.push(Vec::new());
         self.edges.len() as u32 - 1
     }
@@ -208,14 +208,14 @@ impl Versions {
     }
 
     /// Takes over the edges between versions of another guarantee that has no further nodes.
-    fn join(&mut self, other: &Versions) {
+    fn join(&mut self, other: &VersionGraph) {
         for (from, edges) in other.edges[..other.values].iter().enumerate() {
             self.edges[from].extend(edges);
         }
     }
 
-    fn acyclic(&self) -> bool {
-        let components = self.components();
+    fn is_acyclic(&self) -> bool {
+        let components = self.find_components();
         let mut sizes = vec![0u32; self.edges.len()];
         for &component in &components {
             sizes[component as usize] += 1;
@@ -225,7 +225,7 @@ impl Versions {
 
     /// Whether edges of a guarantee's own are part of a cycle, given whether the others have none by themselves.
     fn blame_guarantee(&self, own: &[Vec<u32>], others_acyclic: bool) -> KeyVerdict {
-        let components = self.components();
+        let components = self.find_components();
         let inside = own.iter().enumerate().any(|(from, edges)| {
             edges
                 .iter()
@@ -243,7 +243,7 @@ impl Versions {
     }
 
     /// The strongly connected component of each node (Tarjan, 1972), without recursion.
-    fn components(&self) -> Vec<u32> {
+    fn find_components(&self) -> Vec<u32> {
         const NONE: u32 = u32::MAX;
         let count = self.edges.len();
         let (mut index, mut low, mut component) = (vec![NONE; count], vec![0; count], vec![NONE; count]);

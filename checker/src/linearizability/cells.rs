@@ -11,11 +11,11 @@ use crate::history::{Function, Operation, Outcome, Value};
 use crate::models::{Cell, CellAction, Model, Unsupported};
 
 /// How many values are few: those whose actions fit into a table.
-pub(crate) const FEW: usize = 64;
+pub(crate) const FEW_VALUES: usize = 64;
 
 /// An operation's effect on a cell, in numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Act {
+pub(crate) enum CellEffect {
     Read(u32),
     Write(u32),
     Cas(u32, u32),
@@ -25,29 +25,29 @@ pub(crate) enum Act {
     Append(u32),
 }
 
-impl Act {
+impl CellEffect {
     /// The value that it must find, if there is exactly one.
-    pub(crate) fn observes(self) -> Option<u32> {
+    pub(crate) fn observed_value(self) -> Option<u32> {
         match self {
-            Act::Read(value) | Act::Cas(value, _) => Some(value),
+            CellEffect::Read(value) | CellEffect::Cas(value, _) => Some(value),
             _ => None,
         }
     }
 
     /// Whether it never changes the value.
-    pub(crate) fn pure(self) -> bool {
+    pub(crate) fn is_pure(self) -> bool {
         match self {
-            Act::Read(_) | Act::Differs(_) | Act::Contradiction => true,
-            Act::Cas(expected, new) => expected == new,
-            Act::Write(_) | Act::Append(_) => false,
+            CellEffect::Read(_) | CellEffect::Differs(_) | CellEffect::Contradiction => true,
+            CellEffect::Cas(expected, new) => expected == new,
+            CellEffect::Write(_) | CellEffect::Append(_) => false,
         }
     }
 
     /// The value that it leaves and that was not there before.
-    pub(crate) fn installs(self) -> Option<u32> {
+    pub(crate) fn installed_value(self) -> Option<u32> {
         match self {
-            Act::Write(value) => Some(value),
-            Act::Cas(expected, new) if expected != new => Some(new),
+            CellEffect::Write(value) => Some(value),
+            CellEffect::Cas(expected, new) if expected != new => Some(new),
             _ => None,
         }
     }
@@ -55,9 +55,9 @@ impl Act {
 
 /// A cell whose values are numbers.
 pub(crate) struct CellSpec {
-    pub(crate) acts: Vec<Act>,
+    pub(crate) acts: Vec<CellEffect>,
     pub(crate) initial: u32,
-    pub(crate) values: Values,
+    pub(crate) values: ValueTable,
     pub(crate) pieces: Vec<Value>,
 }
 
@@ -69,7 +69,7 @@ impl CellSpec {
     ) -> Result<(Vec<Op>, Self), Unsupported> {
         let appends = |operation: &Operation| operation.f == Function::Append;
         let grows = cell.allows(&Function::Append) && operations.clone().any(appends);
-        let mut values = Values::new(grows, operations.clone().count() / 2);
+        let mut values = ValueTable::new(grows, operations.clone().count() / 2);
         let pieces = grows
             .then(|| Pieces::new(&cell.init(), operations.clone()))
             .flatten();
@@ -89,7 +89,7 @@ impl CellSpec {
         for operation in operations {
             let required = operation.completion.outcome != Outcome::Info;
             if let Some(act) = spec.compile_simple(cell, operation) {
-                if required || !act.pure() {
+                if required || !act.is_pure() {
                     let class = spec.acts.len() as u32;
                     spec.acts.push(act);
                     ops.push(op(operation, class, required));
@@ -103,16 +103,16 @@ impl CellSpec {
                 continue;
             }
             let act = match action {
-                CellAction::Read(value) => Act::Read(spec.values.intern_value(&plain(value))),
-                CellAction::Write(value) => Act::Write(spec.values.intern_value(&value)),
-                CellAction::Cas(expected, new) => Act::Cas(
+                CellAction::Read(value) => CellEffect::Read(spec.values.intern_value(&plain(value))),
+                CellAction::Write(value) => CellEffect::Write(spec.values.intern_value(&value)),
+                CellAction::Cas(expected, new) => CellEffect::Cas(
                     spec.values.intern_value(&expected),
                     spec.values.intern_value(&new),
                 ),
-                CellAction::Differs(value) => Act::Differs(spec.values.intern_value(&value)),
-                CellAction::Contradiction(_) => Act::Contradiction,
+                CellAction::Differs(value) => CellEffect::Differs(spec.values.intern_value(&value)),
+                CellAction::Contradiction(_) => CellEffect::Contradiction,
                 CellAction::Append(value) => {
-                    Act::Append(*appended.entry(value).or_insert_with_key(|value| {
+                    CellEffect::Append(*appended.entry(value).or_insert_with_key(|value| {
                         spec.pieces.push(value.clone());
                         spec.pieces.len() as u32 - 1
                     }))
@@ -127,29 +127,34 @@ impl CellSpec {
 
     /// The commonest operations, without copying their values: integers that were read, written, or compared by a
     /// register.
-    fn compile_simple(&mut self, cell: &Cell, operation: &Operation) -> Option<Act> {
+    fn compile_simple(&mut self, cell: &Cell, operation: &Operation) -> Option<CellEffect> {
         use Function::{Cas, Read, Write};
         let outcome = operation.completion.outcome;
         match (&operation.f, &operation.argument, &operation.completion.value) {
             (Read, _, &Value::Int(value)) if outcome == Outcome::Ok => {
-                Some(Act::Read(self.values.integer(value)))
+                Some(CellEffect::Read(self.values.integer(value)))
             }
             (Write, &Value::Int(value), _) if outcome != Outcome::Fail && cell.allows(&Write) => {
-                Some(Act::Write(self.values.integer(value)))
+                Some(CellEffect::Write(self.values.integer(value)))
             }
             (Cas, Value::List(pair), _) if cell.allows(&Cas) => {
                 let [Value::Int(expected), Value::Int(new)] = **pair else {
                     return None;
                 };
                 if outcome != Outcome::Fail {
-                    return Some(Act::Cas(self.values.integer(expected), self.values.integer(new)));
+                    return Some(CellEffect::Cas(
+                        self.values.integer(expected),
+                        self.values.integer(new),
+                    ));
                 }
                 if !operation.precondition_failed() {
                     return None;
                 }
                 match operation.completion.observed {
-                    None => Some(Act::Differs(self.values.integer(expected))),
-                    Some(Value::Int(seen)) if seen != expected => Some(Act::Read(self.values.integer(seen))),
+                    None => Some(CellEffect::Differs(self.values.integer(expected))),
+                    Some(Value::Int(seen)) if seen != expected => {
+                        Some(CellEffect::Read(self.values.integer(seen)))
+                    }
                     Some(_) => None,
                 }
             }
@@ -161,16 +166,23 @@ impl CellSpec {
     pub(crate) fn share_classes(&self, ops: &mut [Op]) {
         // Where there are few values, a table is faster.
         let count = self.values.len();
-        let mut table = vec![u32::MAX; if count <= FEW { count * (count + 3) } else { 0 }];
-        let mut classes: FxHashMap<Act, u32> = FxHashMap::default();
+        let mut table = vec![
+            u32::MAX;
+            if count <= FEW_VALUES {
+                count * (count + 3)
+            } else {
+                0
+            }
+        ];
+        let mut classes: FxHashMap<CellEffect, u32> = FxHashMap::default();
         for op in ops {
-            let act = self.act(op);
+            let act = self.effect_of(op);
             let place = match act {
-                Act::Read(value) => value as usize,
-                Act::Write(value) => count + value as usize,
-                Act::Differs(value) => 2 * count + value as usize,
-                Act::Cas(expected, new) => (3 + expected as usize) * count + new as usize,
-                Act::Contradiction | Act::Append(_) => usize::MAX,
+                CellEffect::Read(value) => value as usize,
+                CellEffect::Write(value) => count + value as usize,
+                CellEffect::Differs(value) => 2 * count + value as usize,
+                CellEffect::Cas(expected, new) => (3 + expected as usize) * count + new as usize,
+                CellEffect::Contradiction | CellEffect::Append(_) => usize::MAX,
             };
             let class = match table.get_mut(place) {
                 Some(class) => class,
@@ -183,7 +195,7 @@ impl CellSpec {
         }
     }
 
-    pub(crate) fn act(&self, op: &Op) -> Act {
+    pub(crate) fn effect_of(&self, op: &Op) -> CellEffect {
         self.acts[op.class as usize]
     }
 
@@ -201,14 +213,14 @@ impl CellSpec {
             }
         };
         for (index, op) in ops.iter().enumerate() {
-            match self.act(op) {
-                Act::Append(_) => return None,
+            match self.effect_of(op) {
+                CellEffect::Append(_) => return None,
                 act if op.required => {
-                    if let Some(value) = act.observes() {
+                    if let Some(value) = act.observed_value() {
                         find(value, &mut todo);
                     }
                 }
-                act => optional.extend(act.installs().map(|value| (value, index))),
+                act => optional.extend(act.installed_value().map(|value| (value, index))),
             }
         }
         optional.sort_unstable();
@@ -220,7 +232,7 @@ impl CellSpec {
             let from = optional.partition_point(|&(other, _)| other < value);
             for &(_, index) in optional[from..].iter().take_while(|&&(other, _)| other == value) {
                 useless[index] = false;
-                if let Some(expected) = self.act(&ops[index]).observes() {
+                if let Some(expected) = self.effect_of(&ops[index]).observed_value() {
                     find(expected, &mut todo);
                 }
             }
@@ -236,59 +248,61 @@ impl Spec for CellSpec {
 
     fn step(&mut self, state: u32, class: u32) -> Option<u32> {
         match self.acts[class as usize] {
-            Act::Read(value) => (value == state).then_some(state),
-            Act::Write(value) => Some(value),
-            Act::Cas(expected, new) => (expected == state).then_some(new),
-            Act::Differs(value) => (value != state).then_some(state),
-            Act::Contradiction => None,
-            Act::Append(piece) => self.values.append(state, &self.pieces[piece as usize]),
+            CellEffect::Read(value) => (value == state).then_some(state),
+            CellEffect::Write(value) => Some(value),
+            CellEffect::Cas(expected, new) => (expected == state).then_some(new),
+            CellEffect::Differs(value) => (value != state).then_some(state),
+            CellEffect::Contradiction => None,
+            CellEffect::Append(piece) => self.values.append(state, &self.pieces[piece as usize]),
         }
     }
 
-    fn pure(&self, class: u32) -> bool {
-        self.acts[class as usize].pure()
+    fn is_pure(&self, class: u32) -> bool {
+        self.acts[class as usize].is_pure()
     }
 
     fn settles(&mut self, state: u32, class: u32) -> bool {
         match self.acts[class as usize] {
-            Act::Read(value) => value == state,
-            Act::Differs(value) => value != state,
-            Act::Cas(expected, new) => expected == new && expected == state,
-            Act::Write(_) | Act::Contradiction | Act::Append(_) => false,
+            CellEffect::Read(value) => value == state,
+            CellEffect::Differs(value) => value != state,
+            CellEffect::Cas(expected, new) => expected == new && expected == state,
+            CellEffect::Write(_) | CellEffect::Contradiction | CellEffect::Append(_) => false,
         }
     }
 
-    fn blind(&self, class: u32) -> bool {
-        matches!(self.acts[class as usize], Act::Write(_))
+    fn is_blind(&self, class: u32) -> bool {
+        matches!(self.acts[class as usize], CellEffect::Write(_))
     }
 
-    fn repeatable(&self, class: u32) -> bool {
-        !matches!(self.acts[class as usize], Act::Append(_))
+    fn is_repeatable(&self, class: u32) -> bool {
+        !matches!(self.acts[class as usize], CellEffect::Append(_))
     }
 
-    fn anything(&self) -> Option<Vec<u32>> {
+    fn all_states(&self) -> Option<Vec<u32>> {
         let count = self.values.len();
-        (!self.values.grows && count <= FEW).then(|| (0..count as u32).collect())
+        (!self.values.grows && count <= FEW_VALUES).then(|| (0..count as u32).collect())
     }
 
     fn bytes(&self) -> u64 {
-        (self.values.nodes.capacity() * (size_of::<Node>() + size_of::<Path>())
+        (self.values.nodes.capacity() * (size_of::<Node>() + size_of::<AppendPath>())
             + self.values.children.capacity() * 13) as u64
     }
 
-    fn useless(&self, ops: &[Op]) -> Option<Vec<bool>> {
-        let negative = ops.iter().any(|op| matches!(self.act(op), Act::Differs(_)));
+    fn find_useless(&self, ops: &[Op]) -> Option<Vec<bool>> {
+        let negative = ops
+            .iter()
+            .any(|op| matches!(self.effect_of(op), CellEffect::Differs(_)));
         if negative { None } else { self.find_unread(ops) }
     }
 }
 
 /// Values and their numbers. Where values grow by appends, a list is the path to it from the empty list, so
 /// that appending costs the same however long the list is.
-pub(crate) struct Values {
+pub(crate) struct ValueTable {
     grows: bool,
     nodes: Vec<Node>,
     /// For each value, where it is a list: the value before its last append, that element, and its length.
-    paths: Vec<Path>,
+    paths: Vec<AppendPath>,
     /// Those of small integers lie in a table.
     small: Vec<u32>,
     integers: FxHashMap<i64, u32>,
@@ -304,13 +318,13 @@ pub(crate) struct Values {
 
 /// How a growing value came about.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Path {
+pub(crate) struct AppendPath {
     pub before: u32,
     pub element: u32,
     pub length: u32,
 }
 
-const ROOT: Path = Path {
+const ROOT: AppendPath = AppendPath {
     before: u32::MAX,
     element: u32::MAX,
     length: 0,
@@ -324,9 +338,9 @@ enum Node {
     Text,
 }
 
-impl Values {
+impl ValueTable {
     fn new(grows: bool, room: usize) -> Self {
-        Values {
+        ValueTable {
             grows,
             nodes: vec![Node::Nil, Node::List, Node::Text],
             paths: if grows { vec![ROOT; 3] } else { Vec::new() },
@@ -406,7 +420,7 @@ impl Values {
         *self.children.entry((parent, edge)).or_insert_with(|| {
             self.nodes.push(kind);
             let length = self.paths[parent as usize].length + 1;
-            self.paths.push(Path {
+            self.paths.push(AppendPath {
                 before: parent,
                 element: edge,
                 length,
@@ -416,7 +430,7 @@ impl Values {
     }
 
     /// How a list came about; none for other values.
-    pub(crate) fn list_origin(&self, value: u32) -> Option<Path> {
+    pub(crate) fn list_origin(&self, value: u32) -> Option<AppendPath> {
         (self.grows && self.nodes[value as usize] == Node::List).then(|| self.paths[value as usize])
     }
 
@@ -426,7 +440,7 @@ impl Values {
     }
 
     /// How many different elements lists have.
-    pub(crate) fn elements(&self) -> usize {
+    pub(crate) fn count_elements(&self) -> usize {
         self.elements.len()
     }
 

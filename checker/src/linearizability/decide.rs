@@ -1,11 +1,11 @@
 //! The choice of the method that decides a key: the cheapest exact one that applies.
 
 use super::Method;
-use super::cells::{Act, CellSpec};
+use super::cells::{CellEffect, CellSpec};
 use super::methods::race::{RaceResult, Rules, race_methods};
-use super::methods::search::{Answer, WIDEST};
+use super::methods::search::{MAX_IN_FLIGHT, SearchResult};
 use super::methods::{lists, phantom, zones};
-use super::problem::{Evidence, MethodResult, NumberedModel, Op, Spec};
+use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
 
@@ -36,7 +36,7 @@ pub(crate) trait Decide: Spec {
 
     /// States from which the part of a history after `start` may begin, whatever happened before, as far as
     /// `ops` can tell them apart; none if the model cannot say. `before` are effects completed by then.
-    fn roots(&mut self, _ops: &[Op], _before: &[Op]) -> Option<Vec<u32>> {
+    fn start_states(&mut self, _ops: &[Op], _before: &[Op]) -> Option<Vec<u32>> {
         None
     }
 }
@@ -45,7 +45,7 @@ impl<M: Model> Decide for NumberedModel<'_, M> {
     fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome {
         match method {
             Method::Zones | Method::Lists | Method::Own => not_applicable(method),
-            Method::Cheapest | Method::Search | Method::Frontier => by_race(ops, self, method, budget),
+            Method::Cheapest | Method::Search | Method::Frontier => decide_by_race(ops, self, method, budget),
         }
     }
 
@@ -58,13 +58,13 @@ impl<M: Model> Decide for NumberedModel<'_, M> {
     }
 
     /// Every state that any actions can lead to, if these are few: so it is with locks.
-    fn roots(&mut self, _: &[Op], _: &[Op]) -> Option<Vec<u32>> {
-        self.reachable_states(STATES_TO_BEGIN_WITH)
+    fn start_states(&mut self, _: &[Op], _: &[Op]) -> Option<Vec<u32>> {
+        self.reachable_states(MAX_START_STATES)
     }
 }
 
 /// The most states with which the part of a history that is looked at may begin.
-const STATES_TO_BEGIN_WITH: usize = 32;
+const MAX_START_STATES: usize = 32;
 
 impl Decide for CellSpec {
     fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome {
@@ -91,7 +91,7 @@ impl Decide for CellSpec {
             None if matches!(method, Method::Zones | Method::Lists | Method::Own) => not_applicable(method),
             None => {
                 self.share_classes(ops);
-                by_race(ops, self, method, budget)
+                decide_by_race(ops, self, method, budget)
             }
         }
     }
@@ -116,15 +116,15 @@ impl Decide for CellSpec {
         phantom::find(ops, self)
     }
 
-    fn roots(&mut self, ops: &[Op], before: &[Op]) -> Option<Vec<u32>> {
+    fn start_states(&mut self, ops: &[Op], before: &[Op]) -> Option<Vec<u32>> {
         let mut mentioned = vec![false; self.values.len()];
         for op in ops {
-            match self.act(op) {
-                Act::Append(_) => return None,
-                Act::Read(value) | Act::Cas(value, _) | Act::Differs(value) => {
+            match self.effect_of(op) {
+                CellEffect::Append(_) => return None,
+                CellEffect::Read(value) | CellEffect::Cas(value, _) | CellEffect::Differs(value) => {
                     mentioned[value as usize] = true
                 }
-                Act::Write(_) | Act::Contradiction => {}
+                CellEffect::Write(_) | CellEffect::Contradiction => {}
             }
         }
         // Values that nothing mentions are all alike: one will do.
@@ -132,10 +132,12 @@ impl Decide for CellSpec {
         let mut other = !mentioned[self.initial as usize];
         mentioned[self.initial as usize] = false;
         for op in before {
-            match self.act(op) {
-                Act::Append(_) => return None,
+            match self.effect_of(op) {
+                CellEffect::Append(_) => return None,
                 act => {
-                    let Some(value) = act.installs() else { continue };
+                    let Some(value) = act.installed_value() else {
+                        continue;
+                    };
                     if std::mem::take(&mut mentioned[value as usize]) {
                         roots.push(value);
                     } else if !other && !roots.contains(&value) {
@@ -159,7 +161,7 @@ fn not_applicable(method: Method) -> MethodOutcome {
 }
 
 /// Decides by the search, the frontier, or the two raced.
-fn by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget) -> MethodOutcome {
+fn decide_by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget) -> MethodOutcome {
     let initial = spec.init();
     let raced = spec.race(ops, &[initial], Rules::new(method), budget);
     let RaceResult {
@@ -169,22 +171,22 @@ fn by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &Budget)
         ..
     } = raced;
     let answer = match answer {
-        Answer::Legal => MethodResult::Legal,
-        Answer::Illegal(stuck) => {
+        SearchResult::Legal => MethodResult::Legal,
+        SearchResult::Illegal(stuck) => {
             let last = ops[stuck].returned;
             let evidence = ops
                 .iter()
                 .enumerate()
                 .filter(|(_, op)| op.required && op.returned <= last);
-            MethodResult::Illegal(Evidence {
+            MethodResult::Illegal(IllegalityEvidence {
                 operations: evidence.map(|(index, _)| index).collect(),
                 earliest: raced.earliest,
                 own: None,
             })
         }
-        Answer::Spent(spent) => MethodResult::Unknown(format!("{spent} after {states} configurations")),
-        Answer::TooWide(width) => MethodResult::Unknown(format!(
-            "{width} operations are in flight at once, more than the {WIDEST} that the search is made for"
+        SearchResult::Spent(spent) => MethodResult::Unknown(format!("{spent} after {states} configurations")),
+        SearchResult::TooWide(width) => MethodResult::Unknown(format!(
+            "{width} operations are in flight at once, more than the {MAX_IN_FLIGHT} that the search is made for"
         )),
     };
     MethodOutcome {
@@ -213,7 +215,7 @@ fn race_from<S: Spec + ?Sized>(
     rules: Rules,
     budget: &Budget,
 ) -> RaceResult {
-    let Some(useless) = spec.useless(ops).filter(|useless| useless.contains(&true)) else {
+    let Some(useless) = spec.find_useless(ops).filter(|useless| useless.contains(&true)) else {
         return race_methods(ops, spec, roots, rules, budget);
     };
     let useful = ops
@@ -223,7 +225,7 @@ fn race_from<S: Spec + ?Sized>(
         .filter(|(index, _)| !useless[*index]);
     let (indexes, kept): (Vec<usize>, Vec<Op>) = useful.unzip();
     let mut raced = race_methods(&kept, spec, roots, rules, budget);
-    if let Answer::Illegal(stuck) = &mut raced.answer {
+    if let SearchResult::Illegal(stuck) = &mut raced.answer {
         *stuck = indexes[*stuck];
     }
     raced

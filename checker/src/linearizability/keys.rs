@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use super::cells::CellSpec;
 use super::decide::{Decide, MethodOutcome};
-use super::explain::diagnosis::Lie;
-use super::explain::story::Teller;
+use super::explain::diagnosis::Diagnosis;
+use super::explain::story::WitnessBuilder;
 use super::explain::witness;
 use super::merge::{KeyResult, MergedResults};
-use super::methods::one_pass::{self, Straight};
+use super::methods::one_pass::{self, OnePassVerdict};
 use super::options::{Method, Options};
-use super::partition::{in_parallel, partition_by_key};
-use super::problem::{Evidence, MethodResult, NumberedModel, Op};
+use super::partition::{map_in_parallel, partition_by_key};
+use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
 use crate::history::{History, Key, Operation};
 use crate::models::{Decision, Model, Refutation, Unsupported};
@@ -40,7 +40,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         options,
     };
     let mut merged = MergedResults::default();
-    let judged = in_parallel(threads, parts.len(), |place| work(place, options).judge());
+    let judged = map_in_parallel(threads, parts.len(), |place| work(place, options).judge());
     for (judged, part) in judged.into_iter().zip(&parts) {
         merged.add(judged, part.key);
     }
@@ -51,7 +51,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
             .side_budget(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
         ..options.clone()
     };
-    let witnesses = in_parallel(threads, invalid.len(), |place| {
+    let witnesses = map_in_parallel(threads, invalid.len(), |place| {
         let (key, evidence) = invalid[place];
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
         work(part, &explaining).explain(evidence.clone())
@@ -68,7 +68,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
 }
 
 /// A key of a history.
-struct Part<'h> {
+struct KeyHistory<'h> {
     key: Option<&'h Key>,
     /// Its operations, in the order of invocation; if a pass over the history has already decided it, only those
     /// that explain the verdict.
@@ -83,20 +83,21 @@ struct DecidedKey {
 }
 
 /// The keys, in the order of their names.
-fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<Part<'h>> {
+fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> Vec<KeyHistory<'h>> {
     let by_zones = matches!(options.method, Method::Cheapest | Method::Zones) && !options.linearizations;
     let cell = model.cell().filter(|_| by_zones && model.partitioned());
     let straight = cell.and_then(|cell| one_pass::judge(history, cell, options.threads.get()));
-    let general = straight
-        .as_ref()
-        .is_none_or(|keys| keys.iter().any(|key| matches!(key.straight, Straight::General)));
+    let general = straight.as_ref().is_none_or(|keys| {
+        keys.iter()
+            .any(|key| matches!(key.straight, OnePassVerdict::General))
+    });
     let whole = if general {
         partition_by_key(history, model.partitioned())
     } else {
         Vec::new()
     };
     let Some(straight) = straight else {
-        let part = |(key, operations)| Part {
+        let part = |(key, operations)| KeyHistory {
             key,
             operations,
             known: None,
@@ -107,17 +108,17 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
     let part = |judged: one_pass::PassResult<'h>| {
         let operations = whole.next().map(|(_, operations)| operations).unwrap_or_default();
         let (legal, operations) = match judged.straight {
-            Straight::General => {
-                return Part {
+            OnePassVerdict::General => {
+                return KeyHistory {
                     key: judged.key,
                     operations,
                     known: None,
                 };
             }
-            Straight::Legal => (true, Vec::new()),
-            Straight::Illegal(suspects) => (false, suspects),
+            OnePassVerdict::Legal => (true, Vec::new()),
+            OnePassVerdict::Illegal(suspects) => (false, suspects),
         };
-        Part {
+        KeyHistory {
             key: judged.key,
             operations,
             known: Some(DecidedKey {
@@ -131,7 +132,7 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
 
 /// One key, and how to check it.
 struct KeyTask<'a, M: Model> {
-    part: &'a Part<'a>,
+    part: &'a KeyHistory<'a>,
     model: &'a M,
     options: &'a Options,
 }
@@ -227,7 +228,7 @@ impl<M: Model> KeyTask<'_, M> {
         }
         let answer = match self.model.decide(&self.part.operations, budget) {
             Some(Decision::Legal) => MethodResult::Legal,
-            Some(Decision::Illegal(refutation)) => MethodResult::Illegal(Evidence {
+            Some(Decision::Illegal(refutation)) => MethodResult::Illegal(IllegalityEvidence {
                 operations: Vec::new(),
                 earliest: false,
                 own: Some(refutation),
@@ -254,7 +255,7 @@ impl<M: Model> KeyTask<'_, M> {
         }))
     }
 
-    fn explain(&self, evidence: Evidence) -> Option<(Witness, Option<String>)> {
+    fn explain(&self, evidence: IllegalityEvidence) -> Option<(Witness, Option<String>)> {
         if let Some(refutation) = evidence.own {
             return self.explain_own(refutation);
         }
@@ -277,8 +278,8 @@ impl<M: Model> KeyTask<'_, M> {
         let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
         let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
         let (ops, _) = NumberedModel::compile_operations(self.model, core.iter().copied()).ok()?;
-        let lie = Lie::new(refutation.what, refutation.sentence);
-        Some(Teller::new(&core, &ops, self.model).tell_all(self.part.key, lie))
+        let lie = Diagnosis::new(refutation.what, refutation.sentence);
+        Some(WitnessBuilder::new(&core, &ops, self.model).build_from_all(self.part.key, lie))
     }
 
     /// The witness, and its lie in a few words.
@@ -286,9 +287,9 @@ impl<M: Model> KeyTask<'_, M> {
         &self,
         ops: &[Op],
         spec: &mut S,
-        evidence: Evidence,
+        evidence: IllegalityEvidence,
     ) -> (Witness, Option<String>) {
-        let teller = Teller::new(&self.part.operations, ops, self.model);
+        let teller = WitnessBuilder::new(&self.part.operations, ops, self.model);
         let sources = |kernel: &[usize]| teller.find_sources(kernel);
         let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);
         teller.explain_kernel(&kernel, self.part.key)

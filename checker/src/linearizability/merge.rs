@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::decide::MethodOutcome;
-use super::problem::{Evidence, MethodResult};
+use super::problem::{IllegalityEvidence, MethodResult};
 use crate::history::Key;
 use crate::models::Unsupported;
 use crate::verdict::{Finding, Linearization, Verdict, Witness};
@@ -23,7 +23,7 @@ pub(super) struct MergedResults<'k> {
     operations: u64,
     states: u64,
     methods: BTreeMap<&'static str, u64>,
-    pub invalid: BTreeMap<Option<&'k Key>, Evidence>,
+    pub invalid: BTreeMap<Option<&'k Key>, IllegalityEvidence>,
     unknown: Vec<String>,
     orders: Vec<Linearization>,
 }

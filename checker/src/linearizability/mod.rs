@@ -127,4 +127,4 @@ pub use crate::check::check;
 pub use crate::verdict::Linearization;
 
 pub(crate) use keys::check_keys;
-pub(crate) use partition::{in_parallel, partition_by_key};
+pub(crate) use partition::{map_in_parallel, partition_by_key};

@@ -16,7 +16,7 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::methods::frontier::{Frontier, Invocation, Stop};
+use super::methods::frontier::{Frontier, Invocation, StepError};
 use super::problem::{NEVER, Spec};
 use crate::history::{Completion, Event, EventKind, Key, Moment, Operation, Outcome, Process};
 use crate::models::Model;
@@ -71,19 +71,19 @@ pub trait Watch: Send + fmt::Debug {
 /// ```
 pub struct Online<M: Model> {
     model: std::sync::Arc<M>,
-    keys: BTreeMap<Option<Key>, Object<M>>,
+    keys: BTreeMap<Option<Key>, KeyMonitor<M>>,
     /// The key of each process's open operation.
     open: BTreeMap<u64, Option<Key>>,
     proven: Option<Proven>,
 }
 
 /// The most configurations of one key, and the most that one event may try.
-const MOST_CONFIGURATIONS: usize = 1024;
+const MAX_CONFIGURATIONS: usize = 1024;
 const MOST_PER_EVENT: u64 = 2048;
 /// The most operations in flight on one key.
-const WIDEST: usize = 128;
+const MAX_IN_FLIGHT: usize = 128;
 /// How many states and actions may be of no use any more before they are forgotten.
-const LITTER: usize = 4096;
+const MAX_GARBAGE: usize = 4096;
 
 impl<M: Model> fmt::Debug for Online<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -111,7 +111,7 @@ impl<M: Model> Online<M> {
         self.proven.as_ref()
     }
 
-    fn take(&mut self, event: &Event) -> Option<Proven> {
+    fn process_event(&mut self, event: &Event) -> Option<Proven> {
         let Process::Client(process) = event.process else {
             return None;
         };
@@ -123,7 +123,10 @@ impl<M: Model> Online<M> {
             self.open.remove(&process)?
         };
         let model = &self.model;
-        let object = self.keys.entry(key.clone()).or_insert_with(|| Object::new(model));
+        let object = self
+            .keys
+            .entry(key.clone())
+            .or_insert_with(|| KeyMonitor::new(model));
         object.record(process, event);
         let at = object.advance()?;
         Some(Proven { key, at })
@@ -137,7 +140,7 @@ where
 {
     fn feed(&mut self, event: &Event) -> Option<&Proven> {
         if self.proven.is_none() {
-            self.proven = self.take(event);
+            self.proven = self.process_event(event);
         }
         self.proven.as_ref()
     }
@@ -158,7 +161,7 @@ enum Waiting {
 }
 
 /// One key.
-struct Object<M: Model> {
+struct KeyMonitor<M: Model> {
     spec: CollectedModel<M>,
     frontier: Frontier<2>,
     /// Events that cannot be looked at yet, by the number of their operation.
@@ -173,15 +176,15 @@ struct Object<M: Model> {
     given_up: bool,
 }
 
-impl<M: Model> Object<M> {
+impl<M: Model> KeyMonitor<M> {
     fn new(model: &std::sync::Arc<M>) -> Self {
         let mut spec = CollectedModel {
             model: std::sync::Arc::clone(model),
-            states: Numbers::default(),
-            actions: Numbers::default(),
+            states: Interner::default(),
+            actions: Interner::default(),
         };
-        let initial = spec.states.number(model.init());
-        Object {
+        let initial = spec.states.intern(model.init());
+        KeyMonitor {
             spec,
             frontier: Frontier::new(&[initial], usize::MAX, false),
             waiting: VecDeque::new(),
@@ -284,7 +287,7 @@ impl<M: Model> Object<M> {
         if !required && pure {
             return Ok(());
         }
-        let class = self.spec.actions.number(action);
+        let class = self.spec.actions.intern(action);
         let returned = if required {
             open.operation.returned()
         } else {
@@ -304,7 +307,7 @@ impl<M: Model> Object<M> {
             self.slots += 1;
             self.slots - 1
         });
-        if slot as usize >= WIDEST {
+        if slot as usize >= MAX_IN_FLIGHT {
             return Err(StopReason::GivenUp);
         }
         open.slot = Some(slot);
@@ -332,9 +335,9 @@ impl<M: Model> Object<M> {
         };
         match self.frontier.complete(&mut self.spec, slot, &mut charge) {
             Ok(()) => {}
-            Err(Stop::Limit) => return Err(StopReason::GivenUp),
-            Err(Stop::Empty) if self.frontier.was_cut() => return Err(StopReason::GivenUp),
-            Err(Stop::Empty) => {
+            Err(StepError::Limit) => return Err(StopReason::GivenUp),
+            Err(StepError::Empty) if self.frontier.was_cut() => return Err(StopReason::GivenUp),
+            Err(StepError::Empty) => {
                 return operation
                     .completion
                     .at
@@ -342,7 +345,7 @@ impl<M: Model> Object<M> {
             }
         }
         self.free.push(slot);
-        if self.frontier.size() > MOST_CONFIGURATIONS {
+        if self.frontier.size() > MAX_CONFIGURATIONS {
             return Err(StopReason::GivenUp);
         }
         self.collect_garbage();
@@ -351,11 +354,11 @@ impl<M: Model> Object<M> {
 
     /// Forgets states and actions that nothing refers to any more.
     fn collect_garbage(&mut self) {
-        if self.spec.states.values.len() > LITTER + 2 * self.frontier.size() {
+        if self.spec.states.values.len() > MAX_GARBAGE + 2 * self.frontier.size() {
             self.spec.states.retain_and_renumber(self.frontier.states_mut());
             self.frontier.on_renumbered();
         }
-        if self.spec.actions.values.len() > LITTER + 2 * (self.pending.len() + WIDEST) {
+        if self.spec.actions.values.len() > MAX_GARBAGE + 2 * (self.pending.len() + MAX_IN_FLIGHT) {
             self.spec
                 .actions
                 .retain_and_renumber(self.pending.iter_mut().chain(self.frontier.classes_mut()));
@@ -383,23 +386,23 @@ fn open_operation(process: u64, event: &Event, at: Moment) -> Operation {
 }
 
 /// Things and their numbers.
-struct Numbers<T> {
+struct Interner<T> {
     values: Vec<T>,
     numbers: FxHashMap<T, u32>,
 }
 
-impl<T> Default for Numbers<T> {
+impl<T> Default for Interner<T> {
     fn default() -> Self {
-        Numbers {
+        Interner {
             values: Vec::new(),
             numbers: FxHashMap::default(),
         }
     }
 }
 
-impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
-    fn number(&mut self, value: T) -> u32 {
-        let Numbers { values, numbers } = self;
+impl<T: Clone + Eq + std::hash::Hash> Interner<T> {
+    fn intern(&mut self, value: T) -> u32 {
+        let Interner { values, numbers } = self;
         *numbers.entry(value).or_insert_with_key(|value| {
             values.push(value.clone());
             values.len() as u32 - 1
@@ -408,9 +411,9 @@ impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
 
     /// Keeps only what these numbers stand for, and gives it new ones.
     fn retain_and_renumber<'n>(&mut self, numbers: impl Iterator<Item = &'n mut u32>) {
-        let mut kept = Numbers::default();
+        let mut kept = Interner::default();
         for number in numbers {
-            *number = kept.number(self.values[*number as usize].clone());
+            *number = kept.intern(self.values[*number as usize].clone());
         }
         *self = kept;
     }
@@ -419,8 +422,8 @@ impl<T: Clone + Eq + std::hash::Hash> Numbers<T> {
 /// A model whose states and actions are numbered while something refers to them.
 struct CollectedModel<M: Model> {
     model: std::sync::Arc<M>,
-    states: Numbers<M::State>,
-    actions: Numbers<M::Action>,
+    states: Interner<M::State>,
+    actions: Interner<M::Action>,
 }
 
 impl<M: Model> Spec for CollectedModel<M> {
@@ -434,14 +437,14 @@ impl<M: Model> Spec for CollectedModel<M> {
             &self.actions.values[class as usize],
         );
         let next = self.model.step(state, action)?;
-        Some(self.states.number(next))
+        Some(self.states.intern(next))
     }
 
-    fn pure(&self, class: u32) -> bool {
+    fn is_pure(&self, class: u32) -> bool {
         self.model.pure(&self.actions.values[class as usize])
     }
 
-    fn blind(&self, class: u32) -> bool {
+    fn is_blind(&self, class: u32) -> bool {
         self.model.blind(&self.actions.values[class as usize])
     }
 
@@ -520,7 +523,8 @@ mod tests {
         let object = online.keys.values().next().expect("a key");
         assert!(!object.given_up && object.waiting.is_empty());
         assert!(
-            object.spec.states.values.len() <= 2 * LITTER && object.spec.actions.values.len() <= 2 * LITTER
+            object.spec.states.values.len() <= 2 * MAX_GARBAGE
+                && object.spec.actions.values.len() <= 2 * MAX_GARBAGE
         );
         assert!(object.frontier.bytes() < 100_000 && object.operations.is_empty());
     }

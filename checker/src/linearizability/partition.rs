@@ -44,7 +44,11 @@ pub(crate) fn partition_by_key(history: &History, partitioned: bool) -> Vec<(Opt
 }
 
 /// Calls `work` for each index on several threads; results in the order of the indexes.
-pub(crate) fn in_parallel<T: Send>(threads: usize, count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+pub(crate) fn map_in_parallel<T: Send>(
+    threads: usize,
+    count: usize,
+    work: impl Fn(usize) -> T + Sync,
+) -> Vec<T> {
     if threads <= 1 || count <= 1 {
         return (0..count).map(work).collect();
     }

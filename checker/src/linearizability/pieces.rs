@@ -22,7 +22,7 @@ pub(crate) struct Pieces {
 
 /// How a text can be put together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Parts {
+pub(crate) enum Decomposition {
     /// From these pieces, in this order, and in no other way.
     One(Vec<Value>),
     /// Not at all.
@@ -32,7 +32,7 @@ pub(crate) enum Parts {
 }
 
 /// The most different lengths of pieces.
-const LENGTHS: usize = 64;
+const MAX_LENGTHS: usize = 64;
 
 impl Pieces {
     /// The pieces of a key; none if its texts are not lists in another spelling.
@@ -63,15 +63,15 @@ impl Pieces {
         }
         let clear = |operation: &Operation| match &operation.completion.value {
             Value::List(_) => false,
-            Value::Text(text) => pieces.split_text(text) != Parts::Several,
+            Value::Text(text) => pieces.split_text(text) != Decomposition::Several,
             _ => true,
         };
         let mut reads = operations.filter(|operation| operation.f == Function::Read);
-        (pieces.lengths.len() <= LENGTHS && reads.all(clear)).then_some(pieces)
+        (pieces.lengths.len() <= MAX_LENGTHS && reads.all(clear)).then_some(pieces)
     }
 
     /// Takes a text apart.
-    pub(crate) fn split_text(&self, text: &str) -> Parts {
+    pub(crate) fn split_text(&self, text: &str) -> Decomposition {
         let text = text.as_bytes();
         // For each place, whether it can be reached in one way (and by a piece of which length) or in several.
         let mut reached = vec![(0u8, 0usize); text.len() + 1];
@@ -92,9 +92,9 @@ impl Pieces {
             }
         }
         match reached[text.len()].0 {
-            0 => return Parts::None,
+            0 => return Decomposition::None,
             1 => {}
-            _ => return Parts::Several,
+            _ => return Decomposition::Several,
         }
         let mut parts = Vec::new();
         let mut end = text.len();
@@ -104,15 +104,15 @@ impl Pieces {
             end = start;
         }
         parts.reverse();
-        Parts::One(parts)
+        Decomposition::One(parts)
     }
 
     /// A text as the list that it spells; any other value as it is.
     pub(crate) fn text_as_list(&self, value: Value) -> Value {
         match &value {
             Value::Text(text) => match self.split_text(text) {
-                Parts::One(parts) => Value::from(parts),
-                Parts::None | Parts::Several => value,
+                Decomposition::One(parts) => Value::from(parts),
+                Decomposition::None | Decomposition::Several => value,
             },
             _ => value,
         }
@@ -141,13 +141,13 @@ mod tests {
         let clear = pieces(&["x1y", "x22y", "é"]);
         assert_eq!(
             clear.split_text("x22yéx1y"),
-            Parts::One(texts(&["x22y", "é", "x1y"]))
+            Decomposition::One(texts(&["x22y", "é", "x1y"]))
         );
-        assert_eq!(clear.split_text(""), Parts::One(Vec::new()));
-        assert_eq!(clear.split_text("x1yx2y"), Parts::None);
+        assert_eq!(clear.split_text(""), Decomposition::One(Vec::new()));
+        assert_eq!(clear.split_text("x1yx2y"), Decomposition::None);
         let unclear = pieces(&["a", "ab", "b", "c"]);
-        assert_eq!(unclear.split_text("cab"), Parts::Several);
-        assert_eq!(unclear.split_text("abc"), Parts::Several);
-        assert_eq!(unclear.split_text("ac"), Parts::One(texts(&["a", "c"])));
+        assert_eq!(unclear.split_text("cab"), Decomposition::Several);
+        assert_eq!(unclear.split_text("abc"), Decomposition::Several);
+        assert_eq!(unclear.split_text("ac"), Decomposition::One(texts(&["a", "c"])));
     }
 }

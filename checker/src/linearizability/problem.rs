@@ -27,31 +27,31 @@ pub(crate) struct Op {
 pub(crate) trait Spec {
     fn init(&self) -> u32;
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
-    fn pure(&self, class: u32) -> bool;
+    fn is_pure(&self, class: u32) -> bool;
     /// Whether it can take effect now without changing the state, so that putting it off gains nothing.
     fn settles(&mut self, state: u32, class: u32) -> bool {
-        self.pure(class) && self.step(state, class) == Some(state)
+        self.is_pure(class) && self.step(state, class) == Some(state)
     }
     /// Whether the action is legal in every state and always leaves the same one.
-    fn blind(&self, class: u32) -> bool;
+    fn is_blind(&self, class: u32) -> bool;
     /// Whether it makes sense to pretend that the action could take effect as often as it helps: not if each
     /// time leads to a state of its own, as appends do.
-    fn repeatable(&self, _class: u32) -> bool {
+    fn is_repeatable(&self, _class: u32) -> bool {
         true
     }
     /// All states that there can be, if they are known beforehand and few.
-    fn anything(&self) -> Option<Vec<u32>> {
+    fn all_states(&self) -> Option<Vec<u32>> {
         None
     }
     /// Memory held, in bytes.
     fn bytes(&self) -> u64;
     /// Whether a step may take long, since it is not one of ours.
-    fn foreign(&self) -> bool {
+    fn is_foreign(&self) -> bool {
         false
     }
     /// Which of the operations, all of them optional ones, may be left out without changing the answer; none if
     /// that cannot be told.
-    fn useless(&self, _ops: &[Op]) -> Option<Vec<bool>> {
+    fn find_useless(&self, _ops: &[Op]) -> Option<Vec<bool>> {
         None
     }
 }
@@ -146,15 +146,15 @@ impl<M: Model> Spec for NumberedModel<'_, M> {
         next
     }
 
-    fn pure(&self, class: u32) -> bool {
+    fn is_pure(&self, class: u32) -> bool {
         self.model.pure(&self.actions[class as usize])
     }
 
-    fn blind(&self, class: u32) -> bool {
+    fn is_blind(&self, class: u32) -> bool {
         self.model.blind(&self.actions[class as usize])
     }
 
-    fn foreign(&self) -> bool {
+    fn is_foreign(&self) -> bool {
         true
     }
 
@@ -181,14 +181,14 @@ pub(crate) enum MethodResult {
     /// There is a legal order.
     Legal,
     /// There is none.
-    Illegal(Evidence),
+    Illegal(IllegalityEvidence),
     /// Not decided, and why.
     Unknown(String),
 }
 
 /// The evidence that a key is illegal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Evidence {
+pub(crate) struct IllegalityEvidence {
     /// Operations (indexes) that are enough to see it, given that all others may have taken effect in their
     /// windows or not at all.
     pub operations: Vec<usize>,
@@ -198,9 +198,9 @@ pub(crate) struct Evidence {
     pub own: Option<Refutation>,
 }
 
-impl From<Vec<usize>> for Evidence {
+impl From<Vec<usize>> for IllegalityEvidence {
     fn from(operations: Vec<usize>) -> Self {
-        Evidence {
+        IllegalityEvidence {
             operations,
             earliest: false,
             own: None,

@@ -38,13 +38,13 @@ pub enum NilRead {
 /// is illegal: after `cas 1→2` the value is 2 and nothing restores 1. One update was lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
-    kind: Kind,
+    kind: CellKind,
     initial: Value,
     nil_read: NilRead,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum CellKind {
     Register,
     CasRegister,
     AppendList,
@@ -55,30 +55,30 @@ enum Kind {
 impl Cell {
     /// Read and write.
     pub fn register() -> Self {
-        Self::new(Kind::Register)
+        Self::new(CellKind::Register)
     }
 
     /// Read, write and compare-and-set.
     pub fn cas_register() -> Self {
-        Self::new(Kind::CasRegister)
+        Self::new(CellKind::CasRegister)
     }
 
     /// Append an element, read the whole list. Initially empty; `nil` and `[]` are the same.
     pub fn append_list() -> Self {
-        Self::new(Kind::AppendList)
+        Self::new(CellKind::AppendList)
     }
 
     /// Everything that a key-value store does to one key.
     pub fn key_value() -> Self {
-        Self::new(Kind::KeyValue)
+        Self::new(CellKind::KeyValue)
     }
 
     /// What [`super::VersionedRegister`] does to its value.
     pub(crate) fn apply_versioned() -> Self {
-        Self::new(Kind::Versioned)
+        Self::new(CellKind::Versioned)
     }
 
-    fn new(kind: Kind) -> Self {
+    fn new(kind: CellKind) -> Self {
         Cell {
             kind,
             initial: Value::Nil,
@@ -90,10 +90,13 @@ impl Cell {
     pub(crate) fn allows(&self, function: &Function) -> bool {
         match function {
             Function::Read => true,
-            Function::Write => self.kind != Kind::AppendList,
-            Function::Cas => matches!(self.kind, Kind::CasRegister | Kind::KeyValue | Kind::Versioned),
-            Function::Append => matches!(self.kind, Kind::AppendList | Kind::KeyValue),
-            Function::Delete => matches!(self.kind, Kind::KeyValue | Kind::Versioned),
+            Function::Write => self.kind != CellKind::AppendList,
+            Function::Cas => matches!(
+                self.kind,
+                CellKind::CasRegister | CellKind::KeyValue | CellKind::Versioned
+            ),
+            Function::Append => matches!(self.kind, CellKind::AppendList | CellKind::KeyValue),
+            Function::Delete => matches!(self.kind, CellKind::KeyValue | CellKind::Versioned),
             _ => false,
         }
     }
@@ -118,7 +121,7 @@ impl Cell {
 
     /// In a list, absent is empty.
     fn normalize_value(&self, value: Value) -> Value {
-        if self.kind == Kind::AppendList && value == Value::Nil {
+        if self.kind == CellKind::AppendList && value == Value::Nil {
             Value::List(Arc::from([]))
         } else {
             value
@@ -170,11 +173,11 @@ impl Model for Cell {
 
     fn name(&self) -> &str {
         match self.kind {
-            Kind::Register => "register",
-            Kind::CasRegister => "cas-register",
-            Kind::AppendList => "append-list",
-            Kind::KeyValue => "key-value",
-            Kind::Versioned => "versioned-register",
+            CellKind::Register => "register",
+            CellKind::CasRegister => "cas-register",
+            CellKind::AppendList => "append-list",
+            CellKind::KeyValue => "key-value",
+            CellKind::Versioned => "versioned-register",
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Decision, Model, NondeterministicModel, Unsupported};
 use crate::budget::Budget;
-use crate::collections::{self, Discipline};
+use crate::collections::{self, RemovalOrder};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// An operation on a queue or a stack.
@@ -44,7 +44,7 @@ fn action_of(
 }
 
 fn decide(
-    discipline: Discipline,
+    discipline: RemovalOrder,
     operations: &[&Operation],
     budget: &Budget,
     action: impl Fn(&Operation) -> Result<Option<QueueAction>, Unsupported>,
@@ -110,7 +110,7 @@ impl Model for FifoQueue {
     }
 
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
-        decide(Discipline::Fifo, operations, budget, |operation| {
+        decide(RemovalOrder::Fifo, operations, budget, |operation| {
             self.action(operation)
         })
     }
@@ -170,7 +170,7 @@ impl Model for Stack {
     }
 
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
-        decide(Discipline::Lifo, operations, budget, |operation| {
+        decide(RemovalOrder::Lifo, operations, budget, |operation| {
             self.action(operation)
         })
     }
@@ -238,7 +238,7 @@ impl NondeterministicModel for UnorderedQueue {
     }
 
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
-        decide(Discipline::Any, operations, budget, |operation| {
+        decide(RemovalOrder::Any, operations, budget, |operation| {
             self.action(operation)
         })
     }

@@ -55,7 +55,7 @@ pub struct VersionedAction {
 }
 
 impl VersionedAction {
-    pub(crate) fn reads(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         matches!(
             self.action,
             CellAction::Read(_) | CellAction::Differs(_) | CellAction::Contradiction(_)
@@ -98,7 +98,7 @@ impl Model for VersionedRegister {
 
     fn step(&self, state: &VersionedState, step: &VersionedAction) -> Option<VersionedState> {
         let value = self.cell.step(&state.value, &step.action)?;
-        Some(match (step.reads(), step.version.map(i128::from)) {
+        Some(match (step.is_read(), step.version.map(i128::from)) {
             (true, None) => state.clone(),
             (true, Some(version)) => {
                 let fits = if state.exact {
@@ -138,7 +138,7 @@ impl Model for VersionedRegister {
             return self.cell.explain(&state.value, &step.action);
         }
         let version = step.version.unwrap_or_default();
-        match (step.reads(), state.exact) {
+        match (step.is_read(), state.exact) {
             (true, true) => format!("it saw version {version}, but the version is {}", state.version),
             (true, false) => format!(
                 "it saw version {version}, but the version is at least {}",
@@ -153,7 +153,7 @@ impl Model for VersionedRegister {
 
     fn pure(&self, step: &VersionedAction) -> bool {
         // A read that tells its version may settle which one it is.
-        step.version.is_none() && step.reads()
+        step.version.is_none() && step.is_read()
     }
 
     fn bytes(&self, state: &VersionedState) -> usize {

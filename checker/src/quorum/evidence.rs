@@ -15,24 +15,24 @@
 use std::collections::BTreeSet;
 
 use super::Promise;
-use super::keys::{by_key, is_read};
+use super::keys::{group_by_key, is_read};
 use crate::history::{Function, History, Operation, Outcome, Quorum, Tag, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// Violations that are shown, at most.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges what answers tell of the replicas that took part; none if no answer tells anything.
 pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
     let (mut told, mut broken, mut witnesses) = (0_u64, 0_u64, Vec::new());
     let mut convict = |operations: Vec<&Operation>, why: String| {
         broken += 1;
-        if witnesses.len() < WITNESSES {
-            witnesses.push(witness(operations, why));
+        if witnesses.len() < MAX_WITNESSES {
+            witnesses.push(build_witness(operations, why));
         }
     };
-    for (_, mut operations) in by_key(history) {
+    for (_, mut operations) in group_by_key(history) {
         let mut removals: Vec<&Operation> =
             operations.iter().copied().filter(|one| may_remove(one)).collect();
         removals.sort_by_key(|removal| removal.invoked.index);
@@ -74,7 +74,7 @@ fn quorum(operation: &Operation) -> Option<&Quorum> {
     told.filter(|_| completion.outcome == Outcome::Ok)
 }
 
-fn witness(operations: Vec<&Operation>, why: String) -> Witness {
+fn build_witness(operations: Vec<&Operation>, why: String) -> Witness {
     let mut story: Vec<String> = Vec::new();
     for operation in &operations {
         story.push(words::describe_operation(operation));
@@ -252,7 +252,7 @@ fn find_missed_writes<'h>(
                 } else {
                     quorum.need
                 };
-                raise(&mut floor, w, tag, ended);
+                raise_floor(&mut floor, w, tag, ended);
             }
         }
         let Some(quorum) = quorum(operation) else { continue };
@@ -296,7 +296,7 @@ fn find_missed_writes<'h>(
     }
 }
 
-fn raise<'h>(floor: &mut Floor<'h>, w: u16, tag: Tag, operation: &'h Operation) {
+fn raise_floor<'h>(floor: &mut Floor<'h>, w: u16, tag: Tag, operation: &'h Operation) {
     match floor.iter_mut().find(|(known, ..)| *known == w) {
         Some(known) if known.1 < tag => *known = (w, tag, operation),
         Some(_) => {}

@@ -42,7 +42,7 @@ pub use staleness::{Staleness, VISIBILITY_NS, Visibility, staleness};
 pub use wars::{Delays, visible_after_ns};
 
 /// Keys whose violations are shown, at most.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// A store's promise about a register.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashMap;
 
-use super::WITNESSES;
-use super::keys::{by_key, is_read};
+use super::MAX_WITNESSES;
+use super::keys::{group_by_key, is_read};
 use super::staleness::staleness;
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Cell;
@@ -14,9 +14,9 @@ use crate::{levels, words};
 /// writers Shao et al., 2011). O(n log n).
 pub fn regularity(history: &History) -> Finding {
     let mut found = Irregularities::new("regularity", history);
-    for (key, operations) in by_key(history) {
+    for (key, operations) in group_by_key(history) {
         match levels::irregular_reads(&Cell::register(), &operations) {
-            Some(lies) => found.lies(key, &lies, |read| find_staleness(read, &operations)),
+            Some(lies) => found.record_violations(key, &lies, |read| find_staleness(read, &operations)),
             None => found.unknown = true,
         }
     }
@@ -32,8 +32,8 @@ pub fn regularity(history: &History) -> Finding {
 /// are is measured and not judged.
 pub fn validity(history: &History) -> Finding {
     let mut found = Irregularities::new("validity", history);
-    for (key, operations) in by_key(history) {
-        let strange = |operation: &&Operation| operation.f != Function::Read && !writes(operation);
+    for (key, operations) in group_by_key(history) {
+        let strange = |operation: &&Operation| operation.f != Function::Read && !is_write(operation);
         if operations.iter().any(strange) {
             found.unknown = true;
             continue;
@@ -53,7 +53,7 @@ pub fn validity(history: &History) -> Finding {
             .filter(|read| is_read(read) && !written(&read.completion.value, read.returned()))
             .copied()
             .collect();
-        found.lies(key, &lies, |read| find_staleness(read, &operations));
+        found.record_violations(key, &lies, |read| find_staleness(read, &operations));
     }
     let measured = staleness(history).map_or(String::new(), |measured| format!(" {}", measured.sentence()));
     found.finish(
@@ -66,7 +66,7 @@ pub fn validity(history: &History) -> Finding {
     )
 }
 
-fn writes(operation: &Operation) -> bool {
+fn is_write(operation: &Operation) -> bool {
     matches!(operation.f, Function::Write | Function::Delete)
 }
 
@@ -79,7 +79,7 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
         } else {
             &write.argument
         };
-        writes(write) && what == value && write.invoked.index < read.returned()
+        is_write(write) && what == value && write.invoked.index < read.returned()
     };
     let succeeded = |write: &&&Operation| write.completion.outcome != Outcome::Fail;
     let source = operations
@@ -98,7 +98,7 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
     );
     let newer = operations
         .iter()
-        .filter(|write| writes(write) && write.completion.outcome == Outcome::Ok)
+        .filter(|write| is_write(write) && write.completion.outcome == Outcome::Ok)
         .filter(|write| write.returned() < read.invoked.index)
         .max_by_key(|write| write.invoked.index)
         .copied();
@@ -152,7 +152,7 @@ impl Irregularities {
         }
     }
 
-    fn lies<'h>(
+    fn record_violations<'h>(
         &mut self,
         key: Option<&Key>,
         lies: &[&'h Operation],
@@ -162,7 +162,7 @@ impl Irregularities {
         let Some(first) = lies.iter().min_by_key(|read| read.returned()) else {
             return;
         };
-        if self.witnesses.len() < WITNESSES {
+        if self.witnesses.len() < MAX_WITNESSES {
             let (core, why) = explain(first);
             let mut story: Vec<String> = core
                 .iter()

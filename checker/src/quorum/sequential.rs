@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashSet;
 
-use super::WITNESSES;
-use super::keys::{by_key, is_read};
+use super::MAX_WITNESSES;
+use super::keys::{group_by_key, is_read};
 use crate::budget::Budget;
 use crate::history::{History, Key, Operation, Value};
 use crate::levels::{self, KeyVerdict};
@@ -13,7 +13,7 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// The most operations that are looked at to make one witness smaller.
-const EFFORT: usize = 20_000_000;
+const MAX_EFFORT: usize = 20_000_000;
 
 /// Whether for every key one order explains all results and agrees with the order in which each process asked (Lamport,
 /// "How to make a multiprocessor computer that correctly executes multiprocess programs", 1979). Linear time where no
@@ -23,13 +23,13 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
     let mut witnesses = Vec::new();
     let mut broken = 0;
     let mut unknown = None;
-    for (key, operations) in by_key(history) {
+    for (key, operations) in group_by_key(history) {
         match levels::check_sequential(&cell, &operations, &options.budget) {
             KeyVerdict::Yes => {}
             KeyVerdict::Unknown(why) => unknown = unknown.or(Some(why)),
             KeyVerdict::No(why) => {
                 broken += 1;
-                if witnesses.len() < WITNESSES {
+                if witnesses.len() < MAX_WITNESSES {
                     let fails =
                         |some: &[&Operation]| match levels::check_sequential(&cell, some, &options.budget) {
                             KeyVerdict::No(why) => Some(why),
@@ -79,9 +79,9 @@ fn build_witness(
     let mut size = core.len().div_ceil(2);
     loop {
         let mut start = 0;
-        while start < core.len() && effort < EFFORT {
+        while start < core.len() && effort < MAX_EFFORT {
             if budget.expired() {
-                effort = EFFORT;
+                effort = MAX_EFFORT;
                 break;
             }
             let end = (start + size).min(core.len());
@@ -103,7 +103,7 @@ fn build_witness(
         .iter()
         .map(|operation| words::describe_operation(operation))
         .collect();
-    if effort >= EFFORT {
+    if effort >= MAX_EFFORT {
         story.push("To look for a smaller witness would have cost too much.".to_owned());
     }
     let (culprit, said) = match culprit.and_then(|read| went_back(read, &core)) {

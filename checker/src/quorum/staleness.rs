@@ -11,7 +11,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::keys::{by_key, is_read};
+use super::keys::{group_by_key, is_read};
 use crate::history::{History, Operation, Outcome, Quorum, Tag};
 use crate::words;
 
@@ -142,7 +142,7 @@ pub fn staleness(history: &History) -> Option<Staleness> {
         since_ns: Vec::new(),
     };
     let mut sizes: Vec<(u16, Option<u16>, Option<u16>)> = Vec::new();
-    for (_, operations) in by_key(history) {
+    for (_, operations) in group_by_key(history) {
         let mut writes: Vec<(&Operation, Tag)> = Vec::new();
         let mut reads: Vec<(&Operation, &Quorum)> = Vec::new();
         for operation in operations {
@@ -169,15 +169,15 @@ pub fn staleness(history: &History) -> Option<Staleness> {
         }
     }
     measured.quorums = (
-        usual(sizes.iter().map(|(n, ..)| *n))?,
-        usual(sizes.iter().filter_map(|(_, w, _)| *w)).unwrap_or(0),
-        usual(sizes.iter().filter_map(|(.., r)| *r)).unwrap_or(0),
+        most_common(sizes.iter().map(|(n, ..)| *n))?,
+        most_common(sizes.iter().filter_map(|(_, w, _)| *w)).unwrap_or(0),
+        most_common(sizes.iter().filter_map(|(.., r)| *r)).unwrap_or(0),
     );
     measured.since_ns.sort_unstable();
     Some(measured)
 }
 
-fn usual(numbers: impl Iterator<Item = u16>) -> Option<u16> {
+fn most_common(numbers: impl Iterator<Item = u16>) -> Option<u16> {
     let mut counts = std::collections::BTreeMap::new();
     for number in numbers {
         *counts.entry(number).or_insert(0_u64) += 1;

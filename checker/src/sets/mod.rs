@@ -25,7 +25,7 @@ use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// The most witnesses that a finding carries.
-const WITNESSES: usize = 10;
+const MAX_WITNESSES: usize = 10;
 
 /// Judges the reads of every key's set. See [`check_every_read`] for what this lets pass.
 ///
@@ -42,7 +42,7 @@ pub fn check_every_read(history: &History) -> Finding {
 }
 
 fn judge(history: &History, every_read: bool) -> Finding {
-    let mut keys: BTreeMap<Option<&Key>, Set> = BTreeMap::new();
+    let mut keys: BTreeMap<Option<&Key>, SetHistory> = BTreeMap::new();
     let mut strange = None;
     for operation in &history.operations {
         let set = keys.entry(operation.key.as_ref()).or_default();
@@ -83,7 +83,7 @@ fn judge(history: &History, every_read: bool) -> Finding {
         Verdict::Unknown => words::describe_undecided(&found.unknown),
         Verdict::Invalid => found.sentence(),
     };
-    found.witnesses.truncate(WITNESSES);
+    found.witnesses.truncate(MAX_WITNESSES);
     Finding::new("set", verdict, sentence, format!("bounds ({})", keys.len()))
         .with_evidence(history.operations.len() as u64, found.witnesses)
 }
@@ -117,7 +117,7 @@ impl SetAnomalies {
 }
 
 #[derive(Default)]
-struct Set<'h> {
+struct SetHistory<'h> {
     adds: Vec<&'h Operation>,
     reads: Vec<&'h Operation>,
     /// When the first operation was invoked that a set does not have.
@@ -126,13 +126,13 @@ struct Set<'h> {
 
 /// The operations on one element.
 #[derive(Default)]
-struct Element<'h> {
+struct ElementHistory<'h> {
     adds: Vec<&'h Operation>,
     /// The earliest completion that proves that it is in the set: an acknowledgement, or a read that shows it.
     proof: Option<&'h Operation>,
 }
 
-impl<'h> Set<'h> {
+impl<'h> SetHistory<'h> {
     fn judge(&self, key: Option<&Key>, every_read: bool, found: &mut SetAnomalies) {
         let (elements, order) = self.elements();
         let settled = self
@@ -187,7 +187,7 @@ impl<'h> Set<'h> {
                     && reported.insert(element, ()).is_none()
                 {
                     found.lost += 1;
-                    found.report(key, lost(element, proof, read, is_final));
+                    found.report(key, explain_lost(element, proof, read, is_final));
                 }
             }
         }
@@ -200,13 +200,13 @@ impl<'h> Set<'h> {
     }
 
     /// Every element that was added or shown, and their order of first appearance.
-    fn elements(&self) -> (FxHashMap<&'h Value, Element<'h>>, Vec<&'h Value>) {
-        let mut elements: FxHashMap<&'h Value, Element<'h>> = FxHashMap::default();
+    fn elements(&self) -> (FxHashMap<&'h Value, ElementHistory<'h>>, Vec<&'h Value>) {
+        let mut elements: FxHashMap<&'h Value, ElementHistory<'h>> = FxHashMap::default();
         let mut order = Vec::new();
         let mut note = |value: &'h Value, add: Option<&'h Operation>, proof: Option<&'h Operation>| {
             let element = elements.entry(value).or_insert_with(|| {
                 order.push(value);
-                Element::default()
+                ElementHistory::default()
             });
             element.adds.extend(add);
             if let Some(proof) = proof {
@@ -314,7 +314,12 @@ fn duplicate_witness<'h>(
     (vec![read], story)
 }
 
-fn lost<'h>(element: &Value, proof: &'h Operation, read: &'h Operation, is_final: bool) -> Explained<'h> {
+fn explain_lost<'h>(
+    element: &Value,
+    proof: &'h Operation,
+    read: &'h Operation,
+    is_final: bool,
+) -> Explained<'h> {
     let mut story = vec![words::describe_operation(proof), words::describe_operation(read)];
     let then = if is_final {
         "is missing from the final read: it is lost"

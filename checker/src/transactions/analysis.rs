@@ -6,12 +6,12 @@ use crate::history::{Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-use super::cycles::{Family, find_families};
-use super::evidence::{Evidence, of_cycle};
+use super::cycles::{CycleFamily, find_families};
+use super::evidence::{Evidence, explain_cycle};
 use super::graph::{Graph, Order};
 use super::levels::{Anomaly, Isolation, Level};
-use super::oddities::of_oddity;
-use super::reads::{Oddities, Oddity, find_disordered, find_oddities};
+use super::oddities::explain_read_anomaly;
+use super::reads::{ReadAnomalies, ReadAnomaly, find_disordered, find_oddities};
 use super::record::{NONE, Object, Transactions};
 use super::registers::{Facts, Registers};
 use super::serial::{Gate, arrange, find_schedule, session_edges, verify, verify_snapshots};
@@ -46,9 +46,9 @@ pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
     pub(super) writers: Writers,
     /// The anomalies of single reads, each with the weakest level at which it follows.
-    pub(super) oddities: Vec<(Anomaly, Level, Oddities)>,
+    pub(super) oddities: Vec<(Anomaly, Level, ReadAnomalies)>,
     /// Cycles, and the weakest level at which all their edges follow.
-    pub(super) families: Vec<(Level, Family)>,
+    pub(super) families: Vec<(Level, CycleFamily)>,
     /// Of each value of a list its place; empty if nothing is wrong.
     places: Vec<u32>,
     /// Versions of registers that would have to replace each other in a circle.
@@ -69,15 +69,15 @@ const ANY: Level = Level {
 
 /// Analyses a history at every level. The order of a register's versions is concluded from the level that is looked at.
 pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
-    analysis(transactions, None)
+    build_analysis(transactions, None)
 }
 
 /// The same where it is known what orders the versions of registers, at every level.
 pub fn analyse_with(transactions: &Transactions, facts: Facts) -> Analysis<'_> {
-    analysis(transactions, Some(facts))
+    build_analysis(transactions, Some(facts))
 }
 
-fn analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
+fn build_analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
     let writers = Writers::of(transactions);
     let mut analysis = Analysis {
         transactions,
@@ -92,8 +92,8 @@ fn analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
     };
     if analysis.fault.is_none() {
         match transactions.object() {
-            Object::Lists => analysis.lists(),
-            Object::Registers => analysis.registers(facts),
+            Object::Lists => analysis.analyse_lists(),
+            Object::Registers => analysis.analyse_registers(facts),
         }
     }
     analysis
@@ -113,7 +113,7 @@ fn find_defect(transactions: &Transactions, writers: &Writers) -> Option<String>
 }
 
 impl Analysis<'_> {
-    fn lists(&mut self) {
+    fn analyse_lists(&mut self) {
         let transactions = self.transactions;
         let committed = &self.writers.committed;
         let mut orders = ListOrders::of(transactions, &self.writers);
@@ -159,7 +159,7 @@ impl Analysis<'_> {
         });
     }
 
-    fn registers(&mut self, given: Option<Facts>) {
+    fn analyse_registers(&mut self, given: Option<Facts>) {
         let (transactions, writers) = (self.transactions, self.writers.clone());
         let registers = Registers::of(transactions, &writers);
         let strict = Facts {
@@ -225,9 +225,9 @@ impl Analysis<'_> {
                 .extend(session_edges(transactions, &writers.committed));
             if !cyclic.is_empty() {
                 let count = cyclic.len();
-                let first = cyclic.into_iter().take(WITNESSES).map(|(key, circle)| {
+                let first = cyclic.into_iter().take(MAX_WITNESSES).map(|(key, circle)| {
                     self.circles.push(circle);
-                    Oddity {
+                    ReadAnomaly {
                         anomaly: Anomaly::CyclicVersions,
                         key,
                         value: self.circles.len() as u32 - 1,
@@ -236,16 +236,16 @@ impl Analysis<'_> {
                     }
                 });
                 let first = first.collect();
-                let found = Oddities { count, first };
+                let found = ReadAnomalies { count, first };
                 self.oddities.push((Anomaly::CyclicVersions, from, found));
             }
             let found = find_families(transactions, &[], &writers.committed, edges.nodes, &edges.edges);
             // What a weaker level shows already needs no more to be told.
-            let known = |family: &Family, known: &(Level, Family)| {
+            let known = |family: &CycleFamily, known: &(Level, CycleFamily)| {
                 known.1.shape <= family.shape
                     && known.1.order.max(known.0.order) <= family.order.max(from.order)
             };
-            let new: Vec<Family> = found
+            let new: Vec<CycleFamily> = found
                 .into_iter()
                 .filter(|family| !self.families.iter().any(|one| known(family, one)))
                 .collect();
@@ -374,7 +374,7 @@ impl Analysis<'_> {
     /// Where a value stands in its list; [`NONE`] if it was never read.
     pub(super) fn position_in_list(&self, key: u32, value: u32) -> u32 {
         self.places
-            .get(self.writers.at(key, value))
+            .get(self.writers.index_of(key, value))
             .copied()
             .unwrap_or(NONE)
     }
@@ -387,7 +387,7 @@ impl Analysis<'_> {
             .filter(|one| level.forbids(one.0, Order::Free) && level.implies(one.1));
         let mut evidence: Vec<Evidence> = single
             .flat_map(|(.., found)| &found.first)
-            .map(|oddity| of_oddity(self, oddity))
+            .map(|oddity| explain_read_anomaly(self, oddity))
             .collect();
         let families = self
             .families
@@ -396,7 +396,7 @@ impl Analysis<'_> {
         evidence.extend(
             families
                 .flat_map(|(_, family)| &family.cycles)
-                .map(|cycle| of_cycle(self, cycle)),
+                .map(|cycle| explain_cycle(self, cycle)),
         );
         // A lost update explains more than the orders that come of it.
         evidence.sort_by_key(|evidence| (evidence.members.len(), evidence.anomaly != Anomaly::LostUpdate));
@@ -461,8 +461,8 @@ impl Analysis<'_> {
         };
         let witnesses = evidence
             .iter()
-            .take(WITNESSES)
-            .map(|evidence| self.witness(evidence))
+            .take(MAX_WITNESSES)
+            .map(|evidence| self.build_witness(evidence))
             .collect();
         Finding::new(
             level.name().to_owned(),
@@ -492,7 +492,7 @@ impl Analysis<'_> {
         }))
     }
 
-    fn witness(&self, evidence: &Evidence) -> Witness {
+    fn build_witness(&self, evidence: &Evidence) -> Witness {
         let mut operations: Vec<Operation> = evidence
             .members
             .iter()
@@ -520,7 +520,7 @@ impl Analysis<'_> {
 }
 
 /// Whether cycles refute a level whose transactions have at least the edges that follow from another.
-fn cycles_forbid(level: Level, from: Level, family: &Family) -> bool {
+fn cycles_forbid(level: Level, from: Level, family: &CycleFamily) -> bool {
     level.implies(from) && level.forbids_cycle(family.shape, family.order)
 }
 
@@ -538,4 +538,4 @@ fn abridge_lines(mut lines: Vec<String>, what: &str) -> Vec<String> {
 }
 
 /// How many findings are told in full.
-const WITNESSES: usize = 4;
+const MAX_WITNESSES: usize = 4;

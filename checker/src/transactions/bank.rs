@@ -30,7 +30,7 @@ enum BalanceRead {
 }
 
 impl Bank {
-    fn look(self, known: &mut Option<KnownTotal>, balances: &[(&Value, i64)]) -> BalanceRead {
+    fn check_balances(self, known: &mut Option<KnownTotal>, balances: &[(&Value, i64)]) -> BalanceRead {
         let sum = balances
             .iter()
             .try_fold(0i64, |sum, (_, balance)| sum.checked_add(*balance));
@@ -88,7 +88,7 @@ impl Bank {
             };
             reads += 1;
             let earlier = *first.get_or_insert(operation);
-            let problem = match self.look(&mut known, &balances) {
+            let problem = match self.check_balances(&mut known, &balances) {
                 BalanceRead::Right => continue,
                 BalanceRead::Wrong(problem) => problem,
                 BalanceRead::Other(problem) => {
@@ -153,7 +153,7 @@ impl Watch for BankWatch {
         if self.proven.is_none()
             && event.kind == EventKind::Ok
             && let Some(balances) = read_balances(&event.f, &event.value)
-            && let BalanceRead::Wrong(_) = self.bank.look(&mut self.known, &balances)
+            && let BalanceRead::Wrong(_) = self.bank.check_balances(&mut self.known, &balances)
         {
             let at = Moment {
                 index: event.index,

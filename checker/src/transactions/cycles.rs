@@ -8,21 +8,21 @@ use std::collections::VecDeque;
 
 use crate::history::Outcome;
 
-use super::graph::{Edge, Graph, Kind, Order, Shape, cyclic_components, is_base};
+use super::graph::{CycleShape, Edge, EdgeKind, Graph, Order, cyclic_components, is_base};
 use super::record::{NONE, Transactions};
 
 /// A cycle: each transaction with why it has to come before the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Cycle {
-    pub shape: Shape,
+    pub shape: CycleShape,
     pub order: Order,
-    pub legs: Vec<(u32, Kind)>,
+    pub legs: Vec<(u32, EdgeKind)>,
 }
 
 /// The cycles of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Family {
-    pub shape: Shape,
+pub(super) struct CycleFamily {
+    pub shape: CycleShape,
     pub order: Order,
     /// In how many separate knots of transactions it is the worst.
     pub knots: usize,
@@ -31,11 +31,11 @@ pub(super) struct Family {
 }
 
 /// Of how many knots a cycle is looked for, and how many of these are kept.
-const LOOKED_AT: usize = 16;
+const MAX_COMPONENTS: usize = 16;
 const SHOWN: usize = 3;
 
 /// How many edges a search for shorter cycles in one knot looks at.
-const EFFORT: usize = 2_000_000;
+const MAX_EFFORT: usize = 2_000_000;
 
 /// Edges among the transactions that were not placed, with real time as a chain of barriers: everything that had ended leads
 /// to a barrier, and the barrier to what began after it. That is linear, however many run at the same time.
@@ -56,7 +56,7 @@ fn with_barriers(transactions: &Transactions, left: &[u32], edges: &mut Vec<Edge
             edges.push(Edge {
                 from,
                 to,
-                kind: Kind::Realtime,
+                kind: EdgeKind::Realtime,
             });
         }
         if let Some(to) = fresh {
@@ -65,7 +65,7 @@ fn with_barriers(transactions: &Transactions, left: &[u32], edges: &mut Vec<Edge
                 edges.push(Edge {
                     from,
                     to,
-                    kind: Kind::Realtime,
+                    kind: EdgeKind::Realtime,
                 });
             }
             barrier = fresh;
@@ -74,7 +74,7 @@ fn with_barriers(transactions: &Transactions, left: &[u32], edges: &mut Vec<Edge
             edges.push(Edge {
                 from,
                 to: one,
-                kind: Kind::Realtime,
+                kind: EdgeKind::Realtime,
             });
         }
     }
@@ -82,7 +82,7 @@ fn with_barriers(transactions: &Transactions, left: &[u32], edges: &mut Vec<Edge
 }
 
 /// The edges that can be part of a cycle, over nodes numbered anew: transactions come first.
-struct Knots {
+struct CyclicSubgraph {
     /// The transactions that the first nodes stand for.
     transactions: Vec<u32>,
     nodes: usize,
@@ -92,7 +92,7 @@ struct Knots {
     knots: usize,
 }
 
-impl Knots {
+impl CyclicSubgraph {
     fn of(
         transactions: &Transactions,
         placed: &[u32],
@@ -115,10 +115,10 @@ impl Knots {
             .collect();
         let mut edges = renumber_edges(edges.iter().copied(), &numbers);
         let nodes = with_barriers(transactions, &own, &mut edges, kept.len() as u32) as usize;
-        let component = cyclic_components(nodes, &edges, Shape::Any, Order::Realtime);
+        let component = cyclic_components(nodes, &edges, CycleShape::Any, Order::Realtime);
         let (numbers, kept) = renumber_nodes(&component.iter().map(Option::is_some).collect::<Vec<_>>());
         let together = |edge: &Edge| component[edge.from as usize] == component[edge.to as usize];
-        Knots {
+        CyclicSubgraph {
             transactions: kept
                 .iter()
                 .filter_map(|&node| own.get(node as usize).copied())
@@ -168,21 +168,22 @@ pub(super) fn find_families(
     committed: &[bool],
     nodes: usize,
     edges: &[Edge],
-) -> Vec<Family> {
-    let knots = Knots::of(transactions, placed, committed, nodes, edges);
+) -> Vec<CycleFamily> {
+    let knots = CyclicSubgraph::of(transactions, placed, committed, nodes, edges);
     let graph = Graph::new(knots.nodes, &knots.edges);
-    let mut known: Vec<Vec<(Shape, Order)>> = vec![Vec::new(); knots.knots];
+    let mut known: Vec<Vec<(CycleShape, Order)>> = vec![Vec::new(); knots.knots];
     let mut families = Vec::new();
     for order in Order::ALL {
-        for shape in Shape::ALL {
-            let implied = |known: &[(Shape, Order)]| known.iter().any(|&(s, o)| s <= shape && o <= order);
+        for shape in CycleShape::ALL {
+            let implied =
+                |known: &[(CycleShape, Order)]| known.iter().any(|&(s, o)| s <= shape && o <= order);
             if known.iter().all(|known| implied(known)) {
                 continue;
             }
             let open = |edge: &Edge| !implied(&known[knots.knot[edge.from as usize] as usize]);
             let edges: Vec<Edge> = match shape {
                 // What an aborted transaction wrote may be overwritten at any level, and one of unknown end may have aborted.
-                Shape::Writes => {
+                CycleShape::Writes => {
                     let sure = |node: u32| {
                         let own = knots.transactions.get(node as usize);
                         own.is_none_or(|&own| transactions.frames[own as usize].outcome == Outcome::Ok)
@@ -193,7 +194,7 @@ pub(super) fn find_families(
                 _ => knots.edges.iter().copied().filter(open).collect(),
             };
             let component = cyclic_components(knots.nodes, &edges, shape, order);
-            let search = Search {
+            let search = CycleSearch {
                 graph: &graph,
                 transactions: knots.transactions.len() as u32,
                 shape,
@@ -207,7 +208,7 @@ pub(super) fn find_families(
             let mut found: Vec<usize> = (0..knots.knots)
                 .filter(|&knot| !by_knot[knot].is_empty())
                 .collect();
-            if shape == Shape::OneAnti {
+            if shape == CycleShape::OneAnti {
                 let mut inside: Vec<Vec<Edge>> = vec![Vec::new(); knots.knots];
                 for &edge in &edges {
                     let knot = knots.knot[edge.from as usize] as usize;
@@ -227,7 +228,7 @@ pub(super) fn find_families(
                 continue;
             }
             found.iter().for_each(|&knot| known[knot].push((shape, order)));
-            let family = Family {
+            let family = CycleFamily {
                 shape,
                 order,
                 knots: found.len(),
@@ -236,7 +237,7 @@ pub(super) fn find_families(
             found.sort_by_key(|&knot| by_knot[knot].len());
             let mut cycles: Vec<Cycle> = found
                 .iter()
-                .take(LOOKED_AT)
+                .take(MAX_COMPONENTS)
                 .filter_map(|&knot| search.shortest_cycle(&by_knot[knot]))
                 .map(|legs| Cycle {
                     shape,
@@ -249,7 +250,7 @@ pub(super) fn find_families(
                 .collect();
             cycles.sort_by_key(|cycle| cycle.legs.len());
             cycles.truncate(SHOWN);
-            families.push(Family { cycles, ..family });
+            families.push(CycleFamily { cycles, ..family });
         }
     }
     families
@@ -301,7 +302,7 @@ fn returning_edges(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
             let bits = reached[node as usize];
             if bits != 0 {
                 graph
-                    .from(node)
+                    .edges_from(node)
                     .iter()
                     .for_each(|&(to, _)| reached[to as usize] |= bits);
             }
@@ -325,26 +326,26 @@ fn returning_edges(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
 }
 
 /// Looks for short cycles of one kind.
-struct Search<'a> {
+struct CycleSearch<'a> {
     graph: &'a Graph,
     /// Nodes from here on are hubs and barriers, which cost nothing.
     transactions: u32,
-    shape: Shape,
+    shape: CycleShape,
     order: Order,
 }
 
-impl Search<'_> {
+impl CycleSearch<'_> {
     /// Edges that every cycle of this kind has one of, where they lie on a cycle.
     fn start_edges(&self, edges: &[Edge], component: &[Option<u32>]) -> Vec<Edge> {
         let together = |from: usize, to: usize| component[from].is_some() && component[from] == component[to];
         let on_cycle = |edge: &&Edge| {
             let (from, to) = (edge.from as usize, edge.to as usize);
             match self.shape {
-                Shape::OneAnti | Shape::Apart => together(2 * from, 2 * to + 1),
+                CycleShape::OneAnti | CycleShape::Apart => together(2 * from, 2 * to + 1),
                 _ => together(from, to),
             }
         };
-        let of = |kind: Kind| {
+        let of = |kind: EdgeKind| {
             edges
                 .iter()
                 .filter(move |edge| edge.kind == kind)
@@ -352,16 +353,16 @@ impl Search<'_> {
                 .copied()
         };
         match self.shape {
-            Shape::Writes => of(Kind::Ww).collect(),
-            Shape::Information => of(Kind::Wr).chain(of(Kind::Ww)).collect(),
-            _ => of(Kind::Rw).collect(),
+            CycleShape::Writes => of(EdgeKind::Ww).collect(),
+            CycleShape::Information => of(EdgeKind::Wr).chain(of(EdgeKind::Ww)).collect(),
+            _ => of(EdgeKind::Rw).collect(),
         }
     }
 
     /// The shortest cycle through any of the edges, as far as a bounded effort tells; there is one through each.
-    fn shortest_cycle(&self, starts: &[Edge]) -> Option<Vec<(u32, Kind)>> {
-        let mut best: Option<Vec<(u32, Kind)>> = None;
-        let mut effort = EFFORT;
+    fn shortest_cycle(&self, starts: &[Edge]) -> Option<Vec<(u32, EdgeKind)>> {
+        let mut best: Option<Vec<(u32, EdgeKind)>> = None;
+        let mut effort = MAX_EFFORT;
         for (tried, &start) in starts.iter().enumerate() {
             if tried > 0 && effort == 0 || best.as_ref().is_some_and(|best| best.len() <= 2) {
                 break;
@@ -377,15 +378,20 @@ impl Search<'_> {
     /// The shortest way back along an edge, if it has at most so many transactions.
     ///
     /// A state is a node and whether rw led there. A way to a hub or barrier costs nothing.
-    fn shortest_way_back(&self, start: Edge, longest: usize, effort: &mut usize) -> Option<Vec<(u32, Kind)>> {
+    fn shortest_way_back(
+        &self,
+        start: Edge,
+        longest: usize,
+        effort: &mut usize,
+    ) -> Option<Vec<(u32, EdgeKind)>> {
         let state = |node: u32, anti: bool| {
-            let matters = self.shape == Shape::Apart;
+            let matters = self.shape == CycleShape::Apart;
             2 * node + u32::from(anti && matters)
         };
-        let mut reached: rustc_hash::FxHashMap<u32, (u32, Kind)> = rustc_hash::FxHashMap::default();
+        let mut reached: rustc_hash::FxHashMap<u32, (u32, EdgeKind)> = rustc_hash::FxHashMap::default();
         let first = usize::from(start.to < self.transactions);
         let mut queue = VecDeque::from([(
-            state(start.to, start.kind == Kind::Rw),
+            state(start.to, start.kind == EdgeKind::Rw),
             first,
             start.from,
             start.kind,
@@ -400,14 +406,14 @@ impl Search<'_> {
             if at == goal {
                 return Some(self.read_cycle(&reached, at, start));
             }
-            for &(to, kind) in self.graph.from(node) {
+            for &(to, kind) in self.graph.edges_from(node) {
                 *effort = effort.saturating_sub(1);
                 let (follows, becomes) = match kind {
-                    Kind::Rw => (
-                        self.shape == Shape::Any || self.shape == Shape::Apart && !anti,
+                    EdgeKind::Rw => (
+                        self.shape == CycleShape::Any || self.shape == CycleShape::Apart && !anti,
                         true,
                     ),
-                    Kind::Link => (true, anti),
+                    EdgeKind::Link => (true, anti),
                     kind => (is_base(kind, self.shape, self.order), false),
                 };
                 if !follows || reached.contains_key(&state(to, becomes)) {
@@ -432,12 +438,12 @@ impl Search<'_> {
     /// Reads the cycle off from its end.
     fn read_cycle(
         &self,
-        reached: &rustc_hash::FxHashMap<u32, (u32, Kind)>,
+        reached: &rustc_hash::FxHashMap<u32, (u32, EdgeKind)>,
         end: u32,
         start: Edge,
-    ) -> Vec<(u32, Kind)> {
+    ) -> Vec<(u32, EdgeKind)> {
         let mut legs = Vec::new();
-        let first = 2 * start.to + u32::from(start.kind == Kind::Rw && self.shape == Shape::Apart);
+        let first = 2 * start.to + u32::from(start.kind == EdgeKind::Rw && self.shape == CycleShape::Apart);
         let mut at = end;
         while at != first {
             let (before, by) = reached[&at];

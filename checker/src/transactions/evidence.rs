@@ -6,7 +6,7 @@ use crate::words;
 use super::Object;
 use super::analysis::{Analysis, Phenomenon};
 use super::cycles::Cycle;
-use super::graph::{Kind, Order, Shape};
+use super::graph::{CycleShape, EdgeKind, Order};
 use super::levels::Anomaly;
 use super::record::{MicroOp, NONE};
 
@@ -71,20 +71,20 @@ pub struct Leg {
 }
 
 /// How many elements of a list are written out.
-const ELEMENTS: usize = 3;
+const SHOWN_ELEMENTS: usize = 3;
 
 /// A key with what was read of it, a chain and a length, or with two of its values.
 type Version = (u32, u32, u32);
 
 /// Collects the transactions that sentences speak of, and gives them labels.
-pub(super) struct Teller<'a> {
+pub(super) struct EvidenceBuilder<'a> {
     pub analysis: &'a Analysis<'a>,
     members: Vec<(u32, Vec<(MicroOp, String)>)>,
 }
 
-impl<'a> Teller<'a> {
+impl<'a> EvidenceBuilder<'a> {
     pub(super) fn new(analysis: &'a Analysis<'a>) -> Self {
-        Teller {
+        EvidenceBuilder {
             analysis,
             members: Vec::new(),
         }
@@ -99,7 +99,7 @@ impl<'a> Teller<'a> {
         format!("T{}", at + 1)
     }
 
-    fn did(&mut self, number: u32, step: MicroOp, what: String) {
+    fn record_step(&mut self, number: u32, step: MicroOp, what: String) {
         self.name(number);
         if let Some((_, steps)) = self.members.iter_mut().find(|(known, _)| *known == number) {
             steps.push((step, what));
@@ -121,7 +121,7 @@ impl<'a> Teller<'a> {
     pub(super) fn read(&mut self, number: u32, key: u32, chain: u32, len: u32) -> String {
         let version = match self.analysis.transactions.intern_version(key, chain, len) {
             Value::List(elements) => {
-                let from = elements.len().saturating_sub(ELEMENTS);
+                let from = elements.len().saturating_sub(SHOWN_ELEMENTS);
                 let mut shown: Vec<String> = elements[from..].iter().map(plain_text).collect();
                 if from > 0 {
                     shown.insert(0, "…".to_owned());
@@ -132,7 +132,7 @@ impl<'a> Teller<'a> {
             other => plain_text(&other),
         };
         let text = format!("read {} = {version}", self.key(key));
-        self.did(number, MicroOp::Read { key, chain, len }, text.clone());
+        self.record_step(number, MicroOp::Read { key, chain, len }, text.clone());
         text
     }
 
@@ -143,22 +143,22 @@ impl<'a> Teller<'a> {
             Object::Registers => "wrote",
         };
         let text = format!("{verb} {} to {}", self.value(key, value), self.key(key));
-        self.did(number, MicroOp::Write { key, value }, text.clone());
+        self.record_step(number, MicroOp::Write { key, value }, text.clone());
         text
     }
 
     /// Why one transaction has to come before another: a few words, and a sentence.
-    fn describe_reason(&mut self, from: u32, to: u32, kind: Kind) -> (String, String) {
+    fn describe_reason(&mut self, from: u32, to: u32, kind: EdgeKind) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
         let frame = |number: u32| &transactions.frames[number as usize];
         match kind {
-            Kind::Session => {
+            EdgeKind::Session => {
                 let label = format!("earlier in process {}", frame(from).process);
                 let reason = format!("{one} was before {other} in process {}", frame(from).process);
                 (label, reason)
             }
-            Kind::Realtime => {
+            EdgeKind::Realtime => {
                 let times = (frame(from).ended, frame(to).invoked);
                 let gap = match times {
                     (Some(end), Some(begin)) if begin.time > end.time => {
@@ -176,7 +176,7 @@ impl<'a> Teller<'a> {
                     format!("{one} had ended {gap} before {other} began"),
                 )
             }
-            Kind::Rw => {
+            EdgeKind::Rw => {
                 let Some((read, (key, value))) = self.find_read_and_write(from, to, |holds, _| !holds) else {
                     return (String::new(), format!("{one} missed what {other} wrote"));
                 };
@@ -187,7 +187,7 @@ impl<'a> Teller<'a> {
                 reason += &self.explain_later_write(key, read.2, to);
                 (format!("missed {value}"), reason)
             }
-            Kind::Wr => {
+            EdgeKind::Wr => {
                 let Some((read, (key, value))) = self.find_read_and_write(to, from, |holds, _| holds) else {
                     return (String::new(), format!("{other} saw what {one} wrote"));
                 };
@@ -199,7 +199,7 @@ impl<'a> Teller<'a> {
                     format!("{other} {saw}, so it saw that {one} {wrote}"),
                 )
             }
-            Kind::Ww | Kind::Link => self.explain_overwrite(from, to),
+            EdgeKind::Ww | EdgeKind::Link => self.explain_overwrite(from, to),
         }
     }
 
@@ -232,7 +232,7 @@ impl<'a> Teller<'a> {
 
     /// The cycle without transactions that only stand between two others: who missed an element of a list missed all that came
     /// after it, and who saw one saw all before it.
-    fn shorten_cycle(&self, cycle: &Cycle) -> Vec<(u32, Kind)> {
+    fn shorten_cycle(&self, cycle: &Cycle) -> Vec<(u32, EdgeKind)> {
         let mut legs = cycle.legs.clone();
         let lists = self.analysis.transactions.object() == Object::Lists;
         let (mut at, mut kept) = (0, 0);
@@ -240,15 +240,17 @@ impl<'a> Teller<'a> {
             let next = (at + 1) % legs.len();
             let (one, between, last) = (legs[at], legs[next], legs[(at + 2) % legs.len()]);
             // In a long fork no two that missed something may follow each other.
-            let apart = cycle.shape != Shape::Apart || last.1 != Kind::Rw;
+            let apart = cycle.shape != CycleShape::Apart || last.1 != EdgeKind::Rw;
             let kind = match (one.1, between.1) {
-                (Kind::Rw, Kind::Ww) if apart => self
+                (EdgeKind::Rw, EdgeKind::Ww) if apart => self
                     .find_read_and_write(one.0, last.0, |holds, _| !holds)
-                    .map(|_| Kind::Rw),
-                (Kind::Ww, Kind::Wr) => self
+                    .map(|_| EdgeKind::Rw),
+                (EdgeKind::Ww, EdgeKind::Wr) => self
                     .find_read_and_write(last.0, one.0, |holds, _| holds)
-                    .map(|_| Kind::Wr),
-                (Kind::Ww, Kind::Ww) => self.find_successive_writes(one.0, last.0).map(|_| Kind::Ww),
+                    .map(|_| EdgeKind::Wr),
+                (EdgeKind::Ww, EdgeKind::Ww) => {
+                    self.find_successive_writes(one.0, last.0).map(|_| EdgeKind::Ww)
+                }
                 _ => None,
             };
             if let Some(kind) = kind {
@@ -416,8 +418,8 @@ fn plain_text(value: &Value) -> String {
 }
 
 /// A cycle in words.
-pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
-    let mut teller = Teller::new(analysis);
+pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
+    let mut teller = EvidenceBuilder::new(analysis);
     let steps = teller.shorten_cycle(cycle);
     steps.iter().for_each(|&(number, _)| {
         teller.name(number);
@@ -435,9 +437,8 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
         });
     }
     let conclusion = match steps[..] {
-        [(one, Kind::Rw), (other, Kind::Realtime)] | [(other, Kind::Realtime), (one, Kind::Rw)] => {
-            describe_stale_read(&mut teller, one, other)
-        }
+        [(one, EdgeKind::Rw), (other, EdgeKind::Realtime)]
+        | [(other, EdgeKind::Realtime), (one, EdgeKind::Rw)] => describe_stale_read(&mut teller, one, other),
         _ => None,
     };
     let is_whole = conclusion.is_some();
@@ -455,7 +456,7 @@ pub(super) fn of_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
 }
 
 /// A read that missed what had been acknowledged before it began.
-fn describe_stale_read(teller: &mut Teller, reader: u32, writer: u32) -> Option<String> {
+fn describe_stale_read(teller: &mut EvidenceBuilder, reader: u32, writer: u32) -> Option<String> {
     let (read, (key, value)) = teller.find_read_and_write(reader, writer, |holds, _| !holds)?;
     let frame = |number: u32| &teller.analysis.transactions.frames[number as usize];
     let (end, begin) = (frame(writer).ended?, frame(reader).invoked?);

@@ -5,7 +5,7 @@ use petgraph::graph::DiGraph;
 
 /// Why one transaction has to come before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Kind {
+pub(super) enum EdgeKind {
     /// It wrote a version that the other replaced.
     Ww,
     /// It wrote a version that the other read.
@@ -25,12 +25,12 @@ pub(super) enum Kind {
 pub(super) struct Edge {
     pub from: u32,
     pub to: u32,
-    pub kind: Kind,
+    pub kind: EdgeKind,
 }
 
 /// The edges that a cycle may consist of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Shape {
+pub(super) enum CycleShape {
     /// Only ww.
     Writes,
     /// ww and wr.
@@ -43,13 +43,13 @@ pub(super) enum Shape {
     Any,
 }
 
-impl Shape {
-    pub(super) const ALL: [Shape; 5] = [
-        Shape::Writes,
-        Shape::Information,
-        Shape::OneAnti,
-        Shape::Apart,
-        Shape::Any,
+impl CycleShape {
+    pub(super) const ALL: [CycleShape; 5] = [
+        CycleShape::Writes,
+        CycleShape::Information,
+        CycleShape::OneAnti,
+        CycleShape::Apart,
+        CycleShape::Any,
     ];
 }
 
@@ -71,14 +71,14 @@ impl Order {
 }
 
 /// Whether an edge belongs to the graph of a shape, leaving rw aside, and an order.
-pub(super) fn is_base(kind: Kind, shape: Shape, order: Order) -> bool {
+pub(super) fn is_base(kind: EdgeKind, shape: CycleShape, order: Order) -> bool {
     match kind {
-        Kind::Ww => true,
-        Kind::Wr => shape > Shape::Writes,
-        Kind::Rw => false,
-        Kind::Session => order >= Order::Session,
-        Kind::Realtime => order == Order::Realtime,
-        Kind::Link => true,
+        EdgeKind::Ww => true,
+        EdgeKind::Wr => shape > CycleShape::Writes,
+        EdgeKind::Rw => false,
+        EdgeKind::Session => order >= Order::Session,
+        EdgeKind::Realtime => order == Order::Realtime,
+        EdgeKind::Link => true,
     }
 }
 
@@ -86,7 +86,7 @@ pub(super) fn is_base(kind: Kind, shape: Shape, order: Order) -> bool {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Graph {
     offsets: Vec<u32>,
-    edges: Vec<(u32, Kind)>,
+    edges: Vec<(u32, EdgeKind)>,
 }
 
 impl Graph {
@@ -98,7 +98,7 @@ impl Graph {
         for at in 2..offsets.len() {
             offsets[at] += offsets[at - 1];
         }
-        let mut sorted = vec![(0, Kind::Ww); edges.len()];
+        let mut sorted = vec![(0, EdgeKind::Ww); edges.len()];
         for edge in edges {
             let at = &mut offsets[edge.from as usize + 1];
             sorted[*at as usize] = (edge.to, edge.kind);
@@ -124,7 +124,7 @@ impl Graph {
             .collect();
         let mut at = 0;
         while at < sorted.len() {
-            for &(to, _) in self.from(sorted[at]) {
+            for &(to, _) in self.edges_from(sorted[at]) {
                 waits[to as usize] -= 1;
                 if waits[to as usize] == 0 {
                     sorted.push(to);
@@ -135,7 +135,7 @@ impl Graph {
         sorted
     }
 
-    pub(super) fn from(&self, node: u32) -> &[(u32, Kind)] {
+    pub(super) fn edges_from(&self, node: u32) -> &[(u32, EdgeKind)] {
         let at = node as usize;
         &self.edges[self.offsets[at] as usize..self.offsets[at + 1] as usize]
     }
@@ -146,7 +146,7 @@ pub(super) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, 
     let link = |(from, to)| Edge {
         from,
         to,
-        kind: Kind::Link,
+        kind: EdgeKind::Link,
     };
     let edges: Vec<Edge> = edges.filter(|(from, to)| from != to).map(link).collect();
     // Most nodes lie on no cycle, and a topological sort shows that several times faster than a search for components.
@@ -178,24 +178,26 @@ pub(super) fn strong_components(nodes: usize, edges: impl Iterator<Item = (u32, 
 pub(super) fn cyclic_components(
     nodes: usize,
     edges: &[Edge],
-    shape: Shape,
+    shape: CycleShape,
     order: Order,
 ) -> Vec<Option<u32>> {
     let base = |edge: &&Edge| is_base(edge.kind, shape, order);
     match shape {
-        Shape::Writes | Shape::Information => {
+        CycleShape::Writes | CycleShape::Information => {
             strong_components(nodes, edges.iter().filter(base).map(|edge| (edge.from, edge.to)))
         }
-        Shape::Any => {
-            let all = edges.iter().filter(|edge| edge.kind == Kind::Rw || base(edge));
+        CycleShape::Any => {
+            let all = edges
+                .iter()
+                .filter(|edge| edge.kind == EdgeKind::Rw || base(edge));
             strong_components(nodes, all.map(|edge| (edge.from, edge.to)))
         }
-        Shape::OneAnti | Shape::Apart => {
+        CycleShape::OneAnti | CycleShape::Apart => {
             let halves = edges.iter().flat_map(|edge| {
                 let (from, to) = (2 * edge.from, 2 * edge.to);
                 let pair = match edge.kind {
-                    Kind::Rw => [Some((from, to + 1)), None],
-                    Kind::Link => [Some((from, to)), Some((from + 1, to + 1))],
+                    EdgeKind::Rw => [Some((from, to + 1)), None],
+                    EdgeKind::Link => [Some((from, to)), Some((from + 1, to + 1))],
                     _ if base(&edge) => [Some((from, to)), Some((from + 1, to))],
                     _ => [None, None],
                 };

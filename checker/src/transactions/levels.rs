@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::graph::{Order, Shape};
+use super::graph::{CycleShape, Order};
 
 /// A phenomenon, in the words of Adya, Liskov and O'Neil ("Generalized Isolation Level Definitions", 2000) and of Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -126,13 +126,13 @@ impl Anomaly {
         }
     }
 
-    pub(super) fn of(shape: Shape) -> Self {
+    pub(super) fn of(shape: CycleShape) -> Self {
         match shape {
-            Shape::Writes => Anomaly::DirtyWrite,
-            Shape::Information => Anomaly::CircularInformation,
-            Shape::OneAnti => Anomaly::ReadSkew,
-            Shape::Apart => Anomaly::LongFork,
-            Shape::Any => Anomaly::WriteSkew,
+            CycleShape::Writes => Anomaly::DirtyWrite,
+            CycleShape::Information => Anomaly::CircularInformation,
+            CycleShape::OneAnti => Anomaly::ReadSkew,
+            CycleShape::Apart => Anomaly::LongFork,
+            CycleShape::Any => Anomaly::WriteSkew,
         }
     }
 }
@@ -252,13 +252,13 @@ impl Level {
     }
 
     /// Whether a cycle of this kind refutes it.
-    pub(super) fn forbids_cycle(self, shape: Shape, order: Order) -> bool {
+    pub(super) fn forbids_cycle(self, shape: CycleShape, order: Order) -> bool {
         let worst = match self.isolation {
-            Isolation::ReadUncommitted => Shape::Writes,
-            Isolation::ReadCommitted => Shape::Information,
-            Isolation::ConsistentView => Shape::OneAnti,
-            Isolation::SnapshotIsolation => Shape::Apart,
-            Isolation::RepeatableRead | Isolation::Serializable => Shape::Any,
+            Isolation::ReadUncommitted => CycleShape::Writes,
+            Isolation::ReadCommitted => CycleShape::Information,
+            Isolation::ConsistentView => CycleShape::OneAnti,
+            Isolation::SnapshotIsolation => CycleShape::Apart,
+            Isolation::RepeatableRead | Isolation::Serializable => CycleShape::Any,
         };
         shape <= worst && order <= self.order
     }
@@ -274,11 +274,11 @@ impl Level {
             | Anomaly::FutureRead => self.isolation >= Isolation::ReadCommitted,
             Anomaly::LostUpdate => self.isolation >= Isolation::ConsistentView,
             Anomaly::Internal => self.isolation >= Isolation::SnapshotIsolation,
-            Anomaly::DirtyWrite => self.forbids_cycle(Shape::Writes, order),
-            Anomaly::CircularInformation => self.forbids_cycle(Shape::Information, order),
-            Anomaly::ReadSkew => self.forbids_cycle(Shape::OneAnti, order),
-            Anomaly::LongFork => self.forbids_cycle(Shape::Apart, order),
-            Anomaly::WriteSkew => self.forbids_cycle(Shape::Any, order),
+            Anomaly::DirtyWrite => self.forbids_cycle(CycleShape::Writes, order),
+            Anomaly::CircularInformation => self.forbids_cycle(CycleShape::Information, order),
+            Anomaly::ReadSkew => self.forbids_cycle(CycleShape::OneAnti, order),
+            Anomaly::LongFork => self.forbids_cycle(CycleShape::Apart, order),
+            Anomaly::WriteSkew => self.forbids_cycle(CycleShape::Any, order),
         }
     }
 }

@@ -4,16 +4,16 @@ use crate::history::Outcome;
 
 use super::Object;
 use super::analysis::Analysis;
-use super::evidence::{Evidence, Teller};
+use super::evidence::{Evidence, EvidenceBuilder};
 use super::graph::Order;
 use super::levels::Anomaly;
-use super::reads::{Oddity, contains_value};
+use super::reads::{ReadAnomaly, contains_value};
 use super::record::{MicroOp, NONE};
 
 /// A single read in words, or what it takes to see what is wrong with it.
-pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
-    let mut teller = Teller::new(analysis);
-    let Oddity {
+pub(super) fn explain_read_anomaly(analysis: &Analysis, oddity: &ReadAnomaly) -> Evidence {
+    let mut teller = EvidenceBuilder::new(analysis);
+    let ReadAnomaly {
         anomaly,
         key,
         value,
@@ -22,7 +22,7 @@ pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
     } = *oddity;
     let lists = analysis.transactions.object() == Object::Lists;
     let conclusion = match anomaly {
-        Anomaly::Internal => contradiction(&mut teller, key, reader),
+        Anomaly::Internal => explain_contradiction(&mut teller, key, reader),
         Anomaly::LostUpdate => lost_update(&mut teller, key, [reader, other]),
         Anomaly::CyclicVersions if lists => describe_disorder(&mut teller, key, value, reader, other),
         Anomaly::CyclicVersions => describe_circle(&mut teller, key, &analysis.circles[value as usize]),
@@ -59,7 +59,7 @@ pub(super) fn of_oddity(analysis: &Analysis, oddity: &Oddity) -> Evidence {
 }
 
 /// `T1 read x = [1, 2]`: the last read that shows a value, or any.
-fn describe_read(teller: &mut Teller, key: u32, value: u32, number: u32) -> String {
+fn describe_read(teller: &mut EvidenceBuilder, key: u32, value: u32, number: u32) -> String {
     if number == NONE {
         return format!("somebody read {}", teller.key(key));
     }
@@ -76,7 +76,7 @@ fn describe_read(teller: &mut Teller, key: u32, value: u32, number: u32) -> Stri
 }
 
 /// `read x = 1`, or `wrote 1 to x`.
-fn describe_step(teller: &mut Teller, number: u32, step: MicroOp) -> String {
+fn describe_step(teller: &mut EvidenceBuilder, number: u32, step: MicroOp) -> String {
     match step {
         MicroOp::Read { key, chain, len } => teller.read(number, key, chain, len),
         MicroOp::Write { key, value } => teller.describe_write(number, key, value),
@@ -84,13 +84,13 @@ fn describe_step(teller: &mut Teller, number: u32, step: MicroOp) -> String {
 }
 
 /// A transaction's steps on a key.
-fn steps_with(teller: &Teller, number: u32, key: u32) -> Vec<MicroOp> {
+fn steps_with(teller: &EvidenceBuilder, number: u32, key: u32) -> Vec<MicroOp> {
     let about = |step: &&MicroOp| matches!(**step, MicroOp::Read { key: k, .. } | MicroOp::Write { key: k, .. } if k == key);
     let steps = teller.analysis.transactions.steps(number);
     steps.iter().filter(about).copied().collect()
 }
 
-fn contradiction(teller: &mut Teller, key: u32, reader: u32) -> String {
+fn explain_contradiction(teller: &mut EvidenceBuilder, key: u32, reader: u32) -> String {
     for step in steps_with(teller, reader, key) {
         describe_step(teller, reader, step);
     }
@@ -98,7 +98,7 @@ fn contradiction(teller: &mut Teller, key: u32, reader: u32) -> String {
     format!("what {name} read of {key} contradicts what it had read or written of it before")
 }
 
-fn lost_update(teller: &mut Teller, key: u32, both: [u32; 2]) -> String {
+fn lost_update(teller: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String {
     let [one, other] = both.map(|number| {
         let name = teller.name(number);
         let steps = steps_with(teller, number, key);
@@ -115,7 +115,7 @@ fn lost_update(teller: &mut Teller, key: u32, both: [u32; 2]) -> String {
 }
 
 /// A transaction's own elements in an order that it did not append them in, or only the later of them.
-fn describe_disorder(teller: &mut Teller, key: u32, value: u32, writer: u32, reader: u32) -> String {
+fn describe_disorder(teller: &mut EvidenceBuilder, key: u32, value: u32, writer: u32, reader: u32) -> String {
     let steps = steps_with(teller, writer, key);
     let writes = steps.iter().filter_map(|step| match *step {
         MicroOp::Write { value, .. } => Some(value),
@@ -130,7 +130,7 @@ fn describe_disorder(teller: &mut Teller, key: u32, value: u32, writer: u32, rea
 }
 
 /// Versions of a register that would have to replace each other in a circle.
-fn describe_circle(teller: &mut Teller, key: u32, versions: &[u32]) -> String {
+fn describe_circle(teller: &mut EvidenceBuilder, key: u32, versions: &[u32]) -> String {
     let next = versions.iter().cycle().skip(1);
     let reasons: Vec<String> = versions
         .iter()
@@ -146,7 +146,7 @@ fn describe_circle(teller: &mut Teller, key: u32, versions: &[u32]) -> String {
 
 /// Why one version was there before another: a transaction had found it and left the other, or had ended before somebody found
 /// the other.
-fn describe_succession(teller: &mut Teller, key: u32, one: u32, other: u32) -> String {
+fn describe_succession(teller: &mut EvidenceBuilder, key: u32, one: u32, other: u32) -> String {
     let transactions = teller.analysis.transactions;
     let frame = |number: u32| &transactions.frames[number as usize];
     let touches = |step: &MicroOp, version: u32| match *step {

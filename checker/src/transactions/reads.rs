@@ -13,7 +13,7 @@ use super::versions::{ListOrders, Writers};
 
 /// One anomaly, and who shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Oddity {
+pub(super) struct ReadAnomaly {
     pub anomaly: Anomaly,
     pub key: u32,
     /// The value that is wrong, if it is one.
@@ -25,18 +25,18 @@ pub(super) struct Oddity {
 
 /// All of a kind: how many, and the first few.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Oddities {
+pub(super) struct ReadAnomalies {
     pub count: usize,
-    pub first: Vec<Oddity>,
+    pub first: Vec<ReadAnomaly>,
 }
 
 /// How many of each kind are told.
-const TOLD: usize = 3;
+const SHOWN_PER_KIND: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct FoundOddities(pub BTreeMap<Anomaly, Oddities>);
+pub(super) struct FoundReadAnomalies(pub BTreeMap<Anomaly, ReadAnomalies>);
 
-impl FoundOddities {
+impl FoundReadAnomalies {
     pub(super) fn add(&mut self, anomaly: Anomaly, key: u32, value: u32, reader: u32, other: u32) {
         self.add_by(anomaly, key, value, || (reader, other));
     }
@@ -45,9 +45,9 @@ impl FoundOddities {
     fn add_by(&mut self, anomaly: Anomaly, key: u32, value: u32, by: impl FnOnce() -> (u32, u32)) {
         let kind = self.0.entry(anomaly).or_default();
         kind.count += 1;
-        if kind.first.len() < TOLD {
+        if kind.first.len() < SHOWN_PER_KIND {
             let (reader, other) = by();
-            kind.first.push(Oddity {
+            kind.first.push(ReadAnomaly {
                 anomaly,
                 key,
                 value,
@@ -59,8 +59,8 @@ impl FoundOddities {
 }
 
 /// Looks at every read on its own.
-pub(super) fn find_oddities(transactions: &Transactions, writers: &Writers) -> FoundOddities {
-    let mut found = FoundOddities::default();
+pub(super) fn find_oddities(transactions: &Transactions, writers: &Writers) -> FoundReadAnomalies {
+    let mut found = FoundReadAnomalies::default();
     if transactions.object() == Object::Lists {
         check_chains(transactions, writers, &mut found);
     }
@@ -214,7 +214,7 @@ impl OwnView {
 }
 
 /// Finds anomalies in the lists that were read, whoever read them.
-fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut FoundOddities) {
+fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut FoundReadAnomalies) {
     // By value: the last chain that had it.
     let mut seen = vec![NONE; writers.values()];
     let mut chains = 0;
@@ -224,7 +224,7 @@ fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut Foun
             let reader = |at: usize| first_reader(transactions, key, number as u32, at as u32 + 1);
             let mut aborted = None;
             for (at, &value) in chain.iter().enumerate() {
-                if std::mem::replace(&mut seen[writers.at(key, value)], chains) == chains {
+                if std::mem::replace(&mut seen[writers.index_of(key, value)], chains) == chains {
                     found.add_by(Anomaly::DuplicateElements, key, value, || (reader(at), NONE));
                     continue;
                 }
@@ -264,8 +264,8 @@ pub(super) fn find_disordered(
     transactions: &Transactions,
     writers: &Writers,
     orders: &ListOrders,
-) -> Oddities {
-    let mut found = FoundOddities::default();
+) -> ReadAnomalies {
+    let mut found = FoundReadAnomalies::default();
     let mut last = vec![(NONE, 0); transactions.keys.len()];
     for number in 0..transactions.len() as u32 {
         if transactions.frames[number as usize].outcome != Outcome::Ok {
@@ -275,7 +275,7 @@ pub(super) fn find_disordered(
             let MicroOp::Write { key, value } = step else {
                 continue;
             };
-            let at = writers.at(key, value);
+            let at = writers.index_of(key, value);
             let (by, before) = std::mem::replace(&mut last[key as usize], (number, at));
             let place = orders.place[at];
             if by == number && place != NONE && !orders.stray[before] && orders.place[before] > place {

@@ -11,13 +11,13 @@ pub(super) const NONE: u32 = u32::MAX;
 
 /// Values, numbered in the order in which they came up. Small integers are found without hashing.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
+pub(super) struct ValueInterner {
     values: Vec<Value>,
     small: Vec<u32>,
     rest: FxHashMap<Value, u32>,
 }
 
-impl Names {
+impl ValueInterner {
     pub(super) fn len(&self) -> usize {
         self.values.len()
     }
@@ -27,7 +27,7 @@ impl Names {
     }
 
     #[inline]
-    pub(super) fn int(&mut self, value: i64) -> u32 {
+    pub(super) fn intern_int(&mut self, value: i64) -> u32 {
         match usize::try_from(value).ok().and_then(|at| self.small.get(at)) {
             Some(&known) if known != NONE => known,
             _ => self.new_or_large_int(value),
@@ -48,19 +48,19 @@ impl Names {
                 }
                 self.small[at]
             }
-            _ => self.other(Value::Int(value)),
+            _ => self.intern_other(Value::Int(value)),
         }
     }
 
     #[inline]
     pub(super) fn value(&mut self, value: &Value) -> u32 {
         match value {
-            Value::Int(value) => self.int(*value),
-            value => self.other(value.clone()),
+            Value::Int(value) => self.intern_int(*value),
+            value => self.intern_other(value.clone()),
         }
     }
 
-    fn other(&mut self, value: Value) -> u32 {
+    fn intern_other(&mut self, value: Value) -> u32 {
         if let Some(&known) = self.rest.get(&value) {
             return known;
         }
@@ -84,7 +84,7 @@ impl Names {
 /// A key: its values, and for lists what was read of it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyRecord {
-    pub values: Names,
+    pub values: ValueInterner,
     /// Lists of which none is the beginning of another. Where all reads agree there is one: the longest.
     pub chains: Vec<Vec<u32>>,
 }
@@ -101,7 +101,7 @@ pub(super) enum MicroOp {
 
 /// A transaction's process, times and outcome.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Frame {
+pub(super) struct TransactionHeader {
     /// Its place among all operations in the order of invocation, as far as that is known.
     pub operation: u32,
     pub process: u64,
@@ -134,9 +134,9 @@ pub enum Object {
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
     /// In the order in which they ended.
-    pub(super) frames: Vec<Frame>,
+    pub(super) frames: Vec<TransactionHeader>,
     steps: Vec<MicroOp>,
-    pub(super) key_names: Names,
+    pub(super) key_names: ValueInterner,
     pub(super) keys: Vec<KeyRecord>,
     pub(super) nodes: Vec<Arc<str>>,
     object: Option<Object>,
@@ -191,7 +191,7 @@ impl Transactions {
                 self.nodes.len() - 1
             }) as u32
         });
-        self.frames.push(Frame {
+        self.frames.push(TransactionHeader {
             operation: operation as u32,
             process,
             node,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::history::Outcome;
 
-use super::graph::{Kind, Order, strong_components};
+use super::graph::{EdgeKind, Order, strong_components};
 use super::record::{MicroOp, NONE, Transactions};
 use super::serial::Gate;
 use super::versions::{Edges, Writers};
@@ -27,7 +27,7 @@ pub struct Facts {
 
 /// A transaction at one key. Versions are numbered from 1, in the order in which they came up; 0 is the initial state.
 #[derive(Clone, Copy, Debug)]
-struct Touch {
+struct KeyAccess {
     key: u32,
     by: u32,
     /// What it read before it wrote.
@@ -36,7 +36,7 @@ struct Touch {
     wrote: u32,
 }
 
-impl Touch {
+impl KeyAccess {
     fn first(&self) -> u32 {
         if self.read == NONE { self.wrote } else { self.read }
     }
@@ -51,7 +51,7 @@ pub(super) struct Registers<'a> {
     transactions: &'a Transactions,
     writers: &'a Writers,
     /// By key, in the order in which the transactions ended.
-    touches: Vec<Touch>,
+    touches: Vec<KeyAccess>,
     /// Key, version and reader of all reads before the reader's own writes, sorted.
     reads: Vec<(u32, u32, u32)>,
     /// Key and versions that one transaction wrote one after the other.
@@ -60,7 +60,7 @@ pub(super) struct Registers<'a> {
 
 impl<'a> Registers<'a> {
     pub(super) fn of(transactions: &'a Transactions, writers: &'a Writers) -> Self {
-        let mut touches: Vec<Touch> = Vec::new();
+        let mut touches: Vec<KeyAccess> = Vec::new();
         let (mut reads, mut rewrites) = (Vec::new(), Vec::new());
         let mut last = vec![NONE; transactions.keys.len()];
         for by in (0..transactions.len() as u32).filter(|&by| writers.committed[by as usize]) {
@@ -71,7 +71,7 @@ impl<'a> Registers<'a> {
                     .is_some_and(|touch| touch.by == by);
                 if !known {
                     last[key as usize] = touches.len() as u32;
-                    touches.push(Touch {
+                    touches.push(KeyAccess {
                         key,
                         by,
                         read: NONE,
@@ -120,7 +120,7 @@ impl<'a> Registers<'a> {
                 pairs.extend(both.map(|touch| (key, touch.read, touch.wrote)));
             }
             if facts.versions {
-                let place = |touch: &Touch| self.transactions.frames[touch.by as usize].version;
+                let place = |touch: &KeyAccess| self.transactions.frames[touch.by as usize].version;
                 let told = touches
                     .iter()
                     .filter(|touch| touch.wrote != NONE && place(touch) > 0);
@@ -130,8 +130,8 @@ impl<'a> Registers<'a> {
             }
             match facts.keys {
                 Order::Free => {}
-                Order::Session => self.by_session(touches, &mut pairs),
-                Order::Realtime => self.by_time(touches, &mut pairs),
+                Order::Session => self.order_by_session(touches, &mut pairs),
+                Order::Realtime => self.order_by_time(touches, &mut pairs),
             }
         }
         pairs.sort_unstable();
@@ -140,7 +140,7 @@ impl<'a> Registers<'a> {
         pairs
     }
 
-    fn by_session(&self, touches: &[Touch], pairs: &mut Vec<(u32, u32, u32)>) {
+    fn order_by_session(&self, touches: &[KeyAccess], pairs: &mut Vec<(u32, u32, u32)>) {
         let mut last: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
         for touch in touches {
             let process = self.transactions.frames[touch.by as usize].process;
@@ -152,7 +152,7 @@ impl<'a> Registers<'a> {
 
     /// A version that somebody had left when somebody else began who found another one was replaced by that one, or earlier.
     /// Only pairs with nothing in between are told.
-    fn by_time(&self, touches: &[Touch], pairs: &mut Vec<(u32, u32, u32)>) {
+    fn order_by_time(&self, touches: &[KeyAccess], pairs: &mut Vec<(u32, u32, u32)>) {
         let mut versions: Vec<(u32, u64, u64)> = Vec::new(); // A version, when it was first left, when it was last found.
         for touch in touches {
             let frame = &self.transactions.frames[touch.by as usize];
@@ -195,7 +195,7 @@ impl<'a> Registers<'a> {
     pub(super) fn build_edges(&self, facts: Facts) -> (Edges, Vec<(u32, Vec<u32>)>) {
         let mut pairs = self.ordered_pairs(facts);
         // Each key has one node more than values: the initial state.
-        let node = |key: u32, version: u32| self.writers.at(key, version) + key as usize;
+        let node = |key: u32, version: u32| self.writers.index_of(key, version) + key as usize;
         let nodes = self.writers.values() + self.transactions.keys.len();
         let both = |&(key, one, other): &(u32, u32, u32)| (node(key, one) as u32, node(key, other) as u32);
         let component = strong_components(nodes, pairs.iter().map(both));
@@ -228,7 +228,7 @@ impl<'a> Registers<'a> {
         };
         for &(key, version, reader) in &self.reads {
             if let Some(writer) = self.writer(key, version) {
-                edges.add(writer, reader, Kind::Wr);
+                edges.add(writer, reader, EdgeKind::Wr);
             }
         }
         for next in pairs.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
@@ -243,8 +243,8 @@ impl<'a> Registers<'a> {
                 .iter()
                 .take_while(|read| (read.0, read.1) == (key, version));
             let readers: Vec<u32> = readers.map(|read| read.2).collect();
-            edges.connect_all(&readers, &to, Kind::Rw);
-            edges.connect_all(self.writer(key, version).as_slice(), &to, Kind::Ww);
+            edges.connect_all(&readers, &to, EdgeKind::Rw);
+            edges.connect_all(self.writer(key, version).as_slice(), &to, EdgeKind::Ww);
         }
         (edges, cyclic)
     }
@@ -257,7 +257,7 @@ impl<'a> Registers<'a> {
     pub(super) fn gate(&self) -> Readers {
         let keys = self.transactions.keys.len();
         let first: Vec<usize> = (0..keys as u32)
-            .map(|key| self.writers.at(key, 0) + key as usize)
+            .map(|key| self.writers.index_of(key, 0) + key as usize)
             .collect();
         let mut readers = Readers {
             unread: vec![0; self.writers.values() + keys],
@@ -321,14 +321,14 @@ pub(super) struct Readers {
     /// Transactions that wait for readers of a key.
     parked: Vec<Vec<u32>>,
     /// By transaction.
-    touches: Vec<Touch>,
+    touches: Vec<KeyAccess>,
     from: Vec<usize>,
     /// A writer is as urgent as the first that read what it wrote.
     turn: Vec<u32>,
 }
 
 impl Gate for Readers {
-    fn turn(&self, transaction: u32) -> u32 {
+    fn priority(&self, transaction: u32) -> u32 {
         self.turn[transaction as usize]
     }
 
@@ -345,7 +345,7 @@ impl Gate for Readers {
         waits.is_some()
     }
 
-    fn placed(&mut self, transaction: u32, again: &mut Vec<u32>) {
+    fn on_placed(&mut self, transaction: u32, again: &mut Vec<u32>) {
         let own = self.from[transaction as usize]..self.from[transaction as usize + 1];
         for touch in &self.touches[own] {
             if touch.read != NONE {

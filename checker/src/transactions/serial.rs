@@ -6,13 +6,13 @@ use std::collections::BinaryHeap;
 use crate::history::Outcome;
 
 use super::Object;
-use super::graph::{Edge, Graph, Kind, Order, Shape, is_base};
+use super::graph::{CycleShape, Edge, EdgeKind, Graph, Order, is_base};
 use super::record::{MicroOp, NONE, Transactions};
 
 /// A further condition for a transaction to come next.
 pub(super) trait Gate {
     /// The transaction with the smallest number comes first.
-    fn turn(&self, transaction: u32) -> u32 {
+    fn priority(&self, transaction: u32) -> u32 {
         transaction
     }
     /// Whether it has to wait. Then [`Gate::placed`] says when it may be tried again.
@@ -20,7 +20,7 @@ pub(super) trait Gate {
         false
     }
     /// A transaction took its place: adds those that may be tried again.
-    fn placed(&mut self, _transaction: u32, _again: &mut Vec<u32>) {}
+    fn on_placed(&mut self, _transaction: u32, _again: &mut Vec<u32>) {}
 }
 
 /// Dependencies alone decide.
@@ -38,10 +38,10 @@ pub(super) fn arrange(
     order: Order,
     gate: &mut impl Gate,
 ) -> Vec<u32> {
-    let counts = |kind| kind == Kind::Rw || is_base(kind, Shape::Any, order);
+    let counts = |kind| kind == EdgeKind::Rw || is_base(kind, CycleShape::Any, order);
     let mut waits = vec![0u32; graph.nodes()];
     for node in 0..graph.nodes() as u32 {
-        for &(to, _) in graph.from(node).iter().filter(|(_, kind)| counts(*kind)) {
+        for &(to, _) in graph.edges_from(node).iter().filter(|(_, kind)| counts(*kind)) {
             waits[to as usize] += 1;
         }
     }
@@ -74,17 +74,17 @@ pub(super) fn arrange(
                     continue;
                 }
                 result.push(next);
-                gate.placed(next, &mut again);
-                ready.extend(again.drain(..).map(|one| Reverse((gate.turn(one), one))));
+                gate.on_placed(next, &mut again);
+                ready.extend(again.drain(..).map(|one| Reverse((gate.priority(one), one))));
             }
             placed[next as usize] = true;
-            for &(to, _) in graph.from(next).iter().filter(|(_, kind)| counts(*kind)) {
+            for &(to, _) in graph.edges_from(next).iter().filter(|(_, kind)| counts(*kind)) {
                 waits[to as usize] -= 1;
                 if waits[to as usize] == 0 {
                     if to as usize >= count {
                         ready.push(Reverse((0, to)));
                     } else if began(to) < horizon {
-                        ready.push(Reverse((gate.turn(to), to)));
+                        ready.push(Reverse((gate.priority(to), to)));
                     }
                 }
             }
@@ -106,7 +106,7 @@ pub(super) fn arrange(
         }
         while let Some(&one) = by_beginning.get(begun).filter(|&&one| began(one) < horizon) {
             if waits[one as usize] == 0 {
-                ready.push(Reverse((gate.turn(one), one)));
+                ready.push(Reverse((gate.priority(one), one)));
             }
             begun += 1;
         }
@@ -124,7 +124,7 @@ pub(super) fn session_edges(transactions: &Transactions, committed: &[bool]) -> 
             edges.push(Edge {
                 from,
                 to: number as u32,
-                kind: Kind::Session,
+                kind: EdgeKind::Session,
             });
         }
     }
@@ -132,7 +132,7 @@ pub(super) fn session_edges(transactions: &Transactions, committed: &[bool]) -> 
 }
 
 /// The state during a replay of transactions.
-struct Store<'a> {
+struct ReplayState<'a> {
     transactions: &'a Transactions,
     /// Of each list its length; of each register one more than its value's number.
     now: Vec<u32>,
@@ -140,9 +140,9 @@ struct Store<'a> {
     agreed: Vec<Vec<u32>>,
 }
 
-impl<'a> Store<'a> {
+impl<'a> ReplayState<'a> {
     fn new(transactions: &'a Transactions) -> Self {
-        Store {
+        ReplayState {
             transactions,
             now: vec![0; transactions.keys.len()],
             agreed: transactions
@@ -182,7 +182,7 @@ impl<'a> Store<'a> {
 /// read returns what was written last, every transaction that was acknowledged is there, none that failed, none twice; and
 /// if real time or sessions count, none comes before one that had ended before it began, or that its own process did first.
 pub(super) fn verify(transactions: &Transactions, serial: &[u32], order: Order) -> bool {
-    let mut store = Store::new(transactions);
+    let mut store = ReplayState::new(transactions);
     let replayed = serial
         .iter()
         .all(|&one| transactions.steps(one).iter().all(|&step| store.apply_step(step)));
@@ -195,7 +195,7 @@ fn complete(transactions: &Transactions, serial: &[u32]) -> bool {
     let once = serial
         .iter()
         .all(|&one| !std::mem::replace(&mut there[one as usize], true));
-    let right = |(frame, there): (&super::record::Frame, bool)| match frame.outcome {
+    let right = |(frame, there): (&super::record::TransactionHeader, bool)| match frame.outcome {
         Outcome::Ok => there,
         Outcome::Fail => !there,
         Outcome::Info => true,
@@ -221,7 +221,7 @@ fn respects_edges(transactions: &Transactions, serial: &[u32], order: Order) -> 
 
 /// When a transaction takes its snapshot, or commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Moment {
+pub(super) enum TransactionPoint {
     Snapshot(u32),
     Commit(u32),
 }
@@ -234,26 +234,26 @@ pub(super) fn find_schedule(
     nodes: usize,
     edges: &[Edge],
     order: Order,
-) -> Vec<Moment> {
+) -> Vec<TransactionPoint> {
     let count = transactions.len() as u32;
     let mut halves = Vec::with_capacity(edges.len() + committed.len());
     let mut add = |from: u32, to: u32| {
         halves.push(Edge {
             from,
             to,
-            kind: Kind::Ww,
+            kind: EdgeKind::Ww,
         })
     };
     (0..count).for_each(|one| add(2 * one, 2 * one + 1));
     for edge in edges {
         // The commit of a transaction; the half of a hub that commits lead to, or the one that snapshots lead to.
         match edge.kind {
-            Kind::Rw => add(2 * edge.from, 2 * edge.to + 1),
-            Kind::Link => {
+            EdgeKind::Rw => add(2 * edge.from, 2 * edge.to + 1),
+            EdgeKind::Link => {
                 add(2 * edge.from, 2 * edge.to);
                 add(2 * edge.from + 1, 2 * edge.to + 1);
             }
-            kind if is_base(kind, Shape::Apart, order) => {
+            kind if is_base(kind, CycleShape::Apart, order) => {
                 add(2 * edge.from + u32::from(edge.from < count), 2 * edge.to);
             }
             _ => {}
@@ -269,12 +269,12 @@ pub(super) fn find_schedule(
     while let Some(half) = ready.pop_first() {
         if half < 2 * count && committed[half as usize / 2] {
             result.push(if half % 2 == 0 {
-                Moment::Snapshot(half / 2)
+                TransactionPoint::Snapshot(half / 2)
             } else {
-                Moment::Commit(half / 2)
+                TransactionPoint::Commit(half / 2)
             });
         }
-        for &(to, _) in graph.from(half) {
+        for &(to, _) in graph.edges_from(half) {
             waits[to as usize] -= 1;
             if waits[to as usize] == 0 {
                 ready.insert(to);
@@ -286,14 +286,18 @@ pub(super) fn find_schedule(
 
 /// Verifies snapshot isolation by its definition: a transaction sees what had been committed when it took its snapshot, and
 /// its own writes; of two that write one key, one commits before the other takes its snapshot.
-pub(super) fn verify_snapshots(transactions: &Transactions, schedule: &[Moment], order: Order) -> bool {
-    let mut store = Store::new(transactions);
+pub(super) fn verify_snapshots(
+    transactions: &Transactions,
+    schedule: &[TransactionPoint],
+    order: Order,
+) -> bool {
+    let mut store = ReplayState::new(transactions);
     let mut taken = vec![usize::MAX; transactions.len()];
     let mut written = vec![0; transactions.keys.len()];
     let mut commits = Vec::new();
     for (at, &moment) in schedule.iter().enumerate() {
         match moment {
-            Moment::Snapshot(one) => {
+            TransactionPoint::Snapshot(one) => {
                 taken[one as usize] = at;
                 let steps = transactions.steps(one);
                 let keys = steps.iter().filter_map(|step| match *step {
@@ -310,7 +314,7 @@ pub(super) fn verify_snapshots(transactions: &Transactions, schedule: &[Moment],
                     (store.now[key], store.agreed[key]) = (now, agreed);
                 }
             }
-            Moment::Commit(one) => {
+            TransactionPoint::Commit(one) => {
                 for &step in transactions.steps(one) {
                     if let MicroOp::Write { key, .. } = step {
                         if written[key as usize] > taken[one as usize] {
@@ -328,17 +332,17 @@ pub(super) fn verify_snapshots(transactions: &Transactions, schedule: &[Moment],
             }
         }
     }
-    complete(transactions, &commits) && in_order(transactions, schedule, order)
+    complete(transactions, &commits) && is_in_order(transactions, schedule, order)
 }
 
 /// Whether whatever has to come later takes its snapshot after the commit.
-fn in_order(transactions: &Transactions, schedule: &[Moment], order: Order) -> bool {
+fn is_in_order(transactions: &Transactions, schedule: &[TransactionPoint], order: Order) -> bool {
     let frame = |one: u32| &transactions.frames[one as usize];
     // Seen from the end: the first end of those that commit later, and of each process its last transaction that does.
     let mut first_end = u64::MAX;
     let mut open: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
     schedule.iter().rev().all(|&moment| match moment {
-        Moment::Commit(one) => {
+        TransactionPoint::Commit(one) => {
             if frame(one).outcome == Outcome::Ok {
                 first_end = first_end.min(frame(one).ended.map_or(u64::MAX, |at| at.index));
             }
@@ -346,7 +350,7 @@ fn in_order(transactions: &Transactions, schedule: &[Moment], order: Order) -> b
             *first = one.min(*first);
             true
         }
-        Moment::Snapshot(one) => match order {
+        TransactionPoint::Snapshot(one) => match order {
             Order::Free => true,
             Order::Session => open.get(&frame(one).process).is_none_or(|&first| first >= one),
             Order::Realtime => frame(one).invoked.map_or(0, |at| at.index) <= first_end,

@@ -2,7 +2,7 @@
 
 use crate::history::Outcome;
 
-use super::graph::{Edge, Kind};
+use super::graph::{Edge, EdgeKind};
 use super::record::{MicroOp, NONE, Transactions};
 
 /// Writers of all values, and the transactions that took effect.
@@ -45,7 +45,7 @@ impl Writers {
                 let MicroOp::Write { key, value } = step else {
                     continue;
                 };
-                let at = writers.at(key, value);
+                let at = writers.index_of(key, value);
                 match writers.writer[at] {
                     NONE => writers.writer[at] = number,
                     // What failed may have been tried again.
@@ -100,13 +100,13 @@ impl Writers {
         }
     }
 
-    pub(super) fn at(&self, key: u32, value: u32) -> usize {
+    pub(super) fn index_of(&self, key: u32, value: u32) -> usize {
         self.base[key as usize] + value as usize
     }
 
     /// The writer of a value; [`NONE`] if nobody did.
     pub(super) fn find_writer(&self, key: u32, value: u32) -> u32 {
-        self.writer[self.at(key, value)]
+        self.writer[self.index_of(key, value)]
     }
 
     /// The writer of a value, if it took effect.
@@ -117,7 +117,7 @@ impl Writers {
 
     /// Whether the writer wrote the key again later.
     pub(super) fn is_replaced(&self, key: u32, value: u32) -> bool {
-        self.replaced[self.at(key, value)]
+        self.replaced[self.index_of(key, value)]
     }
 
     pub(super) fn values(&self) -> usize {
@@ -134,10 +134,10 @@ pub(super) struct Edges {
 }
 
 /// Up to this many, edges from each to each are written out.
-const FEW: usize = 64;
+const MAX_DIRECT_EDGES: usize = 64;
 
 impl Edges {
-    pub(super) fn add(&mut self, from: u32, to: u32, kind: Kind) {
+    pub(super) fn add(&mut self, from: u32, to: u32, kind: EdgeKind) {
         if from != to {
             self.edges.push(Edge { from, to, kind });
         }
@@ -145,8 +145,8 @@ impl Edges {
 
     /// An edge from each of some to each of others, without loops. Both are sorted. Where they are many, a hub keeps that
     /// linear; those that are on both sides then depend on each other in a ring.
-    pub(super) fn connect_all(&mut self, from: &[u32], to: &[u32], kind: Kind) {
-        if from.len().saturating_mul(to.len()) <= FEW {
+    pub(super) fn connect_all(&mut self, from: &[u32], to: &[u32], kind: EdgeKind) {
+        if from.len().saturating_mul(to.len()) <= MAX_DIRECT_EDGES {
             for &from in from {
                 to.iter().for_each(|&to| self.add(from, to, kind));
             }
@@ -162,7 +162,7 @@ impl Edges {
             let hub = self.nodes as u32;
             self.nodes += 1;
             from.for_each(|&from| self.add(from, hub, kind));
-            to.for_each(|&to| self.add(hub, to, Kind::Link));
+            to.for_each(|&to| self.add(hub, to, EdgeKind::Link));
         };
         through(&mut from.iter(), &mut to.iter().filter(other));
         through(&mut from.iter().filter(other), &mut both.iter());
@@ -199,12 +199,12 @@ impl ListOrders {
                 .into_iter()
                 .flat_map(|at| record.chains[at].iter().enumerate())
             {
-                let place = &mut place[writers.at(key as u32, value)];
+                let place = &mut place[writers.index_of(key as u32, value)];
                 *place = (*place).min(at as u32);
             }
             if record.chains.len() > 1 {
                 for &value in record.chains.iter().flatten() {
-                    let at = writers.at(key as u32, value);
+                    let at = writers.index_of(key as u32, value);
                     stray[at] = place[at] == NONE;
                 }
             }
@@ -249,12 +249,12 @@ impl ListOrders {
                     continue;
                 };
                 if let Some(before) = before {
-                    edges.add(before, writer, Kind::Ww);
+                    edges.add(before, writer, EdgeKind::Ww);
                 }
                 // What holds whether or not those in between were aborted has an edge of its own.
                 if transactions.frames[writer as usize].outcome == Outcome::Ok {
                     if let Some(sure) = sure.filter(|_| sure != before) {
-                        edges.add(sure, writer, Kind::Ww);
+                        edges.add(sure, writer, EdgeKind::Ww);
                     }
                     sure = Some(writer);
                 }
@@ -265,7 +265,7 @@ impl ListOrders {
             for &step in transactions.steps(number) {
                 match step {
                     MicroOp::Write { key, value } => {
-                        let at = writers.at(key, value);
+                        let at = writers.index_of(key, value);
                         if self.place[at] == NONE && !self.stray[at] {
                             let unread = &mut unread[key as usize];
                             if unread.last() != Some(&number) {
@@ -284,16 +284,16 @@ impl ListOrders {
                             .rev()
                             .find_map(|&value| writers.committed_writer(key, value));
                         if let Some(writer) = writer {
-                            edges.add(writer, number, Kind::Wr);
+                            edges.add(writer, number, EdgeKind::Wr);
                             if writer == number {
                                 continue; // What replaces it is later by its own write.
                             }
                         }
                         let after = read.last().map_or(0, |&value| {
-                            self.place[writers.at(key, value)].saturating_add(1) as usize
+                            self.place[writers.index_of(key, value)].saturating_add(1) as usize
                         });
                         match self.next(transactions, writers, key, after) {
-                            Some(next) => edges.add(number, next, Kind::Rw),
+                            Some(next) => edges.add(number, next, EdgeKind::Rw),
                             None if after == NONE as usize => {}
                             None => {
                                 let last = &mut last[key as usize];
@@ -309,16 +309,16 @@ impl ListOrders {
         for key in 0..transactions.keys.len() as u32 {
             let unread = &unread[key as usize];
             if !unread.is_empty() {
-                edges.connect_all(&last[key as usize], unread, Kind::Rw);
+                edges.connect_all(&last[key as usize], unread, EdgeKind::Rw);
                 let wrote = self.list_elements(transactions, key).iter().rev();
                 let mut last = wrote.filter_map(|&value| writers.committed_writer(key, value));
                 let sure = |writer: &u32| transactions.frames[*writer as usize].outcome == Outcome::Ok;
                 if let Some(writer) = last.next() {
-                    edges.connect_all(&[writer], unread, Kind::Ww);
+                    edges.connect_all(&[writer], unread, EdgeKind::Ww);
                     if !sure(&writer)
                         && let Some(writer) = last.find(sure)
                     {
-                        edges.connect_all(&[writer], unread, Kind::Ww);
+                        edges.connect_all(&[writer], unread, EdgeKind::Ww);
                     }
                 }
             }

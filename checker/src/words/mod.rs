@@ -37,7 +37,7 @@ pub fn capitalize(text: &str) -> String {
 }
 
 /// Seconds with as many digits as a person compares.
-pub(crate) fn seconds(nanoseconds: u64) -> String {
+pub(crate) fn format_seconds(nanoseconds: u64) -> String {
     format!("{:.4} s", nanoseconds as f64 / 1e9)
 }
 
@@ -57,13 +57,13 @@ pub fn join_with_and<T: AsRef<str>>(items: &[T]) -> String {
 }
 
 /// The most reasons for `unknown` that are told one by one.
-const REASONS: usize = 3;
+const MAX_REASONS: usize = 3;
 
 /// Why nothing was decided, in a sentence.
 pub(crate) fn describe_undecided(reasons: &[String]) -> String {
-    let mut told = reasons[..reasons.len().min(REASONS)].join("; ");
-    if reasons.len() > REASONS {
-        told += &format!("; {} more", reasons.len() - REASONS);
+    let mut told = reasons[..reasons.len().min(MAX_REASONS)].join("; ");
+    if reasons.len() > MAX_REASONS {
+        told += &format!("; {} more", reasons.len() - MAX_REASONS);
     }
     format!("Not decided: {told}.")
 }

@@ -1,7 +1,7 @@
 //! Operations in words.
 
 use super::values::{LONGEST, observed_value, sanitize, short_value, truncate};
-use super::{duration, seconds};
+use super::{duration, format_seconds};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// An operation's account in a witness: `Process 3 read x through n1 (4.2990 s – 4.3050 s); it was told 4.`
@@ -157,9 +157,9 @@ pub(crate) fn describe_window(operation: &Operation) -> String {
         .filter(|_| operation.completion.outcome != Outcome::Info)
     {
         Some(to) if to.time == 0 && from.time == 0 => format!("events {} – {}", from.index, to.index),
-        Some(to) => format!("{} – {}", seconds(from.time), seconds(to.time)),
+        Some(to) => format!("{} – {}", format_seconds(from.time), format_seconds(to.time)),
         None if from.time == 0 && from.index > 0 => format!("from event {} on", from.index),
-        None => format!("from {} on", seconds(from.time)),
+        None => format!("from {} on", format_seconds(from.time)),
     }
 }
 

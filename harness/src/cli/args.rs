@@ -25,7 +25,7 @@ pub(super) const MAX_NODES: u16 = 15;
 
 /// Where nodes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Environment {
+pub enum EnvironmentArg {
     /// Real processes on loopback.
     Process,
     /// Simulation in one thread with virtual time: the same seed gives the same run, bit for bit.
@@ -76,7 +76,7 @@ pub struct TestArgs {
     #[arg(long, env = "PERJURY_VALUES", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub values: Option<u32>,
     #[command(flatten)]
-    pub txn: Shape,
+    pub txn: TransactionArgs,
     /// Duration of the main phase, in which clients work while faults are injected.
     #[arg(long, short, env = "PERJURY_TIME_LIMIT", default_value = "30s", value_parser = duration)]
     pub time_limit: Duration,
@@ -105,7 +105,7 @@ pub struct TestArgs {
     pub runs: u32,
     /// Environment that the nodes run in.
     #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "process")]
-    pub env: Environment,
+    pub env: EnvironmentArg,
     /// Network between the nodes of a system that does not come with the program.
     #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
     pub network: NetworkArg,
@@ -149,7 +149,7 @@ pub struct TestArgs {
 
 /// What transactions of a workload are like.
 #[derive(Clone, Debug, Args)]
-pub struct Shape {
+pub struct TransactionArgs {
     /// Maximum number of steps of a transaction; the workload's own choice if not given.
     #[arg(long, env = "PERJURY_TXN_LENGTH", value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub txn_length: Option<u32>,
@@ -272,7 +272,7 @@ pub struct MatrixArgs {
     pub interval: Duration,
     /// Environment that the nodes run in: `sim` hunts through many short runs, `process` makes one run per hunt.
     #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "sim")]
-    pub env: Environment,
+    pub env: EnvironmentArg,
     /// Number of runs at the same time.
     #[arg(long, short, env = "PERJURY_JOBS", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub jobs: u16,

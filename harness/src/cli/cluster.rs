@@ -5,7 +5,7 @@ use std::io::Write;
 use perjury_runner::{Input, exit};
 
 use super::parse::setting;
-use super::{Outcome, Trouble, foreign};
+use super::{CommandError, Outcome, foreign};
 use crate::bundled::cluster::RunningCluster;
 use crate::bundled::environment::ClusterConfig;
 
@@ -27,20 +27,20 @@ pub struct ClusterArgs {
 }
 
 /// Nodes of a bundled system, if nobody says.
-const NODES: u16 = 3;
+const DEFAULT_NODES: u16 = 3;
 
 /// Starts a cluster, prints where it is, and keeps it up until Ctrl-C.
 pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
     if let Some(description) = foreign::find(&args.system, &args.settings)? {
         if args.mutant.is_some() {
-            return Err(Trouble::Usage(
+            return Err(CommandError::Usage(
                 "bugs are planted in bundled systems only".to_owned(),
             ));
         }
         return foreign::keep_up(description, args.nodes, logs.path());
     }
-    let nodes = args.nodes.unwrap_or(NODES);
+    let nodes = args.nodes.unwrap_or(DEFAULT_NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
     let (mutant, settings) =
         super::spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
@@ -49,11 +49,11 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     config.setup.options.seed = super::repeat::draw_seed();
     config
         .validate()
-        .map_err(|error| Trouble::Usage(error.to_string()))?;
-    let cluster = RunningCluster::start(config).map_err(|error| Trouble::Harness(error.to_string()))?;
+        .map_err(|error| CommandError::Usage(error.to_string()))?;
+    let cluster = RunningCluster::start(config).map_err(|error| CommandError::Harness(error.to_string()))?;
     let interrupter = cluster.interrupter();
     ctrlc::set_handler(move || interrupter.interrupt())
-        .map_err(|error| Trouble::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
+        .map_err(|error| CommandError::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
 
     let addresses = cluster.addresses();
     let mut out = std::io::stdout().lock();

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use perjury_results::Machine;
+use perjury_results::MachineRecord;
 use perjury_runner::exit;
 
 use super::{Outcome, foreign};
@@ -13,7 +13,7 @@ use crate::host::allowed;
 use crate::net::{Namespaces, Proxies};
 
 /// One thing that was looked at: how it stands, and what that means.
-struct Look {
+struct Diagnostic {
     what: &'static str,
     good: bool,
     found: String,
@@ -21,11 +21,18 @@ struct Look {
 
 /// Looks at the machine and prints what tests can rely on. Exits 255 if real processes cannot be run at all.
 pub fn doctor_command() -> Outcome {
-    let mut looks = vec![machine(), check_ports(), disk(), files(), check_clock(), root()];
+    let mut looks = vec![
+        check_machine(),
+        check_ports(),
+        check_disk(),
+        check_files(),
+        check_clock(),
+        check_root(),
+    ];
     #[cfg(target_os = "linux")]
     looks.extend([check_namespaces(), check_proxies()]);
     #[cfg(not(target_os = "linux"))]
-    looks.push(Look {
+    looks.push(Diagnostic {
         what: "partitions",
         good: false,
         found: "links between the nodes of other systems can be cut on Linux only".to_owned(),
@@ -50,8 +57,8 @@ pub fn doctor_command() -> Outcome {
     Ok(if able { exit::VALID } else { exit::HARNESS })
 }
 
-fn machine() -> Look {
-    let machine = Machine::here();
+fn check_machine() -> Diagnostic {
+    let machine = MachineRecord::here();
     let memory = machine.memory_bytes.map_or(String::new(), |bytes| {
         format!(", {:.1} GiB of memory", bytes as f64 / 1e9)
     });
@@ -60,7 +67,7 @@ fn machine() -> Look {
         "{} {kernel} on {}, {} cores{memory}",
         machine.os, machine.arch, machine.cores
     );
-    Look {
+    Diagnostic {
         what: "machine",
         good: machine.cores >= 2,
         found,
@@ -68,7 +75,7 @@ fn machine() -> Look {
 }
 
 /// A test of fifteen nodes listens on some 250 ports.
-fn check_ports() -> Look {
+fn check_ports() -> Diagnostic {
     const WANTED: usize = 256;
     let mut held = Vec::new();
     for _ in 0..WANTED {
@@ -76,7 +83,7 @@ fn check_ports() -> Look {
             Ok(listener) => held.push(listener),
             Err(error) => {
                 let found = format!("only {} listeners on loopback: {error}", held.len());
-                return Look {
+                return Diagnostic {
                     what: "ports",
                     good: held.len() >= 32,
                     found,
@@ -84,14 +91,14 @@ fn check_ports() -> Look {
             }
         }
     }
-    Look {
+    Diagnostic {
         what: "ports",
         good: true,
         found: format!("{WANTED} listeners on loopback at once"),
     }
 }
 
-fn disk() -> Look {
+fn check_disk() -> Diagnostic {
     let measure = || -> std::io::Result<Duration> {
         const TIMES: u32 = 20;
         let mut file = tempfile::tempfile()?;
@@ -110,13 +117,13 @@ fn disk() -> Look {
                 folder.display(),
                 each.as_secs_f64() * 1000.0
             );
-            Look {
+            Diagnostic {
                 what: "disk",
                 good: true,
                 found,
             }
         }
-        Err(error) => Look {
+        Err(error) => Diagnostic {
             what: "disk",
             good: false,
             found: format!("cannot write temporary files: {error}"),
@@ -124,14 +131,14 @@ fn disk() -> Look {
     }
 }
 
-fn files() -> Look {
+fn check_files() -> Diagnostic {
     match nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE) {
-        Ok((soft, _)) => Look {
+        Ok((soft, _)) => Diagnostic {
             what: "open files",
             good: soft >= 1024,
             found: format!("{soft} at once; five nodes and ten clients need about 200"),
         },
-        Err(error) => Look {
+        Err(error) => Diagnostic {
             what: "open files",
             good: false,
             found: format!("the limit is not known: {error}"),
@@ -140,7 +147,7 @@ fn files() -> Look {
 }
 
 /// The smallest step of the monotonic clock that shows: latencies are measured with it.
-fn check_clock() -> Look {
+fn check_clock() -> Diagnostic {
     let step = (0..1000)
         .map(|_| {
             let began = Instant::now();
@@ -152,7 +159,7 @@ fn check_clock() -> Look {
         })
         .min()
         .unwrap_or_default();
-    Look {
+    Diagnostic {
         what: "clock",
         good: step < Duration::from_millis(1),
         found: format!(
@@ -162,14 +169,14 @@ fn check_clock() -> Look {
     }
 }
 
-fn root() -> Look {
+fn check_root() -> Diagnostic {
     let root = nix::unistd::geteuid().is_root();
     let found = if root {
         "running as root; nothing here needs it"
     } else {
         "not root, and nothing here needs it"
     };
-    Look {
+    Diagnostic {
         what: "user",
         good: true,
         found: found.to_owned(),
@@ -177,7 +184,7 @@ fn root() -> Look {
 }
 
 /// Which of the systems that come as descriptions have their programs here.
-fn check_systems() -> Look {
+fn check_systems() -> Diagnostic {
     let found: Vec<String> = foreign::described_systems()
         .into_iter()
         .map(|system| match system.missing {
@@ -185,7 +192,7 @@ fn check_systems() -> Look {
             Some(how) => format!("{} is not installed ({how})", system.name),
         })
         .collect();
-    Look {
+    Diagnostic {
         what: "systems",
         good: true,
         found: found.join(", "),
@@ -193,9 +200,9 @@ fn check_systems() -> Look {
 }
 
 /// Whether the wall clocks of other systems' nodes can be bent.
-fn other_clocks() -> Look {
+fn other_clocks() -> Diagnostic {
     let found = allowed::clocks();
-    Look {
+    Diagnostic {
         what: "their clocks",
         good: found.is_ok(),
         found: found.map_or_else(
@@ -206,9 +213,9 @@ fn other_clocks() -> Look {
 }
 
 /// Whether the disks of other systems' nodes can be broken.
-fn other_disks() -> Look {
+fn other_disks() -> Diagnostic {
     let found = allowed::disks();
-    Look {
+    Diagnostic {
         what: "their disks",
         good: found.is_ok(),
         found: found.map_or_else(
@@ -220,9 +227,9 @@ fn other_disks() -> Look {
 
 /// Whether each node of a system of others can have a network of its own.
 #[cfg(target_os = "linux")]
-fn check_namespaces() -> Look {
+fn check_namespaces() -> Diagnostic {
     let found = Namespaces::start(1, 0);
-    Look {
+    Diagnostic {
         what: "namespaces",
         good: found.is_ok(),
         found: found.map_or_else(
@@ -237,9 +244,9 @@ fn check_namespaces() -> Look {
 
 /// Whether the links of a system of others can be cut without that.
 #[cfg(target_os = "linux")]
-fn check_proxies() -> Look {
+fn check_proxies() -> Diagnostic {
     let found = Proxies::start(1, 0);
-    Look {
+    Diagnostic {
         what: "proxies",
         good: found.is_ok(),
         found: found.map_or_else(

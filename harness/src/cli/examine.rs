@@ -6,7 +6,7 @@ use clap::Args;
 use perjury_runner::exit;
 
 use super::parse::setting;
-use super::{Outcome, Trouble, feasible, foreign};
+use super::{CommandError, Outcome, feasible, foreign};
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::examine::{self, Examination};
 
@@ -26,7 +26,7 @@ pub struct TryArgs {
 /// Shows what would be run, runs it, asks everything once, and names mistakes. Exits 0 if there are none.
 pub fn examine_command(args: &TryArgs) -> Outcome {
     let description = foreign::find(&args.system, &args.settings)?.ok_or_else(|| {
-        Trouble::Usage(format!(
+        CommandError::Usage(format!(
             "{} comes with the program and needs no description; name a file: ./mykv.toml",
             args.system
         ))
@@ -47,7 +47,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
         disks: false,
         program: None,
     };
-    let failed = |error: crate::StartError| Trouble::Usage(error.to_string());
+    let failed = |error: crate::StartError| CommandError::Usage(error.to_string());
     let net = feasible::direct_network(&description, nodes)?;
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     writeln!(out, "these commands are run, as you:")?;
@@ -70,8 +70,8 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
     )?;
     let examined = Examination::new(&description, cluster, nodes, &mut out).carry_out();
     mistakes += examined.map_err(|trouble| match trouble {
-        examine::Trouble::Cluster(error) => Trouble::Usage(error.to_string()),
-        examine::Trouble::Output(error) => error.into(),
+        examine::ExaminationError::Cluster(error) => CommandError::Usage(error.to_string()),
+        examine::ExaminationError::Output(error) => error.into(),
     })?;
     if mistakes > 0 {
         writeln!(
@@ -85,7 +85,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
     writeln!(
         out,
         "\nno mistake found; now: {} --system {} --nemesis kill,pause",
-        super::repeat::program("test"),
+        super::repeat::program_invocation("test"),
         super::repeat::shell_quote(&args.system)
     )?;
     Ok(exit::VALID)

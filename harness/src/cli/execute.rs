@@ -9,7 +9,7 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
 use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
 use perjury_runner::{FinishedTest, Notice, Runner};
-use perjury_simulator::{Case, Comparison, ExpectedOutcome, Lockstep, RunOptions, Setup, Violation};
+use perjury_simulator::{Comparison, ExpectedOutcome, Lockstep, ReplayCase, RunOptions, Setup, Violation};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::ConfigError;
 use perjury_workloads::Workload;
@@ -17,13 +17,13 @@ use perjury_workloads::Workload;
 use super::executed::{ExecutedTest, INTERRUPTED, drive_to_end};
 use super::interrupt::InterruptGuard;
 use super::test_record::to_setup;
-use super::{Trouble, foreign, maelstrom, quorums, run_file};
+use super::{CommandError, foreign, maelstrom, quorums, run_file};
 use crate::bundled::environment::{ClusterConfig, LockstepResult};
 use crate::bundled::process::ProcessEnvironment;
 use crate::bundled::traces;
 use crate::foreign::environment::ForeignConfig;
 use crate::maelstrom::environment::MaelstromConfig;
-use crate::progress::Progress;
+use crate::progress::ProgressDisplay;
 
 /// How often the history reaches the disk.
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
@@ -33,7 +33,7 @@ pub enum PreparedTest {
     /// On real processes.
     Processes(Box<(Runner, ClusterConfig)>),
     /// In one thread.
-    Simulation(Box<Case>),
+    Simulation(Box<ReplayCase>),
     /// On somebody's own programs.
     Foreign(Box<(Runner, ForeignConfig)>),
     /// On nodes that speak Maelstrom's protocol.
@@ -42,8 +42,8 @@ pub enum PreparedTest {
 
 impl PreparedTest {
     /// Checks a test before anything is started or written.
-    pub fn new(record: &TestRecord) -> Result<Self, Trouble> {
-        let usage = |error: &dyn std::fmt::Display| Trouble::Usage(error.to_string());
+    pub fn new(record: &TestRecord) -> Result<Self, CommandError> {
+        let usage = |error: &dyn std::fmt::Display| CommandError::Usage(error.to_string());
         let mut setup = to_setup(record);
         let runner = |setup: &Setup| {
             Runner::new(setup.options.clone(), workload_of(record)?, setup.plan.clone())
@@ -74,13 +74,13 @@ impl PreparedTest {
 
     /// A run that was read from a file, where its record says. Processes are led through it in step, unless something
     /// happens in it that they cannot do: then they follow its faults with times.
-    pub fn of(case: &Case, record: &TestRecord) -> Result<Self, Trouble> {
+    pub fn from_case(case: &ReplayCase, record: &TestRecord) -> Result<Self, CommandError> {
         if record.environment == "sim" {
             return Ok(PreparedTest::Simulation(Box::new(case.clone())));
         }
         let mut ready = Self::new(record)?;
         if let PreparedTest::Processes(parts) = &mut ready {
-            let usage = |error: ConfigError| Trouble::Usage(error.to_string());
+            let usage = |error: ConfigError| CommandError::Usage(error.to_string());
             let (runner, config) = &mut **parts;
             config.setup.members = case.setup.members;
             say!("simulating the run first, to know each node's steps; a long run takes a while");
@@ -93,7 +93,7 @@ impl PreparedTest {
                 );
             } else {
                 *runner = as_simulated;
-                config.setup.noise = Some(case.setup.noise());
+                config.setup.noise = Some(case.setup.noise_seed());
                 config.lockstep = Some(Arc::new(lockstep));
             }
             config.validate().map_err(usage)?;
@@ -106,7 +106,9 @@ impl PreparedTest {
         match self {
             _ if record.expected.is_some() => foreign::describe_promise(record),
             PreparedTest::Processes(parts) => quorums::describe_promise(record, &parts.1.setup.cluster()),
-            PreparedTest::Simulation(case) => quorums::describe_promise(record, &case.setup.as_asked()),
+            PreparedTest::Simulation(case) => {
+                quorums::describe_promise(record, &case.setup.effective_cluster())
+            }
             PreparedTest::Foreign(_) => foreign::describe_promise(record),
             PreparedTest::Maelstrom(_) => Some(format!(
                 "n{} is called n0 in messages and logs, as Maelstrom counts from 0",
@@ -121,17 +123,17 @@ impl PreparedTest {
         record: &TestRecord,
         writer: &mut RunWriter,
         quiet: bool,
-    ) -> Result<ExecutedTest, Trouble> {
+    ) -> Result<ExecutedTest, CommandError> {
         let folder = writer.folder().path().join("nodes");
-        let mut recorder = Recorder::new(writer);
-        let mut progress = Progress::new(Duration::from_millis(record.time_limit_ms), quiet);
+        let mut recorder = NoticeWriter::new(writer);
+        let mut progress = ProgressDisplay::new(Duration::from_millis(record.time_limit_ms), quiet);
         let mut listener = |notice: &Notice| {
-            recorder.notice(notice);
+            recorder.write_notice(notice);
             progress.on_notice(notice);
         };
         let mut ran = match self {
             PreparedTest::Processes(ready) => on_processes(*ready, &folder, &mut listener)?,
-            PreparedTest::Simulation(case) => in_simulation(*case, &mut listener)?,
+            PreparedTest::Simulation(case) => run_in_simulation(*case, &mut listener)?,
             PreparedTest::Foreign(ready) => {
                 let (runner, config) = *ready;
                 foreign::run(runner, config, record, &folder, &mut listener)?
@@ -143,7 +145,7 @@ impl PreparedTest {
         };
         progress.finish();
         if record.environment != "sim" {
-            recorder.correct_start(record);
+            recorder.rewrite_start_time(record);
         }
         ran.finished
             .trouble
@@ -165,7 +167,7 @@ pub fn judge(
     record: &TestRecord,
     history: &History,
     options: &CheckOptions,
-) -> Result<Vec<Finding>, Trouble> {
+) -> Result<Vec<Finding>, CommandError> {
     let workload = workload_of(record)?;
     if record.expected.is_none() {
         return Ok(workload.judge(history, options));
@@ -186,21 +188,22 @@ pub fn promise_of(record: &TestRecord) -> Promise {
 }
 
 /// What its clients do, which judges what its system promises them.
-pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, Trouble> {
+pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, CommandError> {
     let setup = to_setup(record);
     let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &setup.cluster());
     let mut options = setup.workload.to_options(promise_of(record), agrees_within_ms);
     if record.maelstrom {
         maelstrom::apply_settings(record, &mut options)?;
     }
-    perjury_workloads::build(&record.workload, &options).map_err(|error| Trouble::Usage(error.to_string()))
+    perjury_workloads::build(&record.workload, &options)
+        .map_err(|error| CommandError::Usage(error.to_string()))
 }
 
 fn on_processes(
     (runner, mut config): (Runner, ClusterConfig),
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<ExecutedTest, Trouble> {
+) -> Result<ExecutedTest, CommandError> {
     folder.clone_into(&mut config.folder);
     let lockstep = config.lockstep.clone();
     let setup = config.setup.clone();
@@ -223,12 +226,12 @@ fn on_processes(
         finished
             .trouble
             .push(format!("cannot read the nodes' traces: {error}"));
-        traces::Judgement::default()
+        traces::TraceJudgement::default()
     });
     let mut more = Vec::from_iter(traced.finding);
     let (breach, evidence) = traced.breach.unzip();
     if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
-        in_step(&lockstep, led, breach, &mut finished, &mut more);
+        report_lockstep(&lockstep, led, breach, &mut finished, &mut more);
     } else {
         more.extend(perjury_simulator::detection::judge_processes(
             &setup.system,
@@ -253,7 +256,7 @@ fn on_processes(
 }
 
 /// What is to be said of a run that processes were led through, besides what they left behind.
-fn in_step(
+fn report_lockstep(
     lockstep: &Lockstep,
     led: &LockstepResult,
     traced: Option<Breach>,
@@ -299,10 +302,13 @@ fn property_of(violation: &Violation) -> String {
 }
 
 /// Events before the breach of an invariant that are described in its story.
-const DESCRIBED: u64 = 50_000;
+const MAX_STORY_EVENTS: u64 = 50_000;
 
-fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<ExecutedTest, Trouble> {
-    let usage = |error: ConfigError| Trouble::Usage(error.to_string());
+fn run_in_simulation(
+    mut case: ReplayCase,
+    listener: &mut dyn FnMut(&Notice),
+) -> Result<ExecutedTest, CommandError> {
+    let usage = |error: ConfigError| CommandError::Usage(error.to_string());
     let wanted = RunOptions {
         notices: true,
         messages: true,
@@ -352,7 +358,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
         let from = match breach.subject {
             // A transaction that is found half done in the end may have begun at any time.
             Some(_) => 0,
-            None => outcome.events.saturating_sub(DESCRIBED),
+            None => outcome.events.saturating_sub(MAX_STORY_EVENTS),
         };
         let wanted = RunOptions {
             invariants: false,
@@ -399,7 +405,7 @@ fn in_simulation(mut case: Case, listener: &mut dyn FnMut(&Notice)) -> Result<Ex
 }
 
 /// Writes notices down as they come. When that fails the run goes on, but the failure is the harness's.
-struct Recorder<'a> {
+struct NoticeWriter<'a> {
     writer: &'a mut RunWriter,
     flushed: Instant,
     failed: Option<StoreError>,
@@ -407,9 +413,9 @@ struct Recorder<'a> {
     time_zero: Option<Timestamp>,
 }
 
-impl<'a> Recorder<'a> {
+impl<'a> NoticeWriter<'a> {
     fn new(writer: &'a mut RunWriter) -> Self {
-        Recorder {
+        NoticeWriter {
             writer,
             flushed: Instant::now(),
             failed: None,
@@ -418,7 +424,7 @@ impl<'a> Recorder<'a> {
     }
 
     /// Records time zero as the start of the run: the nodes' logs are put beside the operations by it.
-    fn correct_start(&mut self, record: &TestRecord) {
+    fn rewrite_start_time(&mut self, record: &TestRecord) {
         if let (Some(started_at), None) = (self.time_zero, &self.failed) {
             self.failed = self
                 .writer
@@ -430,7 +436,7 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    fn notice(&mut self, notice: &Notice) {
+    fn write_notice(&mut self, notice: &Notice) {
         if let (None, Notice::Phase { at, .. }) = (self.time_zero, notice) {
             self.time_zero = Timestamp::now().checked_sub(Duration::from_nanos(*at)).ok();
         }

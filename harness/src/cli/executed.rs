@@ -3,9 +3,9 @@
 use perjury_checker::Finding;
 use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
 use perjury_runner::{FinishedTest, Messages, Runner};
-use perjury_simulator::{Case, Comparison};
+use perjury_simulator::{Comparison, ReplayCase};
 
-use super::Trouble;
+use super::CommandError;
 use super::interrupt::InterruptGuard;
 use crate::bundled::environment::Summary;
 use crate::event_loop::Step;
@@ -31,7 +31,7 @@ pub struct ExecutedTest {
     pub gossip: Option<GossipRecord>,
     /// In simulation: everything that the run depends on with what it came to, and how this compares with what was
     /// expected of it.
-    pub case: Option<(Case, Comparison)>,
+    pub case: Option<(ReplayCase, Comparison)>,
 }
 
 impl ExecutedTest {
@@ -66,7 +66,7 @@ pub fn drive_to_end(
     mut runner: Runner,
     interrupt: impl Fn() + Send + 'static,
     run: impl FnOnce(Step<'_>) -> Summary,
-) -> Result<(FinishedTest, Summary), Trouble> {
+) -> Result<(FinishedTest, Summary), CommandError> {
     let _armed = InterruptGuard::new(move || {
         say!("{INTERRUPTED}");
         interrupt();

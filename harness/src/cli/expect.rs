@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 use perjury_checker::quorum::Promise;
 
-use super::Trouble;
+use super::CommandError;
 
 /// The property that registers are judged by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -30,7 +30,7 @@ impl From<ExpectArg> for Promise {
 }
 
 /// Refuses to expect what a workload does not judge.
-pub fn is_judged(workload: &str, expected: Option<Promise>) -> Result<(), Trouble> {
+pub fn is_judged(workload: &str, expected: Option<Promise>) -> Result<(), CommandError> {
     let judged = match workload {
         "register" | "probe" => true,
         "delete" => expected != Some(Promise::Sequential),
@@ -39,7 +39,7 @@ pub fn is_judged(workload: &str, expected: Option<Promise>) -> Result<(), Troubl
     if expected.is_none() || judged {
         return Ok(());
     }
-    Err(Trouble::Usage(format!(
+    Err(CommandError::Usage(format!(
         "--expect is about registers, and the workload {workload} judges something else: add --workload register"
     )))
 }

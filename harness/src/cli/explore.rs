@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use perjury_runner::exit;
 use perjury_simulator::explore::{
-    Bounds, ClientOperation, Disk, Exploration, ExploreProgress, ExploreResult, Limits, explore as walk,
+    Bounds, ClientOperation, DiskModel, Exploration, ExploreProgress, ExploreResult, Limits, explore as walk,
 };
 
 use super::interrupt::{InterruptGuard, is_interrupted};
 use super::parse::setting;
-use super::{Outcome, Trouble, spec};
+use super::{CommandError, Outcome, spec};
 
 /// The options of `explore`. Each bound is a total over all nodes.
 #[derive(Debug, Args)]
@@ -98,7 +98,7 @@ pub enum DiskArg {
 
 /// Walks, and says what was seen and what was found.
 pub fn explore(args: &ExploreArgs) -> Outcome {
-    let exploration = exploration(args)?;
+    let exploration = build_exploration(args)?;
     let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
     let began = Instant::now();
     let every = Duration::from_millis(if std::io::stderr().is_terminal() {
@@ -110,17 +110,17 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
     let walked = walk(&exploration, &mut |seen| {
         if told.elapsed() >= every {
             told = Instant::now();
-            say!("{}", line(seen, began.elapsed()));
+            say!("{}", format_line(seen, began.elapsed()));
         }
         !is_interrupted()
     })
-    .map_err(|error| Trouble::Usage(error.to_string()))?;
+    .map_err(|error| CommandError::Usage(error.to_string()))?;
     let took = began.elapsed();
     let mut out = std::io::stdout().lock();
     if args.json {
-        writeln!(out, "{}", json(&exploration, &walked, took))?;
+        writeln!(out, "{}", to_json(&exploration, &walked, took))?;
     } else {
-        tell(&mut out, &walked, took)?;
+        print_result(&mut out, &walked, took)?;
     }
     Ok(if walked.violation.is_some() {
         exit::VIOLATION
@@ -133,13 +133,13 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
     })
 }
 
-fn exploration(args: &ExploreArgs) -> Result<Exploration, Trouble> {
+fn build_exploration(args: &ExploreArgs) -> Result<Exploration, CommandError> {
     let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     let disk = match args.disk {
-        Some(DiskArg::Instant) => Disk::Instant,
-        Some(DiskArg::Later) => Disk::Later,
-        None if args.crashes > 0 => Disk::Later,
-        None => Disk::Instant,
+        Some(DiskArg::Instant) => DiskModel::Instant,
+        Some(DiskArg::Later) => DiskModel::Later,
+        None if args.crashes > 0 => DiskModel::Later,
+        None => DiskModel::Instant,
     };
     let operations = args.operations.iter().map(|operation| match operation {
         OperationArg::None => None,
@@ -173,7 +173,7 @@ fn exploration(args: &ExploreArgs) -> Result<Exploration, Trouble> {
     })
 }
 
-fn line(seen: &ExploreProgress, took: Duration) -> String {
+fn format_line(seen: &ExploreProgress, took: Duration) -> String {
     format!(
         "{} states, {} steps, depth {}, in {:.1} s: {:.0} states a second, {:.0} bytes a state",
         seen.states,
@@ -185,9 +185,9 @@ fn line(seen: &ExploreProgress, took: Duration) -> String {
     )
 }
 
-fn tell(out: &mut impl Write, walked: &ExploreResult, took: Duration) -> std::io::Result<()> {
+fn print_result(out: &mut impl Write, walked: &ExploreResult, took: Duration) -> std::io::Result<()> {
     let seen = &walked.seen;
-    writeln!(out, "{}", line(seen, took))?;
+    writeln!(out, "{}", format_line(seen, took))?;
     writeln!(
         out,
         "distinct: {} node states, {} messages, {} sets of messages in flight to a node, {} client histories",
@@ -223,7 +223,7 @@ fn tell(out: &mut impl Write, walked: &ExploreResult, took: Duration) -> std::io
     Ok(())
 }
 
-fn json(exploration: &Exploration, walked: &ExploreResult, took: Duration) -> serde_json::Value {
+fn to_json(exploration: &Exploration, walked: &ExploreResult, took: Duration) -> serde_json::Value {
     serde_json::json!({
         "exploration": exploration,
         "states": walked.seen.states,

@@ -9,7 +9,7 @@ use perjury_runner::exit;
 
 use super::runs::find;
 use super::store::StoreArg;
-use super::{Outcome, Trouble};
+use super::{CommandError, Outcome};
 
 /// The options of `export`.
 #[derive(Debug, clap::Args)]
@@ -35,8 +35,9 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
         true => folder.archive_name().with_extension("trace.json"),
         false => folder.archive_name(),
     });
-    let trouble =
-        |error: std::io::Error| Trouble::Harness(format!("{}: cannot write it: {error}", path.display()));
+    let trouble = |error: std::io::Error| {
+        CommandError::Harness(format!("{}: cannot write it: {error}", path.display()))
+    };
     // Under another name until it is whole, so that nobody takes half of it for the run.
     let mut partial = path.clone().into_os_string();
     partial.push(".tmp");
@@ -44,8 +45,8 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
     let written = File::create(&partial)
         .map_err(trouble)
         .and_then(|file| match args.trace {
-            true => trace::write(&folder.evidence()?, file).map_err(trouble),
-            false => folder.export(file).map_err(Trouble::from),
+            true => trace::write(&folder.read_evidence()?, file).map_err(trouble),
+            false => folder.export(file).map_err(CommandError::from),
         })
         .and_then(|()| fs::rename(&partial, &path).map_err(trouble));
     if let Err(error) = written {
@@ -58,12 +59,12 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
 }
 
 /// The run that a path names, by its folder or its archive; none if it is a file of another sort.
-pub fn run_at(path: &Path) -> Result<Option<RunFolder>, Trouble> {
+pub fn run_at(path: &Path) -> Result<Option<RunFolder>, CommandError> {
     if RunFolder::is_archive(path) {
         let folder = RunFolder::from_archive(path);
         return folder
             .map(Some)
-            .map_err(|error| Trouble::Usage(error.to_string()));
+            .map_err(|error| CommandError::Usage(error.to_string()));
     }
     Ok(path.is_dir().then(|| RunFolder::at(path)))
 }

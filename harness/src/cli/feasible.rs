@@ -5,14 +5,14 @@ use std::io;
 use std::path::Path;
 
 use clap::ValueEnum;
-use perjury_nemesis::{Nemesis, Packets, Part, Plan, kinds};
+use perjury_nemesis::{FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
-use super::Trouble;
+use super::CommandError;
 use crate::foreign::description::Description;
 use crate::host::allowed;
-use crate::net::{self, Kind, LinkFault, Net, Plain};
-use crate::remote::{Hosts, Target};
+use crate::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
+use crate::remote::{HostTarget, Hosts};
 
 /// The kind of network between the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -30,15 +30,15 @@ pub enum NetworkArg {
 impl NetworkArg {
     /// What was chosen, if anything was.
     pub fn name(self) -> Option<&'static str> {
-        self.kind().map(Kind::name)
+        self.kind().map(NetworkKind::name)
     }
 
-    fn kind(self) -> Option<Kind> {
+    fn kind(self) -> Option<NetworkKind> {
         match self {
             NetworkArg::Auto => None,
-            NetworkArg::Namespaces => Some(Kind::Namespaces),
-            NetworkArg::Proxies => Some(Kind::Proxies),
-            NetworkArg::Loopback => Some(Kind::Loopback),
+            NetworkArg::Namespaces => Some(NetworkKind::Namespaces),
+            NetworkArg::Proxies => Some(NetworkKind::Proxies),
+            NetworkArg::Loopback => Some(NetworkKind::Loopback),
         }
     }
 }
@@ -76,12 +76,12 @@ fn connect(description: &Description, nodes: u16) -> io::Result<Hosts> {
 }
 
 /// The network of a cluster whose links stay whole.
-pub fn direct_network(description: &Description, nodes: u16) -> Result<Box<dyn Net>, Trouble> {
+pub fn direct_network(description: &Description, nodes: u16) -> Result<Box<dyn Net>, CommandError> {
     if !description.is_remote() {
-        return Ok(Box::new(Plain::default()));
+        return Ok(Box::new(LoopbackNet::default()));
     }
     Ok(Box::new(
-        connect(description, nodes).map_err(|error| Trouble::Usage(error.to_string()))?,
+        connect(description, nodes).map_err(|error| CommandError::Usage(error.to_string()))?,
     ))
 }
 
@@ -104,10 +104,13 @@ pub fn choose_network(
         .description
         .as_ref()
         .and_then(|description| description.network.as_deref());
-    match chosen.and_then(Kind::find_by_name) {
+    match chosen.and_then(NetworkKind::find_by_name) {
         Some(kind) => Ok((net::start(kind, record.nodes, record.seed)?, None)),
         None if breaks_links(&record.plan) => net::best_available(record.nodes, record.seed),
-        None => Ok((net::start(Kind::Loopback, record.nodes, record.seed)?, None)),
+        None => Ok((
+            net::start(NetworkKind::Loopback, record.nodes, record.seed)?,
+            None,
+        )),
     }
 }
 
@@ -123,7 +126,7 @@ struct ProbeCache {
 
 impl ProbeCache {
     /// Asks other hosts what they allow, if the faults depend on it.
-    fn on_hosts(targets: &[Target], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
+    fn on_hosts(targets: &[HostTarget], folder: &Path, nemesis: &Nemesis) -> io::Result<Self> {
         let wants = |kind| nemesis.parts().iter().any(|part| part.kind() == kind);
         let mut tried = ProbeCache {
             remote: true,
@@ -137,7 +140,7 @@ impl ProbeCache {
         Ok(tried)
     }
 
-    fn links(&mut self, network: NetworkArg, how: LinkFault) -> Option<String> {
+    fn link_obstacle(&mut self, network: NetworkArg, how: LinkFault) -> Option<String> {
         if self.remote {
             return how.refusal_by_proxies();
         }
@@ -151,47 +154,47 @@ impl ProbeCache {
                 Err(why) => return Some(why.to_string()),
             }
         }
-        self.net.as_ref()?.cannot(how)
+        self.net.as_ref()?.unsupported_reason(how)
     }
 
     /// Why a sort of faults cannot be had; none if it can.
-    fn why_not(&mut self, part: Part, network: NetworkArg) -> Option<String> {
+    fn why_not(&mut self, part: FaultSort, network: NetworkArg) -> Option<String> {
         let calm = Packets::default();
         let packets = match part {
-            Part::Kill | Part::Pause => return None,
-            Part::ClockJump | Part::ClockStrobe => {
+            FaultSort::Kill | FaultSort::Pause => return None,
+            FaultSort::ClockJump | FaultSort::ClockStrobe => {
                 return self.clocks.get_or_insert_with(allowed::clocks).clone().err();
             }
-            Part::ClockDrift => {
+            FaultSort::ClockDrift => {
                 return Some(
                     "the kernel measures how long programs wait, and its clock runs right".to_owned(),
                 );
             }
-            Part::DiskLoseUnsynced | Part::DiskTornWrite | Part::DiskSlow => {
+            FaultSort::DiskLoseUnsynced | FaultSort::DiskTornWrite | FaultSort::DiskSlow => {
                 return self.disks.get_or_insert_with(allowed::disks).clone().err();
             }
-            Part::DiskFull | Part::DiskFlippedBit => {
+            FaultSort::DiskFull | FaultSort::DiskFlippedBit => {
                 return Some("what a system has to do then is known of bundled ones only".to_owned());
             }
-            Part::Membership => {
+            FaultSort::Membership => {
                 return Some("only bundled systems are known to change their members".to_owned());
             }
-            Part::PacketsDelay => Packets { delay_ms: 1, ..calm },
-            Part::PacketsLoss => Packets {
+            FaultSort::PacketsDelay => Packets { delay_ms: 1, ..calm },
+            FaultSort::PacketsLoss => Packets {
                 loss_percent: 1,
                 ..calm
             },
-            Part::PacketsDuplicate => Packets {
+            FaultSort::PacketsDuplicate => Packets {
                 duplicate_percent: 1,
                 ..calm
             },
-            Part::PacketsReorder => Packets {
+            FaultSort::PacketsReorder => Packets {
                 reorder_percent: 1,
                 ..calm
             },
-            _ => return self.links(network, LinkFault::Cut),
+            _ => return self.link_obstacle(network, LinkFault::Cut),
         };
-        self.links(network, LinkFault::Packets(packets))
+        self.link_obstacle(network, LinkFault::Packets(packets))
     }
 }
 
@@ -204,10 +207,10 @@ pub fn unsupported_faults(
     network: NetworkArg,
     description: &Description,
     nodes: u16,
-) -> Result<BTreeSet<Part>, Trouble> {
+) -> Result<BTreeSet<FaultSort>, CommandError> {
     let targets = description
         .targets(nodes)
-        .map_err(|problem| Trouble::Usage(problem.to_string()))?;
+        .map_err(|problem| CommandError::Usage(problem.to_string()))?;
     let mut tried = if description.is_remote() {
         ProbeCache::on_hosts(&targets, &description.folder, nemesis)?
     } else {
@@ -220,11 +223,11 @@ pub fn unsupported_faults(
         }
     }
     for entry in nemesis.entries() {
-        let able = |part: &Part| !cannot.contains_key(part);
+        let able = |part: &FaultSort| !cannot.contains_key(part);
         if let Some(why) = entry.parts.first().and_then(|part| cannot.get(part))
             && !entry.parts.iter().any(able)
         {
-            return Err(Trouble::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "the nemesis {} is not possible here: {why}",
                 entry.name
             )));

@@ -10,11 +10,11 @@ use perjury_runner::{Action, Input, Notice, Runner, exit};
 use perjury_systems::registry;
 use perjury_workloads::MENU;
 
-use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
+use super::args::{ALL_SYSTEMS, EnvironmentArg, TargetArg, TestArgs};
 use super::executed::{ExecutedTest, drive_to_end};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::InterruptGuard;
-use super::{Outcome, Trouble};
+use super::{CommandError, Outcome};
 use crate::foreign::description::{Description, OPERATIONS, PROMISES, required_keys};
 use crate::foreign::doubt::doubt_failures;
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
@@ -25,18 +25,18 @@ use crate::remote::LEASE;
 ///
 /// # Errors
 /// Everything that is wrong with the description; or if there is no such system, with those that there are.
-pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, Trouble> {
+pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, CommandError> {
     if name == ALL_SYSTEMS || crate::bundled::node::names().contains(&name) {
         return Ok(None);
     }
     let settings: BTreeMap<String, String> = settings.iter().cloned().collect();
     match systems::find(name, &settings) {
         Some(Ok(description)) => Ok(Some(description)),
-        Some(Err(problems)) => Err(Trouble::Usage(problems.to_string())),
+        Some(Err(problems)) => Err(CommandError::Usage(problems.to_string())),
         None => {
             let bundled = registry::SYSTEMS.iter().map(|system| system.name);
             let names: Vec<&str> = bundled.chain(systems::names()).collect();
-            Err(Trouble::Usage(format!(
+            Err(CommandError::Usage(format!(
                 "there is no system {name:?}; there are: {}. One of your own is named by the file that describes it: \
                  ./{name}.toml",
                 names.join(", ")
@@ -46,7 +46,7 @@ pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Descript
 }
 
 /// The same, of a test that was recorded.
-pub fn recorded_description(record: &TestRecord) -> Result<Option<Description>, Trouble> {
+pub fn recorded_description(record: &TestRecord) -> Result<Option<Description>, CommandError> {
     let Some(DescriptionRecord {
         file, folder, text, ..
     }) = &record.description
@@ -55,17 +55,17 @@ pub fn recorded_description(record: &TestRecord) -> Result<Option<Description>, 
     };
     Description::parse(file, Path::new(folder), text, &record.settings)
         .map(Some)
-        .map_err(|problems| Trouble::Usage(problems.to_string()))
+        .map_err(|problems| CommandError::Usage(problems.to_string()))
 }
 
 /// Refuses what only bundled systems can do.
-pub fn check(args: &TestArgs, description: &Description) -> Result<(), Trouble> {
+pub fn check(args: &TestArgs, description: &Description) -> Result<(), CommandError> {
     let refused = |what: &str, why: &str| {
         let system = &args.system;
-        Err(Trouble::Usage(format!("{what} is not for {system}: {why}")))
+        Err(CommandError::Usage(format!("{what} is not for {system}: {why}")))
     };
     if let Some(missing) = description.missing_programs().first() {
-        return Err(Trouble::Usage(missing.to_string()));
+        return Err(CommandError::Usage(missing.to_string()));
     }
     if description.is_remote() && args.network != NetworkArg::Auto {
         return refused(
@@ -76,10 +76,10 @@ pub fn check(args: &TestArgs, description: &Description) -> Result<(), Trouble> 
     if args.mutant.is_some() {
         return refused("--mutant", "bugs are planted in bundled systems only");
     }
-    if args.env == Environment::Sim {
+    if args.env == EnvironmentArg::Sim {
         return refused("--env sim", "only bundled systems can be simulated");
     }
-    if args.target == Some(TargetArg::Leader) && !description.tells_leader() {
+    if args.target == Some(TargetArg::Leader) && !description.reports_leader() {
         return refused(
             "--target leader",
             "its file does not say who leads; add, under [node]: leader = [\"GET /status\", \"json.leader == json.id\"]",
@@ -110,7 +110,7 @@ pub fn choose_workload<'a>(
     description: &Description,
     given: Option<&'a str>,
     promise: Promise,
-) -> Result<&'a str, Trouble> {
+) -> Result<&'a str, CommandError> {
     let Some(name) = given else {
         if description.clients.driver.is_some() {
             // A driver tells its operations only once it runs.
@@ -129,14 +129,14 @@ pub fn choose_workload<'a>(
             .into_iter()
             .find(|name| serves_workload(description, name) && is_fair(name, promise));
         return fit.ok_or_else(|| {
-            Trouble::Usage(format!(
+            CommandError::Usage(format!(
                 "{} gives the operations of no workload: the simplest one, register, needs read and write",
                 description.file
             ))
         });
     };
     if serves_workload(description, name) && !is_fair(name, promise) {
-        return Err(Trouble::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "the workload {name} checks more than was promised or expected of {}, so a correct system would fail: use \
              --workload register, or --expect linearizable",
             description.file
@@ -151,7 +151,7 @@ pub fn choose_workload<'a>(
         .filter(|asked| !description.clients.operations.contains_key(asked.key))
         .map(|asked| format!("\n  {:7} = {}", asked.key, asked.example))
         .collect();
-    Err(Trouble::Usage(if lines.is_empty() {
+    Err(CommandError::Usage(if lines.is_empty() {
         format!("the workload {name} is for bundled systems only")
     } else {
         format!(
@@ -182,7 +182,7 @@ pub fn run(
     record: &TestRecord,
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<ExecutedTest, Trouble> {
+) -> Result<ExecutedTest, CommandError> {
     folder.clone_into(&mut config.folder);
     let claims = config.description.clients.fail.is_some() || config.description.clients.driver.is_some();
     let (file, system) = (config.description.file.clone(), config.description.name.clone());
@@ -290,7 +290,7 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         program: None,
     };
     let net = feasible::direct_network(&config.description, config.nodes)?;
-    let failed = |error: crate::StartError| Trouble::Harness(error.to_string());
+    let failed = |error: crate::StartError| CommandError::Harness(error.to_string());
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     cluster.bring_up().map_err(failed)?;
     let interrupter = cluster.interrupter();

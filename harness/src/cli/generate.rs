@@ -10,7 +10,7 @@ use perjury_checker::models::ModelName;
 use perjury_runner::exit;
 
 use super::parse::permille;
-use super::{Outcome, Trouble, repeat};
+use super::{CommandError, Outcome, repeat};
 
 /// The options of `generate`.
 #[derive(Debug, clap::Args)]
@@ -53,17 +53,21 @@ pub struct GenerateArgs {
 pub fn generate(args: &GenerateArgs) -> Outcome {
     let load = load(&args.model)?;
     let format: FileFormat = parse_name(&args.format)?;
-    let plant = args.plant.as_deref().map(|name| plant(name, load)).transpose()?;
+    let plant = args
+        .plant
+        .as_deref()
+        .map(|name| parse_plant(name, load))
+        .transpose()?;
     if args.values.is_some() && !load.draws_values() {
         let problem = format!(
             "--values does not fit the model {}, whose clients write no values; leave it out",
             load.model()
         );
-        return Err(Trouble::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
     if format == FileFormat::EtcdLog && args.keys > 1 {
         let problem = "--format etcd-log has no keys; leave --keys at 1, or choose another format";
-        return Err(Trouble::Usage(problem.to_owned()));
+        return Err(CommandError::Usage(problem.to_owned()));
     }
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     say!("seed {seed}");
@@ -81,15 +85,15 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     match &args.output {
         None => write(&mut generator, format, BufWriter::new(std::io::stdout().lock()))?,
         Some(path) => {
-            let out = File::create(path).map_err(|error| trouble(path, &error))?;
+            let out = File::create(path).map_err(|error| write_error(path, &error))?;
             match write(&mut generator, format, BufWriter::new(out)) {
-                Err(Trouble::Usage(problem)) => {
+                Err(CommandError::Usage(problem)) => {
                     // The half-written file would only be clutter; that it cannot be removed is no second error.
                     let _ = std::fs::remove_file(path);
-                    return Err(Trouble::Usage(problem));
+                    return Err(CommandError::Usage(problem));
                 }
-                Err(Trouble::Harness(problem)) => {
-                    return Err(Trouble::Harness(format!("{}: {problem}", path.display())));
+                Err(CommandError::Harness(problem)) => {
+                    return Err(CommandError::Harness(format!("{}: {problem}", path.display())));
                 }
                 other => other?,
             }
@@ -102,14 +106,14 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> Result<(), Trouble> {
+fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> Result<(), CommandError> {
     let mut line = Vec::new();
     let mut first = matches!(format, FileFormat::Jsonl | FileFormat::Json | FileFormat::Edn);
     for event in generator {
         line.clear();
         format.write(&event, &mut line).map_err(|error| {
             let problem = &error.problem;
-            Trouble::Usage(format!("--format {format} cannot hold this history: {problem}"))
+            CommandError::Usage(format!("--format {format} cannot hold this history: {problem}"))
         })?;
         if std::mem::take(&mut first) {
             mark_as_own(&mut line);
@@ -120,31 +124,31 @@ fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> 
     Ok(())
 }
 
-fn trouble(path: &Path, error: &std::io::Error) -> Trouble {
-    Trouble::Usage(format!("{}: cannot write it: {error}", path.display()))
+fn write_error(path: &Path, error: &std::io::Error) -> CommandError {
+    CommandError::Usage(format!("{}: cannot write it: {error}", path.display()))
 }
 
-fn parse_name<T: std::str::FromStr>(name: &str) -> Result<T, Trouble>
+fn parse_name<T: std::str::FromStr>(name: &str) -> Result<T, CommandError>
 where
     T::Err: std::fmt::Display,
 {
     name.parse()
-        .map_err(|error: T::Err| Trouble::Usage(error.to_string()))
+        .map_err(|error: T::Err| CommandError::Usage(error.to_string()))
 }
 
-fn load(model: &str) -> Result<Load, Trouble> {
+fn load(model: &str) -> Result<Load, CommandError> {
     let model: ModelName = parse_name(model)?;
     let load = Load::ALL.into_iter().find(|load| load.model() == model);
     load.ok_or_else(|| {
         let names: Vec<&str> = Load::ALL.iter().map(|load| load.model().name()).collect();
-        Trouble::Usage(format!(
+        CommandError::Usage(format!(
             "cannot generate histories of {model}, only of {}",
             names.join(", ")
         ))
     })
 }
 
-fn plant(name: &str, load: Load) -> Result<Plant, Trouble> {
+fn parse_plant(name: &str, load: Load) -> Result<Plant, CommandError> {
     let plant: Plant = parse_name(name)?;
     if plant.fits(load) {
         return Ok(plant);
@@ -152,7 +156,7 @@ fn plant(name: &str, load: Load) -> Result<Plant, Trouble> {
     let fitting = Plant::ALL.into_iter().filter(|plant| plant.fits(load));
     let names: Vec<&str> = fitting.map(Plant::name).collect();
     let (model, names) = (load.model(), names.join(", "));
-    Err(Trouble::Usage(format!(
+    Err(CommandError::Usage(format!(
         "--plant {name} is no violation for the model {model}; these are: {names}"
     )))
 }

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use perjury_runner::exit;
 
-use super::Trouble;
+use super::CommandError;
 
 type Interrupt = Box<dyn Fn() + Send>;
 
@@ -21,11 +21,11 @@ pub struct InterruptGuard {
 
 impl InterruptGuard {
     /// Lets Ctrl-C call `interrupt`, from a thread of its own.
-    pub fn new(interrupt: impl Fn() + Send + 'static) -> Result<Self, Trouble> {
+    pub fn new(interrupt: impl Fn() + Send + 'static) -> Result<Self, CommandError> {
         static INSTALLED: Once = Once::new();
         let mut installed = Ok(());
         INSTALLED.call_once(|| installed = ctrlc::set_handler(on_interrupt));
-        installed.map_err(|error| Trouble::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
+        installed.map_err(|error| CommandError::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
         let outer = current_handler().replace(Box::new(interrupt));
         Ok(InterruptGuard { outer })
     }

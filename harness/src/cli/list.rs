@@ -6,7 +6,7 @@ use perjury_checker::formats::FileFormat;
 use perjury_checker::models::ModelName;
 use perjury_checker::transactions::TransactionModel;
 use perjury_generals::planted::{PLANTED, PlantedBug};
-use perjury_results::{RunState, Store};
+use perjury_results::{RunState, RunStore};
 use perjury_runner::exit;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -84,7 +84,7 @@ impl Serialize for ListRow {
 /// Prints a list.
 pub fn list_command(args: &ListArgs) -> Outcome {
     let rows = match args.what {
-        ListSubject::Systems => systems(),
+        ListSubject::Systems => list_systems(),
         ListSubject::Settings => settings(),
         ListSubject::Workloads => perjury_workloads::MENU
             .iter()
@@ -100,7 +100,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
             .iter()
             .map(|entry| ListRow::new(entry.name, &[("about", entry.about)]))
             .collect(),
-        ListSubject::Mutants => mutants(),
+        ListSubject::Mutants => list_mutants(),
         ListSubject::Models => ModelName::ALL
             .iter()
             .map(|model| (model.name(), model.describe()))
@@ -115,7 +115,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
             .iter()
             .map(|format| ListRow::new(format.name(), &[("about", format.describe())]))
             .collect(),
-        ListSubject::Runs => runs(args)?,
+        ListSubject::Runs => list_runs(args)?,
     };
     let mut out = std::io::stdout().lock();
     if args.json {
@@ -141,7 +141,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn systems() -> Vec<ListRow> {
+fn list_systems() -> Vec<ListRow> {
     let memory =
         "a single node that answers from memory: what the control node can do when the system costs nothing";
     let bundled = SYSTEMS.iter().map(|system| {
@@ -204,7 +204,7 @@ fn settings() -> Vec<ListRow> {
     bundled.chain(generals).collect()
 }
 
-fn mutants() -> Vec<ListRow> {
+fn list_mutants() -> Vec<ListRow> {
     let row = |mutant: &perjury_systems::replica::MutantInfo| {
         let difficulty = format!("{:?}", mutant.difficulty).to_lowercase();
         let unmask = format!("--workload {} --nemesis {}", mutant.workload, mutant.nemesis);
@@ -227,9 +227,9 @@ fn mutants() -> Vec<ListRow> {
         .collect()
 }
 
-fn runs(args: &ListArgs) -> Result<Vec<ListRow>, super::Trouble> {
+fn list_runs(args: &ListArgs) -> Result<Vec<ListRow>, super::CommandError> {
     let mut rows = Vec::new();
-    for run in Store::at(&args.store.dir).list()? {
+    for run in RunStore::at(&args.store.dir).list()? {
         let state = match &run.state {
             Ok(RunState::Finished(outcome)) => outcome.word().to_owned(),
             Ok(state) => state.word().to_owned(),

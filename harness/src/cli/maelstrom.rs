@@ -8,8 +8,8 @@ use perjury_results::TestRecord;
 use perjury_runner::{Notice, Runner};
 use perjury_workloads::maelstrom::MENU;
 
-use super::Trouble;
-use super::args::{Environment, TargetArg, TestArgs};
+use super::CommandError;
+use super::args::{EnvironmentArg, TargetArg, TestArgs};
 use super::executed::{ExecutedTest, drive_to_end};
 use super::foreign::folder_name as of_file;
 use crate::maelstrom::dialect::Dialect;
@@ -24,9 +24,9 @@ const USUAL: &str = "lin-kv";
 const FAULTS: [&str; 4] = [kinds::PARTITION, kinds::KILL, kinds::PAUSE, kinds::PACKETS];
 
 /// Refuses what is not for such nodes, and says which workload is meant.
-pub fn check<'a>(args: &'a TestArgs, settings: &BTreeMap<String, String>) -> Result<&'a str, Trouble> {
-    let refused = |problem: &str| Err(Trouble::Usage(problem.to_owned()));
-    if args.env == Environment::Sim {
+pub fn check<'a>(args: &'a TestArgs, settings: &BTreeMap<String, String>) -> Result<&'a str, CommandError> {
+    let refused = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
+    if args.env == EnvironmentArg::Sim {
         return refused("--env sim is for bundled systems: programs run in real time");
     }
     if args.target == Some(TargetArg::Leader) {
@@ -37,22 +37,25 @@ pub fn check<'a>(args: &'a TestArgs, settings: &BTreeMap<String, String>) -> Res
     Ok(workload)
 }
 
-fn parse(workload: &str, settings: &BTreeMap<String, String>) -> Result<(Dialect, Settings), Trouble> {
-    let dialect = Dialect::of(workload).ok_or_else(|| {
+fn parse(workload: &str, settings: &BTreeMap<String, String>) -> Result<(Dialect, Settings), CommandError> {
+    let dialect = Dialect::for_workload(workload).ok_or_else(|| {
         let names: Vec<&str> = MENU.iter().map(|entry| entry.name).collect();
-        Trouble::Usage(format!(
+        CommandError::Usage(format!(
             "{workload} is no workload of Maelstrom's; there are: {}",
             names.join(", ")
         ))
     })?;
     Ok((
         dialect,
-        Settings::parse(settings, dialect).map_err(Trouble::Usage)?,
+        Settings::parse(settings, dialect).map_err(CommandError::Usage)?,
     ))
 }
 
 /// Passes on the settings that the workload judges by.
-pub fn apply_settings(record: &TestRecord, options: &mut perjury_workloads::Options) -> Result<(), Trouble> {
+pub fn apply_settings(
+    record: &TestRecord,
+    options: &mut perjury_workloads::Options,
+) -> Result<(), CommandError> {
     let (_, settings) = parse(&record.workload, &record.settings)?;
     options.agrees_within_ms = settings.settle.as_millis() as u64;
     options.isolation = settings.isolation;
@@ -63,10 +66,10 @@ pub fn apply_settings(record: &TestRecord, options: &mut perjury_workloads::Opti
 ///
 /// # Errors
 /// If another one was asked for by name.
-pub fn supported_faults(nemesis: &Nemesis) -> Result<BTreeSet<&'static str>, Trouble> {
+pub fn supported_faults(nemesis: &Nemesis) -> Result<BTreeSet<&'static str>, CommandError> {
     let parts = nemesis.parts();
     match parts.iter().find(|part| !FAULTS.contains(&part.kind())) {
-        Some(part) if !nemesis.takes_what_there_is() => Err(Trouble::Usage(format!(
+        Some(part) if !nemesis.takes_what_there_is() => Err(CommandError::Usage(format!(
             "{} is not possible with --maelstrom; there are: {}",
             part.kind(),
             FAULTS.join(", ")
@@ -86,8 +89,8 @@ pub fn folder_name(program: &str) -> String {
 ///
 /// # Errors
 /// If there is no such program.
-pub fn build_config(record: &TestRecord) -> Result<MaelstromConfig, Trouble> {
-    let usage = |problem: String| Trouble::Usage(problem);
+pub fn build_config(record: &TestRecord) -> Result<MaelstromConfig, CommandError> {
+    let usage = |problem: String| CommandError::Usage(problem);
     let mut command = shlex::split(&record.system)
         .filter(|words| !words.is_empty())
         .ok_or_else(|| usage(format!("--maelstrom {:?} is no command", record.system)))?;
@@ -118,7 +121,7 @@ pub fn run(
     mut config: MaelstromConfig,
     folder: &Path,
     listener: &mut dyn FnMut(&Notice),
-) -> Result<ExecutedTest, Trouble> {
+) -> Result<ExecutedTest, CommandError> {
     folder.clone_into(&mut config.folder);
     let settings = config.settings;
     let cluster = match MaelstromCluster::start(config) {

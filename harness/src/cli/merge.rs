@@ -2,8 +2,8 @@
 
 use perjury_runner::exit;
 
-use super::shards::{Kind, MergeArgs, ShardSet};
-use super::{Outcome, Trouble, hunt, matrix};
+use super::shards::{MergeArgs, ShardKind, ShardSet};
+use super::{CommandError, Outcome, hunt, matrix};
 
 /// Prints the result that one machine would have come to. An incomplete campaign is never valid.
 pub fn merge(args: &MergeArgs) -> Outcome {
@@ -11,14 +11,14 @@ pub fn merge(args: &MergeArgs) -> Outcome {
     let shards = ShardSet::open(if args.paths.is_empty() { store } else { &args.paths })?;
     let gaps = shards.describe_gaps();
     let code = match shards.kind() {
-        Kind::Hunt if args.page.is_some() => {
-            return Err(Trouble::Usage(
+        ShardKind::Hunt if args.page.is_some() => {
+            return Err(CommandError::Usage(
                 "--page is for a matrix, and these are shards of a hunt".to_owned(),
             ));
         }
-        Kind::Hunt => hunt::merge(args, shards)?,
-        Kind::Matrix => matrix::simulation::merge(args, shards)?,
-        Kind::ProcessMatrix => matrix::processes::merge(args, shards)?,
+        ShardKind::Hunt => hunt::merge(args, shards)?,
+        ShardKind::Matrix => matrix::simulation::merge(args, shards)?,
+        ShardKind::ProcessMatrix => matrix::processes::merge(args, shards)?,
     };
     let Some(gaps) = gaps else { return Ok(code) };
     say!("the campaign is incomplete: {gaps}");

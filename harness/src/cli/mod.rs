@@ -61,7 +61,7 @@ const SLOW_BUILD: &str = "this is a development build, which simulates about ten
 
 /// Why a command could not do its work, and the exit code that says so.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum CommandError {
     /// The user asked for something that there is not.
     Usage(String),
     /// The harness or the machine failed.
@@ -77,32 +77,32 @@ pub enum Trouble {
     Gone,
 }
 
-impl From<std::io::Error> for Trouble {
+impl From<std::io::Error> for CommandError {
     fn from(error: std::io::Error) -> Self {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => Trouble::Gone,
-            _ => Trouble::Harness(error.to_string()),
+            std::io::ErrorKind::BrokenPipe => CommandError::Gone,
+            _ => CommandError::Harness(error.to_string()),
         }
     }
 }
 
 /// The result of a command: an exit code, or why there is none.
-pub type Outcome = Result<u8, Trouble>;
+pub type Outcome = Result<u8, CommandError>;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
     match dispatch() {
         Ok(code) => ExitCode::from(code),
-        Err(Trouble::Gone) => ExitCode::SUCCESS,
-        Err(Trouble::Usage(problem)) => {
+        Err(CommandError::Gone) => ExitCode::SUCCESS,
+        Err(CommandError::Usage(problem)) => {
             say!("error: {problem}");
             ExitCode::from(exit::USAGE)
         }
-        Err(Trouble::Harness(problem)) => {
+        Err(CommandError::Harness(problem)) => {
             say!("error: {problem}");
             ExitCode::from(exit::HARNESS)
         }
-        Err(Trouble::Unkept { code, problem }) => {
+        Err(CommandError::Unkept { code, problem }) => {
             say!("error: {problem}");
             ExitCode::from(code)
         }
@@ -111,7 +111,7 @@ pub fn main() -> ExitCode {
 
 fn dispatch() -> Outcome {
     let command = config::apply(flags_in_the_environment(Cli::command()), Path::new(config::FILE))
-        .map_err(|error| Trouble::Usage(error.to_string()))?;
+        .map_err(|error| CommandError::Usage(error.to_string()))?;
     let matches = match command.try_get_matches() {
         Ok(matches) => matches,
         Err(error) => {
@@ -128,7 +128,7 @@ fn dispatch() -> Outcome {
             return Ok(code);
         }
     };
-    let cli = Cli::from_arg_matches(&matches).map_err(|error| Trouble::Usage(error.to_string()))?;
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| CommandError::Usage(error.to_string()))?;
     if cfg!(debug_assertions)
         && let Some(("hunt" | "matrix" | "explore" | "shrink" | "likelihood" | "proof-of-work", _)) =
             matches.subcommand()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Trouble;
+use super::CommandError;
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
@@ -27,9 +27,9 @@ pub fn permille(text: &str) -> Result<u64, String> {
 }
 
 /// The options of a command, as if only these words had been given.
-pub fn parse_options<T: clap::Args>(words: &str) -> Result<T, Trouble> {
+pub fn parse_options<T: clap::Args>(words: &str) -> Result<T, CommandError> {
     T::augment_args(clap::Command::new("perjury").no_binary_name(true))
         .try_get_matches_from(words.split_whitespace())
         .and_then(|matches| T::from_arg_matches(&matches))
-        .map_err(|error| Trouble::Harness(format!("cannot read the default options: {error}")))
+        .map_err(|error| CommandError::Harness(format!("cannot read the default options: {error}")))
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use perjury_runner::exit;
 use perjury_simulator::{SCHEDULES, Schedule};
 
-use super::{Outcome, Trouble};
+use super::{CommandError, Outcome};
 
 /// The options of `play`.
 #[derive(Debug, Args)]
@@ -38,7 +38,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         None => {
             let text = std::fs::read_to_string(Path::new(name)).map_err(|error| {
                 let problem = "neither a schedule that `perjury play` lists nor a readable file";
-                Trouble::Usage(format!("{name}: {problem}: {error}"))
+                CommandError::Usage(format!("{name}: {problem}: {error}"))
             })?;
             parse(name, &text)?
         }
@@ -53,7 +53,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         .transpose()?;
     let played = schedule
         .play(mutant.as_deref())
-        .map_err(|error| Trouble::Usage(format!("{name}: {error}")))?;
+        .map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
     writeln!(out, "{}", schedule.about)?;
     for sentence in &played.told {
         writeln!(out, "  {sentence}")?;
@@ -68,7 +68,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
     Ok(exit::VIOLATION)
 }
 
-fn parse(name: &str, text: &str) -> Result<Schedule, Trouble> {
+fn parse(name: &str, text: &str) -> Result<Schedule, CommandError> {
     text.parse()
-        .map_err(|error| Trouble::Usage(format!("{name}: {error}")))
+        .map_err(|error| CommandError::Usage(format!("{name}: {error}")))
 }

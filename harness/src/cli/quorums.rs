@@ -8,7 +8,7 @@ use perjury_results::TestRecord;
 use perjury_systems::nwr::{Nwr, Settings};
 use perjury_systems::replica::{Cluster, Replica};
 
-use super::Trouble;
+use super::CommandError;
 
 /// The sizes of Quorum NWR: other words for `--set n=3`, `--set w=2` and `--set r=2`.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -34,7 +34,11 @@ impl QuorumArgs {
 }
 
 /// Refuses settings with which a store loses elements of sets without breaking a promise.
-pub fn is_judged(system: &str, workload: &str, settings: &BTreeMap<String, String>) -> Result<(), Trouble> {
+pub fn refuse_unsound_sets(
+    system: &str,
+    workload: &str,
+    settings: &BTreeMap<String, String>,
+) -> Result<(), CommandError> {
     if system != Nwr::NAME || workload != "set" {
         return Ok(());
     }
@@ -45,7 +49,7 @@ pub fn is_judged(system: &str, workload: &str, settings: &BTreeMap<String, Strin
     if parsed.keeps_sets() {
         return Ok(());
     }
-    Err(Trouble::Usage(
+    Err(CommandError::Usage(
         "nwr keeps every element of a set only with --set versions=vector (concurrent additions stand side by side), --set \
          reads=abd (what was read stays) and a strict quorum, W + R > N: with less, a test would accuse a store that keeps its promise"
             .to_owned(),

@@ -14,7 +14,7 @@ pub fn draw_seed() -> u64 {
 }
 
 /// How this program was called, with a command.
-pub fn program(command: &str) -> String {
+pub fn program_invocation(command: &str) -> String {
     let program = if std::env::var_os("CARGO").is_some() {
         "cargo run --"
     } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_results::{Timestamp, run_id};
-use perjury_simulator::{Case, Comparison, ExpectedOutcome};
+use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};
 
 use super::args::DrawArgs;
 use super::execute::PreparedTest;
@@ -11,7 +11,7 @@ use super::parse::duration;
 use super::run_file::{self, RunSource};
 use super::store::StoreArg;
 use super::test::{RunContext, run_once};
-use super::{Outcome, Trouble, hunt, test_record};
+use super::{CommandError, Outcome, hunt, test_record};
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
@@ -52,7 +52,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
     };
     match run_file::find(&args.store, &args.run)? {
         RunSource::Run(folder) => {
-            let mut record = folder.test()?;
+            let mut record = folder.read_test()?;
             version_warning(&record.version);
             record.started_at = Timestamp::now();
             record.id = run_id(record.seed, record.started_at);
@@ -70,8 +70,8 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             let swarm = hunt::build_swarm(&args.drawn)?;
             let setup = swarm
                 .draw_setup(seed)
-                .map_err(|error| Trouble::Usage(error.to_string()))?;
-            perjury_simulator::validate(&setup).map_err(|error| Trouble::Usage(error.to_string()))?;
+                .map_err(|error| CommandError::Usage(error.to_string()))?;
+            perjury_simulator::validate(&setup).map_err(|error| CommandError::Usage(error.to_string()))?;
             let mut case = run_file::new(setup, !args.drawn.black_box);
             case.expected = args.hash.clone().map(|hash| ExpectedOutcome {
                 property: None,
@@ -93,7 +93,7 @@ fn version_warning(version: &str) {
     }
 }
 
-fn replay_case(case: Case, command: String, how: &RunContext<'_>) -> Outcome {
+fn replay_case(case: ReplayCase, command: String, how: &RunContext<'_>) -> Outcome {
     version_warning(&case.version);
     let record = test_record::from_setup(&case.setup, "replay", "sim", command);
     let (code, _, compared) = run_once(&record, PreparedTest::Simulation(Box::new(case)), how)?;

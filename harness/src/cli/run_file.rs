@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use perjury_checker::quorum::{VISIBILITY_NS, Visibility};
-use perjury_results::{RunFolder, Store};
-use perjury_simulator::{Case, Setup};
+use perjury_results::{RunFolder, RunStore};
+use perjury_simulator::{ReplayCase, Setup};
 use perjury_systems::nwr::Nwr;
 use perjury_systems::replica::Replica;
 
 use super::store::StoreArg;
-use super::{Trouble, repeat};
+use super::{CommandError, repeat};
 
 /// The file in a simulated run's folder that has everything that the run depends on.
 pub const PLAN: &str = "plan.json";
@@ -20,7 +20,7 @@ const TRIALS: u64 = 20_000;
 /// The source of a run that is to be repeated.
 pub enum RunSource {
     /// A run in simulation, with the file that it was read from.
-    Case(Box<Case>, PathBuf),
+    Case(Box<ReplayCase>, PathBuf),
     /// A run on real processes.
     Run(RunFolder),
     /// A seed, of a run that is to be drawn.
@@ -28,7 +28,7 @@ pub enum RunSource {
 }
 
 /// Finds what the user named: a run, a file with a run, or a seed.
-pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, Trouble> {
+pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, CommandError> {
     let path = Path::new(name);
     if path.is_file() && !RunFolder::is_archive(path) {
         let text = text(path)?;
@@ -37,7 +37,7 @@ pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, Trouble> {
         }
     }
     if let Ok(seed) = name.parse() {
-        let folders = Store::at(&store.dir).folders()?;
+        let folders = RunStore::at(&store.dir).list_folders()?;
         let named = |folder: &RunFolder| folder.time_and_id().is_some_and(|(_, id)| id == name);
         if !folders.iter().any(named) {
             return Ok(RunSource::Seed(seed));
@@ -53,29 +53,29 @@ pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, Trouble> {
 }
 
 /// The same, where only a run in simulation will do.
-pub fn find_simulated(store: &StoreArg, name: &str) -> Result<(Case, PathBuf), Trouble> {
+pub fn find_simulated(store: &StoreArg, name: &str) -> Result<(ReplayCase, PathBuf), CommandError> {
     match find(store, name)? {
         RunSource::Case(case, path) => Ok((*case, path)),
-        RunSource::Run(folder) if folder.test().is_ok_and(|test| test.environment == "sim") => {
-            Err(Trouble::Usage(format!(
+        RunSource::Run(folder) if folder.read_test().is_ok_and(|test| test.environment == "sim") => {
+            Err(CommandError::Usage(format!(
                 "{} is missing, and what was simulated is in it: `perjury replay {name}` makes the run again",
                 folder.path().join(PLAN).display()
             )))
         }
-        RunSource::Run(folder) => Err(Trouble::Usage(format!(
+        RunSource::Run(folder) => Err(CommandError::Usage(format!(
             "{} was run on real processes, and only what was simulated can be taken apart: find the failure with \
              `perjury hunt` or `perjury test --env sim`",
             folder.path().display()
         ))),
-        RunSource::Seed(_) => Err(Trouble::Usage(format!(
+        RunSource::Seed(_) => Err(CommandError::Usage(format!(
             "there is no run {name:?}; `perjury list runs` shows what there is, and `perjury replay {name} …` makes a \
              run of a seed"
         ))),
     }
 }
 
-fn text(path: &Path) -> Result<String, Trouble> {
-    std::fs::read_to_string(path).map_err(|error| Trouble::Usage(format!("{}: {error}", path.display())))
+fn text(path: &Path) -> Result<String, CommandError> {
+    std::fs::read_to_string(path).map_err(|error| CommandError::Usage(format!("{}: {error}", path.display())))
 }
 
 /// Whether a file is meant to be a run in simulation, though there may be something wrong with it.
@@ -84,34 +84,34 @@ fn is_case(text: &str) -> bool {
 }
 
 /// Reads a run from a file's text, if it is meant to be one.
-pub fn read(path: &Path, text: &str) -> Result<Option<Case>, Trouble> {
+pub fn read(path: &Path, text: &str) -> Result<Option<ReplayCase>, CommandError> {
     is_case(text).then(|| parse(path, text)).transpose()
 }
 
-fn parse(path: &Path, text: &str) -> Result<Case, Trouble> {
+fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
     // The error names line and column.
-    let case: Case = serde_json::from_str(text).map_err(|error| {
-        Trouble::Usage(format!(
+    let case: ReplayCase = serde_json::from_str(text).map_err(|error| {
+        CommandError::Usage(format!(
             "{}: not a run that can be replayed: {error}",
             path.display()
         ))
     })?;
     perjury_simulator::validate(&case.setup)
-        .map_err(|error| Trouble::Usage(format!("{}: {error}", path.display())))?;
+        .map_err(|error| CommandError::Usage(format!("{}: {error}", path.display())))?;
     Ok(case)
 }
 
 /// Writes a run to a file.
-pub fn write(path: &Path, case: &Case) -> Result<(), Trouble> {
-    let failed = |error: std::io::Error| Trouble::Harness(format!("{}: {error}", path.display()));
+pub fn write(path: &Path, case: &ReplayCase) -> Result<(), CommandError> {
+    let failed = |error: std::io::Error| CommandError::Harness(format!("{}: {error}", path.display()));
     let mut json = serde_json::to_vec_pretty(case).map_err(|error| failed(error.into()))?;
     json.push(b'\n');
     std::fs::write(path, json).map_err(failed)
 }
 
 /// A run that was not run yet.
-pub fn new(setup: Setup, invariants: bool) -> Case {
-    Case {
+pub fn new(setup: Setup, invariants: bool) -> ReplayCase {
+    ReplayCase {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         invariants,
         setup,
@@ -132,7 +132,7 @@ pub fn predicted_visibility(setup: &Setup) -> Vec<Visibility> {
 pub fn replay_command(path: &Path) -> String {
     format!(
         "{} {}",
-        repeat::program("replay"),
+        repeat::program_invocation("replay"),
         repeat::shell_quote(&path.display().to_string())
     )
 }

@@ -5,12 +5,12 @@ use std::io::{IsTerminal, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use perjury_results::{Evidence, Prune, RunFolder, Store, StoreError, Timestamp, console};
+use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, StoreError, Timestamp, console};
 use perjury_runner::exit;
 
 use super::parse::duration;
 use super::store::StoreArg;
-use super::{Outcome, Trouble};
+use super::{CommandError, Outcome};
 
 /// A run in the store.
 #[derive(Debug, clap::Args)]
@@ -60,17 +60,17 @@ pub struct PruneArgs {
     pub dry_run: bool,
 }
 
-impl From<StoreError> for Trouble {
+impl From<StoreError> for CommandError {
     fn from(error: StoreError) -> Self {
-        Trouble::Harness(error.to_string())
+        CommandError::Harness(error.to_string())
     }
 }
 
 /// Finds a run that the user named.
-pub fn find(store: &StoreArg, run: &str) -> Result<RunFolder, Trouble> {
-    Store::at(&store.dir)
+pub fn find(store: &StoreArg, run: &str) -> Result<RunFolder, CommandError> {
+    RunStore::at(&store.dir)
         .find(run)
-        .map_err(|error| Trouble::Usage(error.to_string()))
+        .map_err(|error| CommandError::Usage(error.to_string()))
 }
 
 /// Whether colour is welcome: on a terminal, unless `NO_COLOR` says otherwise.
@@ -79,17 +79,17 @@ pub fn is_colourful(out: &impl IsTerminal) -> bool {
 }
 
 /// A run as one JSON object: its folder, what it was, and what it came to.
-pub fn summary_json(folder: &RunFolder) -> Result<String, Trouble> {
+pub fn summary_json(folder: &RunFolder) -> Result<String, CommandError> {
     let summary = serde_json::json!({
         "folder": folder.path(),
-        "test": folder.test()?,
+        "test": folder.read_test()?,
         "verdict": folder.verdict()?,
     });
     Ok(summary.to_string())
 }
 
 /// Prints the verdict of a run that has just ended, and passes it on to the CI job.
-pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), Trouble> {
+pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), CommandError> {
     super::ci::publish_run(evidence);
     let mut out = std::io::stdout().lock();
     if json {
@@ -109,7 +109,7 @@ pub fn show_command(args: &RunArg) -> Outcome {
         writeln!(out, "{json}")?;
     } else {
         out.write_all(
-            console::render_summary(&folder.evidence()?, Some(&folder), is_colourful(&out)).as_bytes(),
+            console::render_summary(&folder.read_evidence()?, Some(&folder), is_colourful(&out)).as_bytes(),
         )?;
     }
     Ok(exit::VALID)
@@ -118,8 +118,8 @@ pub fn show_command(args: &RunArg) -> Outcome {
 /// Writes a run's report anew.
 pub fn report_command(args: &ReportArgs) -> Outcome {
     let folder = find(&args.store, &args.run)?;
-    folder.write_reports(&folder.evidence()?)?;
-    let page = folder.report();
+    folder.write_reports(&folder.read_evidence()?)?;
+    let page = folder.report_path();
     writeln!(std::io::stdout().lock(), "{}", page.display())?;
     if args.open {
         open(page.as_os_str())?;
@@ -128,7 +128,7 @@ pub fn report_command(args: &ReportArgs) -> Outcome {
 }
 
 /// Opens a page in the user's browser.
-pub fn open(page: &OsStr) -> Result<(), Trouble> {
+pub fn open(page: &OsStr) -> Result<(), CommandError> {
     let opener = if cfg!(target_os = "macos") {
         "open"
     } else {
@@ -141,13 +141,13 @@ pub fn open(page: &OsStr) -> Result<(), Trouble> {
         .stderr(Stdio::null())
         .spawn()
         .map(drop)
-        .map_err(|error| Trouble::Harness(format!("cannot open the page with {opener}: {error}")))
+        .map_err(|error| CommandError::Harness(format!("cannot open the page with {opener}: {error}")))
 }
 
 /// Deletes old runs.
 pub fn prune_command(args: &PruneArgs) -> Outcome {
-    let store = Store::at(&args.store.dir);
-    let rule = Prune {
+    let store = RunStore::at(&args.store.dir);
+    let rule = PrunePolicy {
         keep: Some(args.keep),
         older_than: args.older_than,
         keep_failures: args.keep_failed,

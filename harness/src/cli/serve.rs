@@ -11,12 +11,12 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use perjury_results::{RunFolder, Store, StoreError, report};
+use perjury_results::{RunFolder, RunStore, StoreError, report};
 use perjury_runner::exit;
 
 use super::runs::open;
 use super::store::StoreArg;
-use super::{Outcome, Trouble};
+use super::{CommandError, Outcome};
 
 /// The options of `serve`.
 #[derive(Debug, clap::Args)]
@@ -35,24 +35,24 @@ pub struct ServeArgs {
     pub open: bool,
 }
 
-struct Shown {
-    store: Store,
+struct ServedStore {
+    store: RunStore,
     matrix: Option<PathBuf>,
 }
 
 /// The response to a request: a page, or why there is none.
-type Answer = Result<Response, Refusal>;
+type Answer = Result<Response, HttpError>;
 
 /// A status and a sentence.
-struct Refusal(StatusCode, String);
+struct HttpError(StatusCode, String);
 
-impl From<StoreError> for Refusal {
+impl From<StoreError> for HttpError {
     fn from(error: StoreError) -> Self {
-        Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        HttpError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let text = [(header::CONTENT_TYPE, "text/plain; charset=utf-8")];
         (self.0, text, format!("{}\n", self.1)).into_response()
@@ -61,12 +61,12 @@ impl IntoResponse for Refusal {
 
 /// Serves until it is interrupted.
 pub fn serve(args: &ServeArgs) -> Outcome {
-    let store = Store::at(&args.store.dir);
+    let store = RunStore::at(&args.store.dir);
     if let Some(matrix) = &args.matrix {
         // Better to say now that it cannot be read than on the page.
-        read_matrix(matrix).map_err(|Refusal(_, problem)| Trouble::Usage(problem))?;
+        read_matrix(matrix).map_err(|HttpError(_, problem)| CommandError::Usage(problem))?;
     }
-    let shown = Arc::new(Shown {
+    let shown = Arc::new(ServedStore {
         store,
         matrix: args.matrix.clone(),
     });
@@ -76,7 +76,7 @@ pub fn serve(args: &ServeArgs) -> Outcome {
     runtime.block_on(async {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
         let listener = tokio::net::TcpListener::bind(address).await.map_err(|error| {
-            Trouble::Usage(format!(
+            CommandError::Usage(format!(
                 "cannot listen at {address}: {error}; --port names another port, 0 any that is free"
             ))
         })?;
@@ -90,20 +90,20 @@ pub fn serve(args: &ServeArgs) -> Outcome {
         if args.open {
             open(url.as_ref())?;
         }
-        axum::serve(listener, router(shown)).await?;
+        axum::serve(listener, build_router(shown)).await?;
         Ok(exit::VALID)
     })
 }
 
-fn router(shown: Arc<Shown>) -> Router {
+fn build_router(shown: Arc<ServedStore>) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/compare", get(compare))
-        .route("/matrix", get(matrix))
-        .route("/runs/{id}/report.html", get(page))
-        .route("/runs/{id}/run.zip", get(archive))
+        .route("/matrix", get(serve_matrix))
+        .route("/runs/{id}/report.html", get(serve_page))
+        .route("/runs/{id}/run.zip", get(serve_archive))
         .fallback(async || {
-            Refusal(
+            HttpError(
                 StatusCode::NOT_FOUND,
                 "there is no such page; / lists the runs".to_owned(),
             )
@@ -121,7 +121,7 @@ async fn only_loopback(request: Request, next: Next) -> Response {
         .and_then(|host| host.to_str().ok());
     let name = host.map(|host| host.rsplit_once(':').map_or(host, |(name, _)| name));
     if !matches!(name, Some("127.0.0.1" | "localhost")) {
-        return Refusal(
+        return HttpError(
             StatusCode::FORBIDDEN,
             "this is served to this machine alone".to_owned(),
         )
@@ -144,26 +144,26 @@ fn html(page: impl Into<axum::body::Body>) -> Response {
 }
 
 /// A run of the store by its whole id: unlike on the command line, nothing else names one here.
-fn run(shown: &Shown, id: &str) -> Result<RunFolder, Refusal> {
+fn run(shown: &ServedStore, id: &str) -> Result<RunFolder, HttpError> {
     shown
         .store
-        .folders()?
+        .list_folders()?
         .into_iter()
         .find(|folder| folder.time_and_id().is_some_and(|(_, known)| known == id))
-        .ok_or_else(|| Refusal(StatusCode::NOT_FOUND, "there is no such run".to_owned()))
+        .ok_or_else(|| HttpError(StatusCode::NOT_FOUND, "there is no such run".to_owned()))
 }
 
-async fn index(State(shown): State<Arc<Shown>>) -> Answer {
+async fn index(State(shown): State<Arc<ServedStore>>) -> Answer {
     Ok(html(report::store::store(&shown.store, shown.matrix.is_some())?))
 }
 
-async fn page(State(shown): State<Arc<Shown>>, Path(id): Path<String>) -> Answer {
+async fn serve_page(State(shown): State<Arc<ServedStore>>, Path(id): Path<String>) -> Answer {
     let folder = run(&shown, &id)?;
-    if !folder.report().is_file() {
-        folder.write_reports(&folder.evidence()?)?;
+    if !folder.report_path().is_file() {
+        folder.write_reports(&folder.read_evidence()?)?;
     }
-    let page = std::fs::read(folder.report()).map_err(|error| {
-        Refusal(
+    let page = std::fs::read(folder.report_path()).map_err(|error| {
+        HttpError(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("cannot read the report: {error}"),
         )
@@ -171,7 +171,7 @@ async fn page(State(shown): State<Arc<Shown>>, Path(id): Path<String>) -> Answer
     Ok(html(page))
 }
 
-async fn archive(State(shown): State<Arc<Shown>>, Path(id): Path<String>) -> Answer {
+async fn serve_archive(State(shown): State<Arc<ServedStore>>, Path(id): Path<String>) -> Answer {
     let folder = run(&shown, &id)?;
     let mut zip = std::io::Cursor::new(Vec::new());
     folder.export(&mut zip)?;
@@ -189,7 +189,7 @@ async fn archive(State(shown): State<Arc<Shown>>, Path(id): Path<String>) -> Ans
     Ok((headers, zip.into_inner()).into_response())
 }
 
-async fn compare(State(shown): State<Arc<Shown>>, RawQuery(query): RawQuery) -> Answer {
+async fn compare(State(shown): State<Arc<ServedStore>>, RawQuery(query): RawQuery) -> Answer {
     let query = query.unwrap_or_default();
     let ids: Vec<&str> = query
         .split('&')
@@ -197,15 +197,15 @@ async fn compare(State(shown): State<Arc<Shown>>, RawQuery(query): RawQuery) -> 
         .collect();
     let [one, other] = ids[..] else {
         let problem = format!("two runs are compared, and {} are ticked", ids.len());
-        return Err(Refusal(StatusCode::BAD_REQUEST, problem));
+        return Err(HttpError(StatusCode::BAD_REQUEST, problem));
     };
-    let evidence = |id| -> Result<_, Refusal> { Ok(run(&shown, id)?.evidence()?) };
+    let evidence = |id| -> Result<_, HttpError> { Ok(run(&shown, id)?.read_evidence()?) };
     Ok(html(report::store::compare(&evidence(one)?, &evidence(other)?)?))
 }
 
-fn read_matrix(path: &std::path::Path) -> Result<String, Refusal> {
+fn read_matrix(path: &std::path::Path) -> Result<String, HttpError> {
     let lines = std::fs::read_to_string(path).map_err(|error| {
-        Refusal(
+        HttpError(
             StatusCode::NOT_FOUND,
             format!("{}: cannot read it: {error}", path.display()),
         )
@@ -213,10 +213,10 @@ fn read_matrix(path: &std::path::Path) -> Result<String, Refusal> {
     Ok(report::store::render_matrix(&lines)?)
 }
 
-async fn matrix(State(shown): State<Arc<Shown>>) -> Answer {
+async fn serve_matrix(State(shown): State<Arc<ServedStore>>) -> Answer {
     match &shown.matrix {
         Some(path) => Ok(html(read_matrix(path)?)),
-        None => Err(Refusal(
+        None => Err(HttpError(
             StatusCode::NOT_FOUND,
             "no matrix is shown: `perjury matrix --json > FILE`, then `perjury serve --matrix FILE`"
                 .to_owned(),

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder, SCHEMA};
 use perjury_runner::exit;
-use perjury_simulator::{Case, Effort, Estimate, ExpectedOutcome, Likelihood, Size};
+use perjury_simulator::{ExpectedOutcome, Likelihood, LikelihoodOptions, ReplayCase, RunSize, ShrinkBudget};
 
 use super::interrupt::{InterruptGuard, is_interrupted};
 use super::store::StoreArg;
-use super::{Outcome, Trouble, run_file};
+use super::{CommandError, Outcome, run_file};
 
 /// The options of `shrink`.
 #[derive(Debug, clap::Args)]
@@ -59,9 +59,9 @@ pub struct LikelihoodArgs {
 const TELL_EVERY: Duration = Duration::from_millis(500);
 
 /// Lines of a story, unless all are wanted.
-const LINES: usize = 40;
+const MAX_LINES: usize = 40;
 
-fn words(size: &Size) -> String {
+fn describe_size(size: &RunSize) -> String {
     format!(
         "{} actions, {} messages delivered, {} operations, {} nodes, {:.3} s",
         size.actions,
@@ -72,8 +72,8 @@ fn words(size: &Size) -> String {
     )
 }
 
-fn usage(error: impl std::fmt::Display) -> Trouble {
-    Trouble::Usage(error.to_string())
+fn usage_error(error: impl std::fmt::Display) -> CommandError {
+    CommandError::Usage(error.to_string())
 }
 
 /// Makes a failing run small, writes it to a file, and tells what happens in it. Exits 0 if it is small, 2 if the run
@@ -81,9 +81,9 @@ fn usage(error: impl std::fmt::Display) -> Trouble {
 pub fn shrink(args: &ShrinkArgs) -> Outcome {
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
     let _armed = InterruptGuard::new(|| say!("interrupted: keeping the smallest run found so far"))?;
-    let effort = Effort {
+    let effort = ShrinkBudget {
         noises: args.noises,
-        ..Effort::default()
+        ..ShrinkBudget::default()
     };
     let mut told = Instant::now();
     let shrunk = perjury_simulator::shrink(
@@ -94,11 +94,11 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         &mut |runs, size| {
             if told.elapsed() >= TELL_EVERY {
                 told = Instant::now();
-                say!("{runs} runs: {}", words(size));
+                say!("{runs} runs: {}", describe_size(size));
             }
         },
     )
-    .map_err(usage)?;
+    .map_err(usage_error)?;
     let Some(shrunk) = shrunk else {
         say!(
             "{}: this run has no violation, so there is nothing to shrink",
@@ -106,24 +106,24 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         );
         return Ok(exit::UNKNOWN);
     };
-    let most = if args.all { usize::MAX } else { LINES };
-    let story = perjury_simulator::story(&shrunk.setup, case.invariants, most).map_err(usage)?;
-    let mut small = Case {
+    let most = if args.all { usize::MAX } else { MAX_LINES };
+    let story = perjury_simulator::story(&shrunk.setup, case.invariants, most).map_err(usage_error)?;
+    let mut small = ReplayCase {
         story: story.iter().map(ToString::to_string).collect(),
         ..run_file::new(shrunk.setup, case.invariants)
     };
-    let outcome = perjury_simulator::run(&small.setup, &small.run_options()).map_err(usage)?;
+    let outcome = perjury_simulator::run(&small.setup, &small.run_options()).map_err(usage_error)?;
     small.expected = Some(ExpectedOutcome::of(&outcome));
     let output = args
         .output
         .clone()
         .unwrap_or_else(|| path.with_file_name("shrunk.json"));
     run_file::write(&output, &small)?;
-    say!("from {}", words(&shrunk.before));
-    say!("to   {}, in {} runs", words(&shrunk.size), shrunk.runs);
+    say!("from {}", describe_size(&shrunk.before));
+    say!("to   {}, in {} runs", describe_size(&shrunk.size), shrunk.runs);
     let mut out = std::io::stdout().lock();
     if args.json {
-        let size = |size: &Size| {
+        let size = |size: &RunSize| {
             serde_json::json!({
                 "actions": size.actions,
                 "delivered": size.delivered,
@@ -156,12 +156,12 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
 pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
     let _armed = InterruptGuard::new(|| say!("interrupted: the result so far follows"))?;
-    let estimate = Estimate {
+    let estimate = LikelihoodOptions {
         moments: args.moments,
         branches: args.branches,
     };
     let found = perjury_simulator::likelihood(&case.setup, case.invariants, estimate, &is_interrupted)
-        .map_err(usage)?;
+        .map_err(usage_error)?;
     let Some(found) = found else {
         say!("{}: this run has no violation", path.display());
         return Ok(exit::UNKNOWN);
@@ -172,7 +172,7 @@ pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
         serde_json::to_writer(&mut out, &record).map_err(std::io::Error::from)?;
         writeln!(out)?;
     } else {
-        tell(&mut out, &found)?;
+        print_likelihood(&mut out, &found)?;
     }
     // What was found is told by then, should the folder not be writable.
     if let Some(report) = draw(&path, &record)?
@@ -186,7 +186,7 @@ pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
 /// Columns of a bar that stands for certainty.
 const FULL_BAR: f64 = 40.0;
 
-fn tell(out: &mut (impl Write + IsTerminal), found: &Likelihood) -> Result<(), Trouble> {
+fn print_likelihood(out: &mut (impl Write + IsTerminal), found: &Likelihood) -> Result<(), CommandError> {
     writeln!(
         out,
         "probability that {} fails, if everything after the moment is random:",
@@ -248,15 +248,15 @@ fn record(found: &Likelihood) -> LikelihoodRecord {
 }
 
 /// Draws it in the run's report, if the file is that of a run in a store. Says which report that is.
-fn draw(path: &Path, record: &LikelihoodRecord) -> Result<Option<PathBuf>, Trouble> {
+fn draw(path: &Path, record: &LikelihoodRecord) -> Result<Option<PathBuf>, CommandError> {
     let Some(dir) = path.parent().filter(|_| path.ends_with(run_file::PLAN)) else {
         return Ok(None);
     };
     let folder = RunFolder::at(dir);
-    if folder.test().is_err() {
+    if folder.read_test().is_err() {
         return Ok(None);
     }
     folder.write_likelihood(record)?;
-    folder.write_reports(&folder.evidence()?)?;
-    Ok(Some(folder.report()))
+    folder.write_reports(&folder.read_evidence()?)?;
+    Ok(Some(folder.report_path()))
 }

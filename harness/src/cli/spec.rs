@@ -5,31 +5,31 @@ use std::fmt::Write;
 use std::path::Path;
 
 use perjury_checker::quorum::Promise;
-use perjury_nemesis::{Class, Nemesis, Plan, stream};
+use perjury_nemesis::{Nemesis, Plan, TargetClass, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Options;
-use perjury_simulator::{Case, Setup, WorkloadSpec};
+use perjury_simulator::{ReplayCase, Setup, WorkloadSpec};
 use perjury_systems::registry::{self, SYSTEMS, System};
 use perjury_systems::replica::Cluster;
 
-use super::args::{ALL_SYSTEMS, Environment, TargetArg, TestArgs};
+use super::args::{ALL_SYSTEMS, EnvironmentArg, TargetArg, TestArgs};
 use super::feasible::NetworkArg;
-use super::repeat::{self, program, shell_quote};
-use super::{Trouble, expect, feasible, foreign, maelstrom, quorums, run_file, test_record};
+use super::repeat::{self, program_invocation, shell_quote};
+use super::{CommandError, expect, feasible, foreign, maelstrom, quorums, run_file, test_record};
 use crate::foreign::description::Description;
 
 /// The bundled systems that a name on the command line means.
 ///
 /// # Errors
 /// If there is no such system, with those that there are.
-pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, Trouble> {
+pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, CommandError> {
     let meant: Vec<_> = SYSTEMS
         .iter()
         .filter(|system| name == ALL_SYSTEMS || name == system.name)
         .collect();
     if meant.is_empty() {
         let names: Vec<&str> = SYSTEMS.iter().map(|system| system.name).collect();
-        return Err(Trouble::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "there is no bundled system {name:?}; there are: {}, and `{ALL_SYSTEMS}` for all of them",
             names.join(", ")
         )));
@@ -38,14 +38,14 @@ pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, Trouble> {
 }
 
 /// Nodes of a bundled system, if nobody says.
-pub(super) const NODES: u16 = 5;
+pub(super) const DEFAULT_NODES: u16 = 5;
 
 /// The workload of a system that says nothing of workloads.
 const ANY_WORKLOAD: &str = "cas";
 
 /// The record of the run that these options ask for with this seed.
-pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
-    let usage = |problem: String| Trouble::Usage(problem);
+pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
+    let usage = |problem: String| CommandError::Usage(problem);
     let nemesis: Nemesis = args
         .nemesis
         .join(",")
@@ -77,8 +77,8 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
         None => choose_workload(system, args.workload.as_deref(), &settings, expected)?,
     };
     expect::is_judged(workload, expected)?;
-    quorums::is_judged(system, workload, &settings)?;
-    let own = description.as_ref().map_or(NODES, Description::nodes);
+    quorums::refuse_unsound_sets(system, workload, &settings)?;
+    let own = description.as_ref().map_or(DEFAULT_NODES, Description::nodes);
     let nodes = args.nodes.unwrap_or(own);
     let plan = match &args.plan {
         Some(file) => read_plan(file, nodes)?,
@@ -93,7 +93,11 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
                 limit_faults(&mut options, args, &settings)?;
             }
             options.interval_ms = args.interval.map(|interval| interval.as_millis() as u64);
-            options.targets = args.target.map(class).into_iter().collect::<BTreeSet<_>>();
+            options.targets = args
+                .target
+                .map(to_target_class)
+                .into_iter()
+                .collect::<BTreeSet<_>>();
             perjury_nemesis::plan(&nemesis, &options, &mut stream(seed, "nemesis"))
                 .map_err(|error| usage(error.to_string()))?
         }
@@ -160,25 +164,25 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, Trouble> {
 }
 
 /// The run that `--plan` names, if it is a whole run and not only a plan of faults.
-pub fn read_planned_case(args: &TestArgs) -> Result<Option<Case>, Trouble> {
+pub fn read_planned_case(args: &TestArgs) -> Result<Option<ReplayCase>, CommandError> {
     let Some(file) = &args.plan else { return Ok(None) };
     let text = std::fs::read_to_string(file)
-        .map_err(|error| Trouble::Usage(format!("{}: {error}", file.display())))?;
+        .map_err(|error| CommandError::Usage(format!("{}: {error}", file.display())))?;
     run_file::read(file, &text)
 }
 
 /// The record of such a run: where it runs and what it is called is as the options say, everything else as the run
 /// says.
-pub fn record_of(args: &TestArgs, case: &Case) -> Result<TestRecord, Trouble> {
+pub fn record_of(args: &TestArgs, case: &ReplayCase) -> Result<TestRecord, CommandError> {
     let name = match &args.name {
         Some(name) => checked_name(name)?,
         None => "plan".to_owned(),
     };
-    let mut line = program("test");
+    let mut line = program_invocation("test");
     if let Some(file) = &args.plan {
         line += &format!(" --plan {}", shell_quote(&file.display().to_string()));
     }
-    if args.env != Environment::Process {
+    if args.env != EnvironmentArg::Process {
         line += &format!(" --env {}", environment_name(args.env));
     }
     Ok(test_record::from_setup(
@@ -217,14 +221,14 @@ pub fn resolve_mutant(
     system: &str,
     mutant: Option<&str>,
     given: &[(String, String)],
-) -> Result<(Option<String>, BTreeMap<String, String>), Trouble> {
+) -> Result<(Option<String>, BTreeMap<String, String>), CommandError> {
     let given: BTreeMap<String, String> = given.iter().cloned().collect();
     let Some(name) = mutant else {
         return Ok((None, given));
     };
     let name = mutant_of(system, name, |of| format!("add --system {of}"))?;
     let info = registry::find_mutant(&name).ok_or_else(|| {
-        Trouble::Usage(format!(
+        CommandError::Usage(format!(
             "there is no planted bug {name}; `perjury list mutants` has them"
         ))
     })?;
@@ -246,7 +250,7 @@ pub fn choose_workload<'a>(
     given: Option<&'a str>,
     settings: &BTreeMap<String, String>,
     expected: Option<Promise>,
-) -> Result<&'a str, Trouble> {
+) -> Result<&'a str, CommandError> {
     let Some(known) = registry::find_system(system) else {
         return Ok(given.unwrap_or(ANY_WORKLOAD));
     };
@@ -269,11 +273,11 @@ pub fn choose_workload<'a>(
         Some("bank") if known.workloads.contains(&"transfers") => Ok("transfers"),
         // An unknown workload is reported with the list of known ones.
         Some(name) if perjury_workloads::build(name, &<_>::default()).is_err() => Ok(name),
-        Some(name) if !known.workloads.contains(&name) => Err(Trouble::Usage(format!(
+        Some(name) if !known.workloads.contains(&name) => Err(CommandError::Usage(format!(
             "{system} does not serve the workload {name}; it serves: {}",
             known.workloads.join(", ")
         ))),
-        Some(name) if !judges(name) => Err(Trouble::Usage(format!(
+        Some(name) if !judges(name) => Err(CommandError::Usage(format!(
             "with these settings {system} promises sequential consistency, but the workload {name} checks linearizability, \
              so a correct system would fail; use --workload register, which checks what is promised"
         ))),
@@ -282,26 +286,26 @@ pub fn choose_workload<'a>(
 }
 
 /// The name of an environment in records.
-pub fn environment_name(environment: Environment) -> &'static str {
+pub fn environment_name(environment: EnvironmentArg) -> &'static str {
     match environment {
-        Environment::Process => "process",
-        Environment::Sim => "sim",
+        EnvironmentArg::Process => "process",
+        EnvironmentArg::Sim => "sim",
     }
 }
 
 /// A mutant's whole name; the system's may be left out. `mend` says what would be right for one of another system.
-pub fn mutant_of(system: &str, name: &str, mend: impl Fn(&str) -> String) -> Result<String, Trouble> {
+pub fn mutant_of(system: &str, name: &str, mend: impl Fn(&str) -> String) -> Result<String, CommandError> {
     match name.split_once('/') {
         None => Ok(format!("{system}/{name}")),
         Some((of, _)) if of == system => Ok(name.to_owned()),
-        Some((of, _)) => Err(Trouble::Usage(format!(
+        Some((of, _)) => Err(CommandError::Usage(format!(
             "{name} is a planted bug of {of}, not of {system}; {}",
             mend(of)
         ))),
     }
 }
 
-fn checked_name(name: &str) -> Result<String, Trouble> {
+fn checked_name(name: &str) -> Result<String, CommandError> {
     let good = !name.is_empty()
         && !name.starts_with('.')
         && name
@@ -310,7 +314,7 @@ fn checked_name(name: &str) -> Result<String, Trouble> {
     if good {
         return Ok(name.to_owned());
     }
-    Err(Trouble::Usage(format!(
+    Err(CommandError::Usage(format!(
         "invalid --name {name:?}: use letters, digits, '-', '_', '+' and '.', with no '.' in front"
     )))
 }
@@ -320,7 +324,7 @@ fn limit_faults(
     options: &mut perjury_nemesis::Options,
     args: &TestArgs,
     settings: &BTreeMap<String, String>,
-) -> Result<(), Trouble> {
+) -> Result<(), CommandError> {
     match registry::find_system(&args.system) {
         Some(system) => {
             if let Some(limit) = (system.drift_limit_ppm)(settings) {
@@ -330,7 +334,7 @@ fn limit_faults(
                 .supported_kinds
                 .retain(|kind| !system.unsupported_faults.contains(kind));
             if system.leaderless && args.target == Some(TargetArg::Leader) {
-                return Err(Trouble::Usage(format!(
+                return Err(CommandError::Usage(format!(
                     "{} has no leader: choose another --target",
                     system.name
                 )));
@@ -357,19 +361,19 @@ pub fn never_planned(record: &TestRecord) -> Vec<&'static str> {
     asked.into_iter().filter(|kind| !planned.contains(kind)).collect()
 }
 
-fn class(target: TargetArg) -> Class {
+fn to_target_class(target: TargetArg) -> TargetClass {
     match target {
-        TargetArg::One => Class::One,
-        TargetArg::Minority => Class::Minority,
-        TargetArg::Majority => Class::Majority,
-        TargetArg::Leader => Class::Leader,
-        TargetArg::All => Class::All,
+        TargetArg::One => TargetClass::One,
+        TargetArg::Minority => TargetClass::Minority,
+        TargetArg::Majority => TargetClass::Majority,
+        TargetArg::Leader => TargetClass::Leader,
+        TargetArg::All => TargetClass::All,
     }
 }
 
 /// Reads a plan, or the plan in a run's `test.json`.
-fn read_plan(file: &Path, nodes: u16) -> Result<Plan, Trouble> {
-    let usage = |problem: String| Trouble::Usage(format!("{}: {problem}", file.display()));
+fn read_plan(file: &Path, nodes: u16) -> Result<Plan, CommandError> {
+    let usage = |problem: String| CommandError::Usage(format!("{}: {problem}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
     let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| usage(error.to_string()))?;
     let plan = match json.get("plan") {
@@ -381,7 +385,7 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan, Trouble> {
 
 /// The command that runs the test again, for a shell. Options with their usual values are left out.
 fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
-    let mut line = program("test");
+    let mut line = program_invocation("test");
     let mut add = |name: &str, value: &dyn std::fmt::Display| {
         // Writing to a string does not fail.
         let _ = write!(line, " --{name} {}", shell_quote(&value.to_string()));
@@ -419,7 +423,7 @@ fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> Stri
     if let Some(target) = args.target {
         add("target", &format!("{target:?}").to_lowercase());
     }
-    if args.env != Environment::Process {
+    if args.env != EnvironmentArg::Process {
         add("env", &environment_name(args.env));
     }
     if let Some(network) = args.network.name() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use perjury_results::report;
 
-use super::Trouble;
+use super::CommandError;
 
 /// A row of a table in Markdown.
 pub(super) fn markdown_row(cells: &[String]) -> String {
@@ -22,7 +22,7 @@ pub(super) fn write_page(
     heads: &[&str],
     rows: Vec<Vec<String>>,
     note: String,
-) -> Result<(), Trouble> {
+) -> Result<(), CommandError> {
     let Some(path) = path else {
         return Ok(());
     };
@@ -32,7 +32,7 @@ pub(super) fn write_page(
         .map(|cells| cells.into_iter().map(plain).collect())
         .collect();
     std::fs::write(path, report::store::matrix_of(heads, rows, note)?)
-        .map_err(|error| Trouble::Harness(format!("{}: {error}", path.display())))?;
+        .map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))?;
     say!("the table as a page: {}", path.display());
     Ok(())
 }

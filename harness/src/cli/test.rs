@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use perjury_checker::Options as CheckOptions;
-use perjury_results::{Evidence, RunFolder, Store, TestRecord};
+use perjury_results::{Evidence, RunFolder, RunStore, TestRecord};
 use perjury_runner::{Summary, exit};
 use perjury_simulator::Comparison;
 
@@ -11,7 +11,7 @@ use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
 use super::execute::PreparedTest;
 use super::runs::print_verdict;
 use super::store::StoreArg;
-use super::{Outcome, Trouble, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
+use super::{CommandError, Outcome, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
 
 /// The options for judging and storing a run.
 pub struct RunContext<'a> {
@@ -30,11 +30,11 @@ const MAX_MAELSTROM_NODES: u16 = 50;
 pub fn test_command(args: &TestArgs) -> Outcome {
     let most = match args.maelstrom {
         Some(_) => MAX_MAELSTROM_NODES,
-        None if args.system == "gossip" && args.env == super::args::Environment::Sim => u16::MAX,
+        None if args.system == "gossip" && args.env == super::args::EnvironmentArg::Sim => u16::MAX,
         None => MAX_NODES,
     };
     if args.nodes > Some(most) {
-        return Err(Trouble::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "--nodes is at most {MAX_NODES} without --maelstrom and {MAX_MAELSTROM_NODES} with it; --system gossip --env sim takes more"
         )));
     }
@@ -58,7 +58,7 @@ fn test_all(args: &TestArgs) -> Outcome {
         ("--set", !args.settings.is_empty()),
     ] {
         if given {
-            return Err(Trouble::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "{option} needs one system: name it with --system"
             )));
         }
@@ -78,12 +78,14 @@ fn test_all(args: &TestArgs) -> Outcome {
                 break;
             }
             Ok(code) => codes.push(code),
-            Err(Trouble::Usage(why)) => say!("skipping {}: {why}", system.name),
+            Err(CommandError::Usage(why)) => say!("skipping {}: {why}", system.name),
             Err(trouble) => return Err(trouble),
         }
     }
     if codes.is_empty() {
-        return Err(Trouble::Usage("no bundled system supports this test".to_owned()));
+        return Err(CommandError::Usage(
+            "no bundled system supports this test".to_owned(),
+        ));
     }
     Ok(exit::worst(codes))
 }
@@ -116,7 +118,7 @@ fn test_one(args: &TestArgs) -> Outcome {
             say!("run {} of {}", run + 1, args.runs);
         }
         let ready = match &case {
-            Some(case) => PreparedTest::of(case, &record)?,
+            Some(case) => PreparedTest::from_case(case, &record)?,
             None => PreparedTest::new(&record)?,
         };
         if run == 0
@@ -138,7 +140,7 @@ pub fn run_once(
     record: &TestRecord,
     ready: PreparedTest,
     how: &RunContext<'_>,
-) -> Result<(u8, RunFolder, Comparison), Trouble> {
+) -> Result<(u8, RunFolder, Comparison), CommandError> {
     let run = record_run(record, ready, how.store, how.check_limit, how.json)?;
     print_verdict(&run.folder, &run.evidence, how.json)?;
     Ok((run.summary.exit_code, run.folder, run.compared))
@@ -160,8 +162,8 @@ pub fn record_run(
     store: &StoreArg,
     check_limit: Duration,
     quiet: bool,
-) -> Result<StoredRun, Trouble> {
-    let mut writer = Store::at(&store.dir).create(record)?;
+) -> Result<StoredRun, CommandError> {
+    let mut writer = RunStore::at(&store.dir).create(record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let began = Instant::now();
     let never = spec::never_planned(record);
@@ -205,7 +207,7 @@ pub fn record_run(
     if let Some((case, _)) = &ran.case {
         verdict.predicted_visibility = run_file::predicted_visibility(&case.setup);
     }
-    let keep = || -> Result<(RunFolder, Evidence), Trouble> {
+    let keep = || -> Result<(RunFolder, Evidence), CommandError> {
         if let Some(messages) = &ran.messages {
             writer.write_messages(messages, &verdict)?;
         }
@@ -231,8 +233,8 @@ pub fn record_run(
 }
 
 /// What a run proved stays true if it cannot be written down.
-fn storage_failure(summary: &Summary, trouble: Trouble) -> Trouble {
-    let (Trouble::Usage(why) | Trouble::Harness(why)) = trouble else {
+fn storage_failure(summary: &Summary, trouble: CommandError) -> CommandError {
+    let (CommandError::Usage(why) | CommandError::Harness(why)) = trouble else {
         return trouble;
     };
     let findings = summary.findings.iter().map(|finding| {
@@ -243,7 +245,7 @@ fn storage_failure(summary: &Summary, trouble: Trouble) -> Trouble {
     });
     let failures = summary.failures.iter().map(|failure| format!("\n{failure}"));
     let proved: String = findings.chain(failures).collect();
-    Trouble::Unkept {
+    CommandError::Unkept {
         code: exit::worst([summary.exit_code, exit::HARNESS]),
         problem: format!("the run cannot be kept: {why}{proved}"),
     }

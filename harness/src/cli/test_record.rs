@@ -2,7 +2,7 @@
 
 use perjury_nemesis::Node;
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_results::{Machine, SCHEMA, TestRecord, Timestamp, run_id};
+use perjury_results::{MachineRecord, SCHEMA, TestRecord, Timestamp, run_id};
 use perjury_runner::Options;
 use perjury_simulator::{Setup, WorkloadSpec};
 use perjury_systems::replica::NodeId;
@@ -49,7 +49,7 @@ pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String)
             .map(|(node, lie)| (Node(node.0), lie.to_string()))
             .collect(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
+        machine: MachineRecord::here(),
         started_at,
         command,
     }

@@ -7,7 +7,7 @@ use perjury_simulator::draw_traitors;
 use perjury_systems::registry;
 use perjury_systems::traitor::Lie;
 
-use super::Trouble;
+use super::CommandError;
 use super::args::{TestArgs, TraitorArg};
 
 /// Chooses the traitors and their strategies. More than the system tolerates need `--unsafe`.
@@ -16,8 +16,8 @@ pub fn choose(
     nodes: u16,
     nemesis: &Nemesis,
     seed: u64,
-) -> Result<BTreeMap<Node, String>, Trouble> {
-    let refuse = |problem: String| Err(Trouble::Usage(problem));
+) -> Result<BTreeMap<Node, String>, CommandError> {
+    let refuse = |problem: String| Err(CommandError::Usage(problem));
     if !nemesis.has_traitors() {
         return match args.traitors[..] {
             [] => Ok(BTreeMap::new()),

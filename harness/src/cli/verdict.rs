@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use perjury_checker::Finding;
-use perjury_results::{MutantSeen, Recovery, RunOutcome, SCHEMA, SystemFailure, TestRecord, VerdictRecord};
+use perjury_results::{
+    MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, TestRecord, VerdictRecord,
+};
 use perjury_runner::{Failure, Summary, exit};
 use perjury_workloads::Coverage;
 
@@ -18,7 +20,7 @@ pub fn record(
     VerdictRecord {
         coverage: summary.coverage.clone(),
         ran_ns: ran.as_nanos() as u64,
-        recovery: (!summary.recovery.is_empty()).then(|| Recovery {
+        recovery: (!summary.recovery.is_empty()).then(|| RecoveryRecord {
             limit_ns: test.recovery_limit_ms * 1_000_000,
             nodes: summary
                 .recovery
@@ -26,15 +28,15 @@ pub fn record(
                 .map(|recovery| (recovery.node, recovery.after))
                 .collect(),
         }),
-        system_failures: summary.failures.iter().map(failure).collect(),
+        system_failures: summary.failures.iter().map(record_failure).collect(),
         troubles: summary.trouble.clone(),
         mutant,
-        ..of_findings(test, summary.findings.clone(), summary.exit_code, checked)
+        ..record_findings(test, summary.findings.clone(), summary.exit_code, checked)
     }
 }
 
 /// The record of what a history from elsewhere came to.
-pub fn of_findings(
+pub fn record_findings(
     test: &TestRecord,
     findings: Vec<Finding>,
     exit_code: u8,
@@ -43,7 +45,7 @@ pub fn of_findings(
     VerdictRecord {
         schema: SCHEMA,
         id: test.id.clone(),
-        outcome: outcome(exit_code),
+        outcome: outcome_of(exit_code),
         exit_code,
         findings,
         coverage: Coverage::default(),
@@ -59,7 +61,7 @@ pub fn of_findings(
     }
 }
 
-fn outcome(exit_code: u8) -> RunOutcome {
+fn outcome_of(exit_code: u8) -> RunOutcome {
     match exit_code {
         exit::VALID => RunOutcome::Valid,
         exit::VIOLATION => RunOutcome::Invalid,
@@ -69,7 +71,7 @@ fn outcome(exit_code: u8) -> RunOutcome {
     }
 }
 
-fn failure(failure: &Failure) -> SystemFailure {
+fn record_failure(failure: &Failure) -> SystemFailure {
     let (at, node) = match failure {
         Failure::NodeDied { node, at, .. } => (*at, Some(*node)),
         _ => (0, None),

@@ -11,9 +11,9 @@ use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::description::Description;
-use super::driver::message::{PRECONDITION, Raw, Response};
+use super::driver::message::{PRECONDITION, RawExchange, Response};
 use super::environment::ForeignCluster;
-use super::protocol::{Exchange, in_short};
+use super::protocol::{Exchange, abbreviate};
 use crate::bundled::environment::StartError;
 
 /// How long an answer is waited for; from a node that was frozen, not so long.
@@ -24,36 +24,36 @@ const FROZEN_LIMIT: Duration = Duration::from_secs(1);
 const ROUNDS: i64 = 20;
 
 /// What is written first then, and last.
-const FIRST: i64 = 100;
-const LAST: i64 = FIRST + ROUNDS - 1;
+const FIRST_VALUE: i64 = 100;
+const LAST: i64 = FIRST_VALUE + ROUNDS - 1;
 
 /// The longest part of an answer that is shown.
-const SHOWN: usize = 300;
+const MAX_SHOWN_CHARS: usize = 300;
 
 /// Why an examination ended early.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum ExaminationError {
     /// The cluster is gone.
     Cluster(StartError),
     /// Nobody reads what is said.
     Output(io::Error),
 }
 
-impl From<StartError> for Trouble {
+impl From<StartError> for ExaminationError {
     fn from(error: StartError) -> Self {
-        Trouble::Cluster(error)
+        ExaminationError::Cluster(error)
     }
 }
 
-impl From<io::Error> for Trouble {
+impl From<io::Error> for ExaminationError {
     fn from(error: io::Error) -> Self {
-        Trouble::Output(error)
+        ExaminationError::Output(error)
     }
 }
 
 /// The interpretation of an answer.
 #[derive(Clone, Debug, PartialEq)]
-enum Understood {
+enum InterpretedAnswer {
     Done(Json),
     Not(String),
     Unknown(String),
@@ -66,7 +66,7 @@ pub struct Examination<'a> {
     nodes: Vec<Node>,
     out: &'a mut dyn Write,
     mistakes: usize,
-    last: Vec<Raw>,
+    last: Vec<RawExchange>,
     /// Whether that was a read.
     read_last: bool,
 }
@@ -94,17 +94,17 @@ impl<'a> Examination<'a> {
     ///
     /// # Errors
     /// If the cluster did not live to the end of it.
-    pub fn carry_out(mut self) -> Result<usize, Trouble> {
-        self.leaders()?;
+    pub fn carry_out(mut self) -> Result<usize, ExaminationError> {
+        self.check_leaders()?;
         self.reads_and_writes()?;
         self.compare_and_set()?;
-        self.collections()?;
-        if self.has("write") && self.has("read") {
+        self.check_collections()?;
+        if self.has_operation("write") && self.has_operation("read") {
             self.try_frozen_node()?;
             self.try_without_majority()?;
         }
         for leak in self.cluster.leaking_connections() {
-            self.mistake(&format!(
+            self.print_mistake(&format!(
                 "{leak}: a partition would not cut that. Tell the others where a node is *reached* ({{{{ raft }}}}), not where it \
                  listens"
             ))?;
@@ -112,20 +112,20 @@ impl<'a> Examination<'a> {
         Ok(self.mistakes)
     }
 
-    fn has(&self, f: &str) -> bool {
+    fn has_operation(&self, f: &str) -> bool {
         self.cluster.operations().iter().any(|one| one == f)
     }
 
-    fn mistake(&mut self, what: &str) -> io::Result<()> {
+    fn print_mistake(&mut self, what: &str) -> io::Result<()> {
         self.mistakes += 1;
         writeln!(self.out, "MISTAKE  {what}\n")
     }
 
-    fn good(&mut self, what: &str) -> io::Result<()> {
+    fn print_success(&mut self, what: &str) -> io::Result<()> {
         writeln!(self.out, "ok       {what}")
     }
 
-    fn note(&mut self, what: &str) -> io::Result<()> {
+    fn print_note(&mut self, what: &str) -> io::Result<()> {
         writeln!(self.out, "note     {what}")
     }
 
@@ -136,53 +136,59 @@ impl<'a> Examination<'a> {
         key: &str,
         arguments: [Json; 3],
         limit: Duration,
-    ) -> Result<Understood, Trouble> {
+    ) -> Result<InterpretedAnswer, ExaminationError> {
         let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
         self.last.clone_from(&response.raw);
         self.read_last = matches!(f, "read" | "members");
         Ok(match response {
-            Response { ok: true, value, .. } => Understood::Done(value),
-            Response { fail: Some(why), .. } => Understood::Not(why),
-            Response { info, .. } => Understood::Unknown(info.unwrap_or_default()),
+            Response { ok: true, value, .. } => InterpretedAnswer::Done(value),
+            Response { fail: Some(why), .. } => InterpretedAnswer::Not(why),
+            Response { info, .. } => InterpretedAnswer::Unknown(info.unwrap_or_default()),
         })
     }
 
-    fn write(&mut self, node: Node, key: &str, value: i64, limit: Duration) -> Result<Understood, Trouble> {
+    fn write(
+        &mut self,
+        node: Node,
+        key: &str,
+        value: i64,
+        limit: Duration,
+    ) -> Result<InterpretedAnswer, ExaminationError> {
         self.ask(node, "write", key, [json!(value), Json::Null, Json::Null], limit)
     }
 
-    fn read(&mut self, node: Node, key: &str) -> Result<Understood, Trouble> {
+    fn read(&mut self, node: Node, key: &str) -> Result<InterpretedAnswer, ExaminationError> {
         self.ask(node, "read", key, Default::default(), LIMIT)
     }
 
     /// Shows what was sent and answered last, and what was made of it.
-    fn show_exchange(&mut self, what: &str, understood: &Understood) -> io::Result<()> {
+    fn show_exchange(&mut self, what: &str, understood: &InterpretedAnswer) -> io::Result<()> {
         let meant = match understood {
-            Understood::Done(Json::Null) if self.read_last => "done: there is nothing".to_owned(),
-            Understood::Done(Json::Null) => "done".to_owned(),
-            Understood::Done(value) => format!("done: {value}"),
-            Understood::Not(why) => format!("surely not done: {why}"),
-            Understood::Unknown(why) => format!("unknown: {why}"),
+            InterpretedAnswer::Done(Json::Null) if self.read_last => "done: there is nothing".to_owned(),
+            InterpretedAnswer::Done(Json::Null) => "done".to_owned(),
+            InterpretedAnswer::Done(value) => format!("done: {value}"),
+            InterpretedAnswer::Not(why) => format!("surely not done: {why}"),
+            InterpretedAnswer::Unknown(why) => format!("unknown: {why}"),
         };
         writeln!(self.out, "{what}")?;
         for raw in &self.last {
-            writeln!(self.out, "    → {}", in_short(&raw.sent, SHOWN))?;
-            writeln!(self.out, "    ← {}", answer(&raw.got))?;
+            writeln!(self.out, "    → {}", abbreviate(&raw.sent, MAX_SHOWN_CHARS))?;
+            writeln!(self.out, "    ← {}", describe_answer(&raw.got))?;
         }
         writeln!(self.out, "    = {meant}")
     }
 
-    fn leaders(&mut self) -> Result<(), Trouble> {
-        if !self.description.tells_leader() {
-            return Ok(self.note(
+    fn check_leaders(&mut self) -> Result<(), ExaminationError> {
+        if !self.description.reports_leader() {
+            return Ok(self.print_note(
                 "the description does not say who leads: faults hit anybody, and --target leader is refused",
             )?);
         }
-        let leaders = self.cluster.who_leads()?;
+        let leaders = self.cluster.query_leader()?;
         match leaders[..] {
-            [leader] => self.good(&format!("{leader} leads"))?,
-            [] => self.mistake("`leader`: no node says that it leads, or whom it follows")?,
-            _ => self.mistake(&format!(
+            [leader] => self.print_success(&format!("{leader} leads"))?,
+            [] => self.print_mistake("`leader`: no node says that it leads, or whom it follows")?,
+            _ => self.print_mistake(&format!(
                 "`leader`: {} nodes say that they lead, though nothing is broken: compare the leader with the node's own name",
                 leaders.len()
             ))?,
@@ -190,51 +196,51 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    fn reads_and_writes(&mut self) -> Result<(), Trouble> {
-        if !self.has("read") {
+    fn reads_and_writes(&mut self) -> Result<(), ExaminationError> {
+        if !self.has_operation("read") {
             return Ok(());
         }
         let first = self.nodes[0];
         let nothing = self.read(first, "try-nothing")?;
         self.show_exchange("a read of what nobody wrote", &nothing)?;
         match &nothing {
-            Understood::Done(Json::Null) => {}
-            Understood::Done(Json::Array(list)) if list.is_empty() && !self.has("write") => {}
-            Understood::Done(value) => self.mistake(&format!(
+            InterpretedAnswer::Done(Json::Null) => {}
+            InterpretedAnswer::Done(Json::Array(list)) if list.is_empty() && !self.has_operation("write") => {}
+            InterpretedAnswer::Done(value) => self.print_mistake(&format!(
                 "`read` of a key that nobody wrote gives {value}: say where the value stands in the answer, such as read = \
                  [\"GET /kv/{{{{ key }}}}\", \"json.value\"]"
             ))?,
-            Understood::Not(_) | Understood::Unknown(_) => {
+            InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_) => {
                 let status = self.status();
                 let line = match status {
                     Some(status) => format!("ok = \"status in [200, {status}]\""),
                     None => "ok = \"…\"".to_owned(),
                 };
-                self.mistake(&format!(
+                self.print_mistake(&format!(
                     "`read` of a key that nobody wrote is no answer, so that no test could begin. If this is how the system says \
                      that there is nothing, add under [client]: {line}"
                 ))?;
             }
         }
-        if !self.has("write") {
+        if !self.has_operation("write") {
             return Ok(());
         }
         let written = self.write(first, "try", 1, LIMIT)?;
         self.show_exchange("a write", &written)?;
-        if !matches!(written, Understood::Done(_)) {
-            self.mistake("`write` is not done on a healthy cluster: what does its answer above say?")?;
+        if !matches!(written, InterpretedAnswer::Done(_)) {
+            self.print_mistake("`write` is not done on a healthy cluster: what does its answer above say?")?;
             return Ok(());
         }
         let read = self.read(first, "try")?;
         self.show_exchange("a read of it at the same node", &read)?;
-        if read != Understood::Done(json!(1)) {
+        if read != InterpretedAnswer::Done(json!(1)) {
             let hint = match &read {
-                Understood::Done(_) | Understood::Unknown(_) => {
+                InterpretedAnswer::Done(_) | InterpretedAnswer::Unknown(_) => {
                     ": say where the value stands in the answer, such as \"json.value\""
                 }
-                Understood::Not(_) => "",
+                InterpretedAnswer::Not(_) => "",
             };
-            self.mistake(&format!(
+            self.print_mistake(&format!(
                 "1 was written and acknowledged, and `read` does not give 1{hint}"
             ))?;
             return Ok(());
@@ -243,37 +249,37 @@ impl<'a> Examination<'a> {
     }
 
     /// Writes at one node and reads at all others at once.
-    fn old_values(&mut self) -> Result<(), Trouble> {
+    fn old_values(&mut self) -> Result<(), ExaminationError> {
         let (mut old, mut refused) = (Vec::new(), BTreeMap::new());
         for round in 0..ROUNDS {
             let at = self.nodes[round as usize % self.nodes.len()];
-            let value = FIRST + round;
+            let value = FIRST_VALUE + round;
             let written = self.write(at, "try", value, LIMIT)?;
-            if !matches!(written, Understood::Done(_)) {
+            if !matches!(written, InterpretedAnswer::Done(_)) {
                 refused.entry(at).or_insert((self.last.clone(), written));
                 continue;
             }
             for node in self.nodes.clone() {
                 match self.read(node, "try")? {
-                    Understood::Done(read) if read != json!(value) => {
+                    InterpretedAnswer::Done(read) if read != json!(value) => {
                         old.push(format!(
                             "{value} was written at {at}, and {node} still says {read}"
                         ));
                     }
-                    Understood::Done(_) => {}
+                    InterpretedAnswer::Done(_) => {}
                     other => drop(refused.entry(node).or_insert((self.last.clone(), other))),
                 }
             }
         }
         self.show_refusals(&refused)?;
         match old.first() {
-            Some(first) => self.mistake(&format!(
+            Some(first) => self.print_mistake(&format!(
                 "{} of {ROUNDS} rounds read old values: {first}. Reads come from a cache or from a copy that lags. If the system \
                  has reads that do not, use them in `read`; if it promises no more, say so: promises = \"eventual\" (or \
                  \"sequential\")",
                 old.len()
             ))?,
-            None => self.good(&format!(
+            None => self.print_success(&format!(
                 "what is written at one node is read at all, {ROUNDS} times"
             ))?,
         }
@@ -281,7 +287,10 @@ impl<'a> Examination<'a> {
     }
 
     /// Shows what a healthy cluster does not carry out at every node, and what is made of that.
-    fn show_refusals(&mut self, refused: &BTreeMap<Node, (Vec<Raw>, Understood)>) -> io::Result<()> {
+    fn show_refusals(
+        &mut self,
+        refused: &BTreeMap<Node, (Vec<RawExchange>, InterpretedAnswer)>,
+    ) -> io::Result<()> {
         let Some((node, (raw, understood))) = refused.iter().next() else {
             return Ok(());
         };
@@ -290,46 +299,46 @@ impl<'a> Examination<'a> {
         let names: Vec<String> = refused.keys().map(Node::to_string).collect();
         let names = names.join(", ");
         match understood {
-            Understood::Not(_) => self.note(&format!("clients of {names} go to another node then")),
-            _ => self.note(&format!(
+            InterpretedAnswer::Not(_) => self.print_note(&format!("clients of {names} go to another node then")),
+            _ => self.print_note(&format!(
                 "at {names} clients wait for nothing, and never learn what became of it. If that answer proves that nothing was \
                  done, add under [client]: fail = \"'…' in text\", with words of the answer"
             )),
         }
     }
 
-    fn compare_and_set(&mut self) -> Result<(), Trouble> {
-        if !self.has("cas") || !self.has("write") {
+    fn compare_and_set(&mut self) -> Result<(), ExaminationError> {
+        if !self.has_operation("cas") || !self.has_operation("write") {
             return Ok(());
         }
         let first = self.nodes[0];
         self.write(first, "try-cas", 1, LIMIT)?;
         let won = self.ask(first, "cas", "try-cas", [Json::Null, json!(1), json!(2)], LIMIT)?;
         self.show_exchange("a compare-and-set from 1 to 2, where 1 stands", &won)?;
-        if !matches!(won, Understood::Done(_)) {
-            self.mistake("a compare-and-set that has to succeed does not count as done")?;
+        if !matches!(won, InterpretedAnswer::Done(_)) {
+            self.print_mistake("a compare-and-set that has to succeed does not count as done")?;
         }
         let lost = self.ask(first, "cas", "try-cas", [Json::Null, json!(7), json!(8)], LIMIT)?;
         self.show_exchange("a compare-and-set from 7 to 8, where 7 does not stand", &lost)?;
         let stands = self.read(first, "try-cas")?;
         match (&lost, stands) {
-            (Understood::Done(_), Understood::Done(value)) if value == json!(8) => self.mistake(
+            (InterpretedAnswer::Done(_), InterpretedAnswer::Done(value)) if value == json!(8) => self.print_mistake(
                 "a compare-and-set always succeeds: it wrote 8, though something else than 7 stood there. Does the request say \
                  {{ old }} as the system wants to hear it?",
             )?,
-            (Understood::Done(_), _) => self.mistake(
+            (InterpretedAnswer::Done(_), _) => self.print_mistake(
                 "a compare-and-set that changed nothing counts as done: say how its answer tells that it succeeded, such as cas = \
                  [\"…\", \"json.succeeded\"]",
             )?,
-            (Understood::Not(why), _) if why == PRECONDITION => {
-                self.good("a compare-and-set that has to lose loses")?;
+            (InterpretedAnswer::Not(why), _) if why == PRECONDITION => {
+                self.print_success("a compare-and-set that has to lose loses")?;
             }
-            (Understood::Not(_) | Understood::Unknown(_), _) => {
+            (InterpretedAnswer::Not(_) | InterpretedAnswer::Unknown(_), _) => {
                 let line = match self.status() {
                     Some(status) => format!("fail = \"status == {status}\""),
                     None => "cas = [\"…\", \"json.succeeded\"]".to_owned(),
                 };
-                self.note(&format!(
+                self.print_note(&format!(
                     "a lost compare-and-set is not told from one that was never compared, which makes tests weaker; if this \
                      answer proves that nothing was done, add {line}"
                 ))?;
@@ -338,11 +347,11 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    fn collections(&mut self) -> Result<(), Trouble> {
+    fn check_collections(&mut self) -> Result<(), ExaminationError> {
         let first = self.nodes[0];
         for (change, read) in [("add", "members"), ("append", "members"), ("increment", "read")] {
-            let read = if self.has(read) { read } else { "read" };
-            if !self.has(change) || !self.has(read) {
+            let read = if self.has_operation(read) { read } else { "read" };
+            if !self.has_operation(change) || !self.has_operation(read) {
                 continue;
             }
             let key = format!("try-{change}");
@@ -356,8 +365,10 @@ impl<'a> Examination<'a> {
             } else {
                 json!([5])
             };
-            if !matches!(done, Understood::Done(_)) || seen != Understood::Done(expected.clone()) {
-                self.mistake(&format!(
+            if !matches!(done, InterpretedAnswer::Done(_))
+                || seen != InterpretedAnswer::Done(expected.clone())
+            {
+                self.print_mistake(&format!(
                     "after `{change}`, `{read}` has to give {expected}: say where it stands in the answer, such as {read} = \
                      [\"GET /set/{{{{ key }}}}\", \"json.members\"]"
                 ))?;
@@ -367,7 +378,7 @@ impl<'a> Examination<'a> {
     }
 
     /// What is made of the silence of a frozen node, at the node itself and at the others, who may have asked it.
-    fn try_frozen_node(&mut self) -> Result<(), Trouble> {
+    fn try_frozen_node(&mut self) -> Result<(), ExaminationError> {
         let mut wrong = 0;
         let ends = BTreeSet::from([self.nodes[0], self.nodes[self.nodes.len() - 1]]);
         for silent in ends.into_iter().rev() {
@@ -380,10 +391,10 @@ impl<'a> Examination<'a> {
                     self.show_exchange(&format!("a write to {node}, which is frozen"), &understood)?;
                 }
                 match understood {
-                    Understood::Done(_) if node == silent => self.mistake(&format!(
+                    InterpretedAnswer::Done(_) if node == silent => self.print_mistake(&format!(
                         "{node} was frozen, and a write to it counts as done: who answered? A driver may not answer for its node"
                     ))?,
-                    Understood::Not(why) => refused.push((node, key, why)),
+                    InterpretedAnswer::Not(why) => refused.push((node, key, why)),
                     _ => {}
                 }
             }
@@ -391,7 +402,7 @@ impl<'a> Examination<'a> {
             for (node, key, why) in refused {
                 if self.read_when_serving(&key)? == Some(json!(3)) {
                     wrong += 1;
-                    self.mistake(&format!(
+                    self.print_mistake(&format!(
                         "{silent} was frozen, and a write to {node} counts as surely not done ({why}). But it is there now that \
                          {silent} goes on: `fail` says too much. A time-out proves nothing, whoever tells of it"
                     ))?;
@@ -399,20 +410,21 @@ impl<'a> Examination<'a> {
             }
         }
         if wrong == 0 {
-            self.good("what frozen nodes do not answer is not called undone")?;
+            self.print_success("what frozen nodes do not answer is not called undone")?;
         }
         Ok(())
     }
 
     /// Shows how a cluster without a majority is understood.
-    fn try_without_majority(&mut self) -> Result<(), Trouble> {
+    fn try_without_majority(&mut self) -> Result<(), ExaminationError> {
         let left = self.nodes[0];
         let majority = self.nodes.len() / 2 + 1;
         let gone: Vec<Node> = self.nodes.iter().rev().take(majority).copied().collect();
         if gone.contains(&left) {
             return Ok(());
         }
-        let comparable = self.has("cas") && self.read(left, "try")? == Understood::Done(json!(LAST));
+        let comparable =
+            self.has_operation("cas") && self.read(left, "try")? == InterpretedAnswer::Done(json!(LAST));
         for node in &gone {
             self.cluster.kill(*node);
         }
@@ -425,14 +437,14 @@ impl<'a> Examination<'a> {
         if comparable {
             let arguments = [Json::Null, json!(LAST), json!(LAST + 1)];
             let compared = self.ask(left, "cas", "try", arguments, LIMIT)?;
-            if compared == Understood::Not(PRECONDITION.to_owned()) {
+            if compared == InterpretedAnswer::Not(PRECONDITION.to_owned()) {
                 self.show_exchange("a compare-and-set there that has to succeed", &compared)?;
                 let line = self.last.last().and_then(find_error_field);
                 let line = line.map_or_else(
                     || "ok = \"…\"".to_owned(),
                     |key| format!("ok = \"not json.{key}\""),
                 );
-                self.mistake(&format!(
+                self.print_mistake(&format!(
                     "an error is taken for a comparison that differed. Add under [client]: {line}"
                 ))?;
             }
@@ -442,39 +454,42 @@ impl<'a> Examination<'a> {
         }
         let seen = self.read_when_serving("try-alone")?;
         match (alone, seen) {
-            (Understood::Done(_), Some(value)) if value == json!(5) => self.note(&format!(
+            (InterpretedAnswer::Done(_), Some(value)) if value == json!(5) => self.print_note(&format!(
                 "with {of} a write was acknowledged. It was kept here; a partition shows whether two sides can both do that"
             ))?,
-            (Understood::Done(_), Some(_)) => {
+            (InterpretedAnswer::Done(_), Some(_)) => {
                 let line = match raw.last().and_then(find_error_field) {
                     Some(key) => format!("ok = \"not json.{key}\""),
                     None => "ok = \"…\", which is true only of a success".to_owned(),
                 };
-                let answer = raw.last().map(|raw| answer(&raw.got)).unwrap_or_default();
-                self.mistake(&format!(
+                let answer = raw.last().map(|raw| describe_answer(&raw.got)).unwrap_or_default();
+                self.print_mistake(&format!(
                     "an error is taken for an answer: with {of} a write was answered {answer} and would count as done, but it is \
                      not there afterwards. Add under [client]: {line}"
                 ))?;
             }
-            (Understood::Not(why), Some(value)) if value == json!(5) => self.mistake(&format!(
+            (InterpretedAnswer::Not(why), Some(value)) if value == json!(5) => self.print_mistake(&format!(
                 "with {of} a write was called surely not done ({why}), and it is there afterwards: `fail` says too much"
             ))?,
-            _ => self.good("without a majority nothing is claimed that is not so")?,
+            _ => self.print_success("without a majority nothing is claimed that is not so")?,
         }
         Ok(())
     }
 
     /// The value of a key once the cluster serves again.
-    fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, Trouble> {
-        let patience = self.description.patience.unwrap_or(super::description::PATIENCE);
+    fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, ExaminationError> {
+        let patience = self
+            .description
+            .patience
+            .unwrap_or(super::description::DEFAULT_START_TIMEOUT);
         let began = std::time::Instant::now();
         while began.elapsed() < patience {
-            if let Understood::Done(value) = self.read(self.nodes[0], key)? {
+            if let InterpretedAnswer::Done(value) = self.read(self.nodes[0], key)? {
                 return Ok(Some(value));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        self.note("the cluster did not serve again after all nodes were back")?;
+        self.print_note("the cluster did not serve again after all nodes were back")?;
         Ok(None)
     }
 
@@ -487,7 +502,7 @@ impl<'a> Examination<'a> {
 }
 
 /// Where an answer that is JSON may tell what is wrong: the first text in it.
-fn find_error_field(raw: &Raw) -> Option<&String> {
+fn find_error_field(raw: &RawExchange) -> Option<&String> {
     let Exchange::Answered(reply) = &raw.got else {
         return None;
     };
@@ -495,9 +510,9 @@ fn find_error_field(raw: &Raw) -> Option<&String> {
     reply.json.as_object()?.iter().find(texts).map(|(key, _)| key)
 }
 
-fn answer(exchange: &Exchange) -> String {
+fn describe_answer(exchange: &Exchange) -> String {
     match exchange {
-        Exchange::Answered(reply) => reply.summary_line(SHOWN),
+        Exchange::Answered(reply) => reply.summary_line(MAX_SHOWN_CHARS),
         Exchange::NotDone(why) => format!("nothing was sent: {why}"),
         Exchange::Unknown(why) => format!("no answer: {why}"),
     }

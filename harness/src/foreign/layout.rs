@@ -85,7 +85,7 @@ impl Layout {
     }
 
     /// The processes of a node.
-    pub fn of(&self, node: Node) -> impl Iterator<Item = &Process> {
+    pub fn processes_of(&self, node: Node) -> impl Iterator<Item = &Process> {
         self.processes.iter().filter(move |process| process.node == node)
     }
 
@@ -110,7 +110,7 @@ impl Layout {
             .iter()
             .position(|group| asked.is_some_and(|port| group.ports.contains(port)));
         let mut context = self.shared_context(description, group.unwrap_or(0), Viewpoint::ByClients);
-        if let Some(process) = self.of(node).next() {
+        if let Some(process) = self.processes_of(node).next() {
             context.extend(self.process_fields(process, Viewpoint::ByClients));
         }
         context.insert("name".into(), node.to_string().into());
@@ -141,7 +141,7 @@ impl Layout {
 
     fn list<'a>(&self, processes: impl Iterator<Item = &'a Process>, seen: Viewpoint) -> Value {
         let nodes = processes.map(|process| Value::from_pairs(self.process_fields(process, seen)));
-        Value::from_object(Nodes(nodes.collect()))
+        Value::from_object(NodeList(nodes.collect()))
     }
 
     /// The names of a process, with all ports of its node.
@@ -151,7 +151,7 @@ impl Layout {
             ("index".to_owned(), Value::from(process.index)),
             ("data".to_owned(), Value::from(process.data.display().to_string())),
         ]);
-        for (name, address) in self.of(process.node).flat_map(|process| &process.ports) {
+        for (name, address) in self.processes_of(process.node).flat_map(|process| &process.ports) {
             let shown = match seen {
                 Viewpoint::ByNodes => address.announced,
                 Viewpoint::ByClients => address.direct,
@@ -204,9 +204,9 @@ impl Object for Port {
 
 /// A list of nodes; `{{ all.http }}` is the list of what each has under that name.
 #[derive(Debug)]
-struct Nodes(Vec<Value>);
+struct NodeList(Vec<Value>);
 
-impl Object for Nodes {
+impl Object for NodeList {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
         ObjectRepr::Seq
     }
@@ -214,7 +214,7 @@ impl Object for Nodes {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         match key.as_usize() {
             Some(index) => self.0.get(index).cloned(),
-            None => of_each(&self.0, key.as_str()?),
+            None => attribute_of_each(&self.0, key.as_str()?),
         }
     }
 
@@ -224,7 +224,7 @@ impl Object for Nodes {
 }
 
 /// What each of them has under a name.
-fn of_each(values: &[Value], name: &str) -> Option<Value> {
+fn attribute_of_each(values: &[Value], name: &str) -> Option<Value> {
     let values = values.iter().map(|value| value.get_attr(name).ok());
     let values: Option<Vec<Value>> = values
         .map(|value| value.filter(|value| !value.is_undefined()))
@@ -244,7 +244,7 @@ impl Object for CommaList {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         match key.as_usize() {
             Some(index) => self.0.get(index).cloned(),
-            None => of_each(&self.0, key.as_str()?),
+            None => attribute_of_each(&self.0, key.as_str()?),
         }
     }
 
@@ -265,7 +265,7 @@ impl Object for CommaList {
 mod tests {
     use super::*;
     use crate::foreign::description::Template;
-    use crate::net::Plain;
+    use crate::net::LoopbackNet;
 
     #[test]
     fn a_port_is_known_to_all_processes_of_its_node() {
@@ -278,7 +278,8 @@ mod tests {
             read = "GET /{{ key }}"
         "#;
         let description = Description::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
-        let layout = Layout::new(&description, 2, Path::new("/d"), &mut Plain::default()).expect("ports");
+        let layout =
+            Layout::new(&description, 2, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
         let gate = layout.processes.iter().find(|process| process.name == "gate2");
         let gate = gate.expect("the second node has one");
         let start = &description.groups[gate.group].start.template;
@@ -298,7 +299,8 @@ mod tests {
             read = "GET /{{ key }}"
         "#;
         let description = Description::parse("x.toml", Path::new("/"), text, &BTreeMap::new()).expect("well");
-        let layout = Layout::new(&description, 3, Path::new("/d"), &mut Plain::default()).expect("ports");
+        let layout =
+            Layout::new(&description, 3, Path::new("/d"), &mut LoopbackNet::default()).expect("ports");
         let second = &layout.processes[1];
         let port = |node: usize, name: &str| layout.processes[node].ports[name].listen;
         let filled = |text: &str| {

@@ -13,10 +13,10 @@ use super::keeper::{Order, Report, kill_all};
 use super::processes;
 
 /// How long fsyncs are held back before a crash, so that there is something to lose.
-const HELD: Duration = Duration::from_millis(100);
+const FSYNC_STALL: Duration = Duration::from_millis(100);
 
 /// How often it is looked for processes whose clocks are still right.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The faults of one program.
 #[derive(Debug, Default)]
@@ -59,18 +59,18 @@ impl Faults {
             Order::Clock {
                 offset_ms,
                 flips_every_ms,
-            } => self.bend(offset_ms, flips_every_ms).map(Report::Bent),
+            } => self.skew_clock(offset_ms, flips_every_ms).map(Report::Bent),
             Order::SlowDisk { fsync_ms } => self
                 .disk()
                 .map(|disk| Report::Slowed(disk.slow_down(Duration::from_millis(fsync_ms)))),
             Order::Crash(tail) => self.disk().and_then(|disk| {
-                disk.hold();
-                std::thread::sleep(HELD);
+                disk.stall_fsyncs();
+                std::thread::sleep(FSYNC_STALL);
                 // Who waits for an fsync dies when it fails, and must not go on from there.
                 processes::signal_descendants(std::process::id(), Signal::SIGKILL)?;
-                disk.fail();
+                disk.fail_fsyncs();
                 kill_all();
-                disk.lose(tail).map(Report::Crashed)
+                disk.lose_unsynced(tail).map(Report::Crashed)
             }),
         };
         result.unwrap_or_else(|error| Report::NotDone(error.to_string()))
@@ -81,7 +81,7 @@ impl Faults {
         self.disk.clone().ok_or_else(none)
     }
 
-    fn bend(&mut self, offset_ms: i64, flips_every_ms: Option<u64>) -> io::Result<usize> {
+    fn skew_clock(&mut self, offset_ms: i64, flips_every_ms: Option<u64>) -> io::Result<usize> {
         let clocks = match &mut self.clocks {
             Some(clocks) => clocks,
             None => self.clocks.insert(Clocks::new()?),
@@ -110,7 +110,7 @@ impl Faults {
             0
         };
         // What cannot be bent now was told when it was tried first; what ended needs no clock.
-        if bend.looked.elapsed() >= LOOK {
+        if bend.looked.elapsed() >= POLL_INTERVAL {
             bend.looked = Instant::now();
             let _ = clocks.set(std::process::id(), wanted);
         } else if wanted != bend.shown_ms {

@@ -39,28 +39,28 @@ impl Guard {
 
     /// There is a process to kill.
     pub fn watch(&mut self, pid: u32) {
-        self.say(&format!("watch {pid}"));
+        self.write_line(&format!("watch {pid}"));
     }
 
     /// The process is gone, and its number may come to mean another.
     pub fn forget(&mut self, pid: u32) {
-        self.say(&format!("forget {pid}"));
+        self.write_line(&format!("forget {pid}"));
     }
 
     /// There is a directory to remove.
     pub fn remove(&mut self, directory: &Path) {
-        self.say(&format!("remove {}", directory.display()));
+        self.write_line(&format!("remove {}", directory.display()));
     }
 
     /// Everything is cleaned up.
     pub fn dismiss(mut self) {
-        self.say("dismiss");
+        self.write_line("dismiss");
         drop(self.pipe.take());
         // It ends at once.
         let _ = self.process.wait();
     }
 
-    fn say(&mut self, line: &str) {
+    fn write_line(&mut self, line: &str) {
         if let Some(pipe) = &mut self.pipe {
             // Without a guard, the other two means remain.
             let _ = pipe.write_all(format!("{line}\n").as_bytes());

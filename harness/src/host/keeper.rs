@@ -27,7 +27,7 @@ use crate::subprocess;
 const DISK: &str = "--disk";
 
 /// How often a keeper looks whether its program has ended.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long killed processes are waited for.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ pub enum Tail {
 
 /// The writes that a crash undid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lost {
+pub struct LostWrites {
     /// How many files had changed since they were fsynced.
     pub files: u64,
     /// How many bytes had.
@@ -91,7 +91,7 @@ pub enum Report {
     /// Fsyncs take as long as they were told to; so many took longer until now.
     Slowed(u64),
     /// The program was killed, and its disk has forgotten this.
-    Crashed(Lost),
+    Crashed(LostWrites),
     /// An order cannot be carried out, and why.
     NotDone(String),
 }
@@ -107,7 +107,7 @@ impl fmt::Display for Report {
             Report::Ended { .. } => f.write_str("it ended"),
             Report::Bent(processes) => write!(f, "set the clocks of {processes} processes"),
             Report::Slowed(fsyncs) => write!(f, "slowed down {fsyncs} fsyncs"),
-            Report::Crashed(Lost { files, bytes }) => write!(f, "lost {bytes} bytes in {files} files"),
+            Report::Crashed(LostWrites { files, bytes }) => write!(f, "lost {bytes} bytes in {files} files"),
             Report::NotDone(why) => f.write_str(why),
         }
     }
@@ -148,17 +148,17 @@ pub type OnReport = Box<dyn Fn(Report) + Send>;
 
 /// The control node's end: a program and all that it started. Dropping it kills them.
 #[derive(Debug)]
-pub struct Kept {
+pub struct KeeperHandle {
     keeper: Child,
     input: Option<ChildStdin>,
 }
 
-impl Kept {
+impl KeeperHandle {
     /// Takes over a keeper's process, which has to survive this one (see [`Net::spawn`](crate::net::Net::spawn)).
     pub fn new(mut keeper: Child) -> Self {
         // `Child::wait` would close it, and that ends the program.
         let input = keeper.stdin.take();
-        Kept { keeper, input }
+        KeeperHandle { keeper, input }
     }
 
     /// The keeper's own process.
@@ -192,8 +192,8 @@ impl Kept {
     }
 }
 
-impl Supervised for Kept {
-    fn tell(&mut self, order: Order) -> io::Result<()> {
+impl Supervised for KeeperHandle {
+    fn send_order(&mut self, order: Order) -> io::Result<()> {
         let mut line = serde_json::to_string(&order)?;
         line.push('\n');
         let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
@@ -213,7 +213,7 @@ impl Supervised for Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for KeeperHandle {
     fn drop(&mut self) {
         self.kill();
     }
@@ -221,16 +221,16 @@ impl Drop for Kept {
 
 /// Runs a keeper: `keeper [--disk DIRECTORY] PROGRAM ARGUMENTS…`.
 pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
-    match keep(arguments) {
+    match run_keeper(arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            say(&Report::NotStarted(error.to_string()));
+            send_report(&Report::NotStarted(error.to_string()));
             ExitCode::FAILURE
         }
     }
 }
 
-fn keep(mut arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
+fn run_keeper(mut arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_child_subreaper(true)?;
     let mut faults = Faults::default();
@@ -247,9 +247,9 @@ fn keep(mut arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
     let program = command.spawn()?.id();
     let mut orders = Orders::new()?;
     loop {
-        match orders.next(faults.wait(LOOK))? {
+        match orders.next(faults.wait(POLL_INTERVAL))? {
             Next::Order(order) => {
-                say(&faults.obey(order));
+                send_report(&faults.obey(order));
                 if matches!(order, Order::Crash(_)) {
                     return Ok(());
                 }
@@ -283,8 +283,8 @@ fn reap(program: u32) -> io::Result<bool> {
         }
     };
     if let Some((code, signal)) = end {
-        let left = processes::descendants(std::process::id())?.len();
-        say(&Report::Ended { code, signal, left });
+        let left = processes::list_descendants(std::process::id())?.len();
+        send_report(&Report::Ended { code, signal, left });
     }
     Ok(any)
 }
@@ -371,7 +371,7 @@ impl Faults {
     }
 }
 
-fn say(report: &Report) {
+fn send_report(report: &Report) {
     if let Ok(mut line) = serde_json::to_string(report) {
         line.push('\n');
         // If nobody listens, the control node is gone.

@@ -11,8 +11,8 @@ const LISTENS: &str = "0A";
 /// The addresses at which the descendants of a process listen; nothing where the system does not tell.
 pub fn of(keeper: u32) -> Vec<String> {
     let mut found = BTreeSet::new();
-    for process in processes::descendants(keeper).unwrap_or_default() {
-        let Ok(sockets) = processes::sockets(process) else {
+    for process in processes::list_descendants(keeper).unwrap_or_default() {
+        let Ok(sockets) = processes::list_sockets(process) else {
             continue;
         };
         let own: BTreeSet<String> = sockets.map(|socket| socket.to_string()).collect();
@@ -22,7 +22,7 @@ pub fn of(keeper: u32) -> Vec<String> {
                 let fields: Vec<&str> = line.split_ascii_whitespace().collect();
                 let (address, state, socket) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
                 (*state == LISTENS && own.contains(*socket))
-                    .then(|| shown(address))
+                    .then(|| format_address(address))
                     .flatten()
             }));
         }
@@ -31,7 +31,7 @@ pub fn of(keeper: u32) -> Vec<String> {
 }
 
 /// `0100007F:1F90` as people write it. Of an IPv6 address, only the last four bytes, which hold an IPv4 one if any.
-fn shown(address: &str) -> Option<String> {
+fn format_address(address: &str) -> Option<String> {
     let (host, port) = address.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
     let last = host.get(host.len().checked_sub(8)?..)?;
@@ -45,11 +45,11 @@ mod tests {
 
     #[test]
     fn the_kernel_writes_addresses_backwards() {
-        assert_eq!(shown("0100007F:1F90").as_deref(), Some("127.0.0.1:8080"));
+        assert_eq!(format_address("0100007F:1F90").as_deref(), Some("127.0.0.1:8080"));
         assert_eq!(
-            shown("0000000000000000FFFF00000100007F:0050").as_deref(),
+            format_address("0000000000000000FFFF00000100007F:0050").as_deref(),
             Some("127.0.0.1:80")
         );
-        assert_eq!(shown("nonsense"), None);
+        assert_eq!(format_address("nonsense"), None);
     }
 }

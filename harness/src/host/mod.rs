@@ -31,7 +31,7 @@ use std::time::Duration;
 /// A program under a keeper, here or on another host. Dropping it kills the program and all that it started.
 pub trait Supervised: std::fmt::Debug + Send {
     /// Gives the keeper an order; the result is among its reports.
-    fn tell(&mut self, order: keeper::Order) -> io::Result<()>;
+    fn send_order(&mut self, order: keeper::Order) -> io::Result<()>;
 
     /// Freezes its processes, and returns their number.
     fn freeze(&self) -> io::Result<usize>;

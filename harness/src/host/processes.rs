@@ -25,7 +25,7 @@ pub(crate) fn raise_descriptor_limit() {
 ///
 /// # Errors
 /// If neither `/proc` nor `ps` tells.
-pub fn parents() -> io::Result<BTreeMap<u32, u32>> {
+pub fn read_parents() -> io::Result<BTreeMap<u32, u32>> {
     if !cfg!(target_os = "linux") {
         let ps = Command::new("ps")
             .args(["-A", "-o", "pid=,ppid="])
@@ -53,7 +53,7 @@ pub fn parents() -> io::Result<BTreeMap<u32, u32>> {
         };
         // It may have ended since.
         if let Ok(stat) = fs::read_to_string(format!("/proc/{process}/stat"))
-            && let Some(parent) = parent(&stat)
+            && let Some(parent) = parse_parent(&stat)
         {
             parents.insert(process, parent);
         }
@@ -62,7 +62,7 @@ pub fn parents() -> io::Result<BTreeMap<u32, u32>> {
 }
 
 /// `PID (NAME) STATE PARENT …`, where the name may hold blanks and brackets.
-fn parent(stat: &str) -> Option<u32> {
+fn parse_parent(stat: &str) -> Option<u32> {
     let (_, rest) = stat.rsplit_once(')')?;
     rest.split_ascii_whitespace().nth(1)?.parse().ok()
 }
@@ -70,9 +70,9 @@ fn parent(stat: &str) -> Option<u32> {
 /// All that descend from a process.
 ///
 /// # Errors
-/// See [`parents`].
-pub fn descendants(process: u32) -> io::Result<BTreeSet<u32>> {
-    let parents = parents()?;
+/// See [`read_parents`].
+pub fn list_descendants(process: u32) -> io::Result<BTreeSet<u32>> {
+    let parents = read_parents()?;
     let descends = |child: &u32| {
         let mut above = parents.get(child);
         while above.is_some_and(|above| *above != process) {
@@ -86,11 +86,11 @@ pub fn descendants(process: u32) -> io::Result<BTreeSet<u32>> {
 /// Sends a signal to all that descend from a process, those included that are born meanwhile, and says how many got it.
 ///
 /// # Errors
-/// See [`parents`].
+/// See [`read_parents`].
 pub fn signal_descendants(process: u32, signal: Signal) -> io::Result<usize> {
     let mut sent = BTreeSet::new();
     loop {
-        let new: Vec<u32> = descendants(process)?.difference(&sent).copied().collect();
+        let new: Vec<u32> = list_descendants(process)?.difference(&sent).copied().collect();
         if new.is_empty() {
             return Ok(sent.len());
         }
@@ -106,7 +106,7 @@ pub fn signal_descendants(process: u32, signal: Signal) -> io::Result<usize> {
 ///
 /// # Errors
 /// If the process has ended, or this user may not look at it.
-pub fn sockets(process: u32) -> io::Result<impl Iterator<Item = u32>> {
+pub fn list_sockets(process: u32) -> io::Result<impl Iterator<Item = u32>> {
     let entries = fs::read_dir(format!("/proc/{process}/fd"))?;
     Ok(entries.flatten().filter_map(|entry| {
         let target = fs::read_link(entry.path()).ok()?;
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn the_name_of_a_process_may_look_like_the_rest() {
-        assert_eq!(parent("12 (a) S 3) 4) R 56 12 12 0 -1"), Some(56));
-        assert_eq!(parent("12 (cat) S 7 12"), Some(7));
-        assert_eq!(parent("12 (cat"), None);
+        assert_eq!(parse_parent("12 (a) S 3) 4) R 56 12 12 0 -1"), Some(56));
+        assert_eq!(parse_parent("12 (cat) S 7 12"), Some(7));
+        assert_eq!(parse_parent("12 (cat"), None);
     }
 }

@@ -7,10 +7,10 @@ use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, Ver
 use perjury_runner::{Fate, Messages};
 
 use super::replies::build_finding;
-use super::settings::Goals;
+use super::settings::EfficiencyGoals;
 
 /// Measures a run, and holds it against what was asked.
-pub fn judge(history: &History, messages: &Messages, goals: &Goals) -> Finding {
+pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) -> Finding {
     let sent: u64 = messages
         .counts
         .iter()
@@ -145,13 +145,13 @@ mod tests {
         .concat();
         let history = history(&events);
         assert_eq!(stable_latencies(&history), [0, 20].map(Duration::from_millis));
-        let goals = Goals {
+        let goals = EfficiencyGoals {
             max_latency: Some(Duration::from_millis(19)),
-            ..Goals::default()
+            ..EfficiencyGoals::default()
         };
         let messages = Messages::default();
         assert_eq!(
-            judge(&history, &messages, &Goals::default()).verdict,
+            judge(&history, &messages, &EfficiencyGoals::default()).verdict,
             Verdict::Valid
         );
         assert_eq!(judge(&history, &messages, &goals).verdict, Verdict::Invalid);

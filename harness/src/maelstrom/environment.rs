@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{Crash, Link, Node, ResolvedFault, list_nodes, stream};
-use perjury_runner::{Answer, Attempt, FaultEffect, Input, Notice, View};
+use perjury_runner::{Answer, Attempt, ClusterView, FaultEffect, Input, Notice};
 use serde_json::Value as Json;
 
 use super::dialect::Dialect;
@@ -29,7 +29,7 @@ const INIT: u64 = 1;
 const TOPOLOGY: u64 = 2;
 
 /// Clients' messages are numbered from here.
-const FIRST: u64 = 3;
+const FIRST_CLIENT_MESSAGE: u64 = 3;
 
 /// A cluster of Maelstrom's nodes.
 #[derive(Clone, Debug)]
@@ -221,7 +221,9 @@ impl MaelstromCluster {
     }
 
     fn answer_client(&self, message: &Message, inbox: &mut Inbox) {
-        if let Some(id) = message.in_reply_to().and_then(|number| number.checked_sub(FIRST))
+        if let Some(id) = message
+            .in_reply_to()
+            .and_then(|number| number.checked_sub(FIRST_CLIENT_MESSAGE))
             && let Some(call) = inbox.take_pending(id)
         {
             let answer = match self.config.dialect.conclude_answer(&call, &message.body) {
@@ -281,7 +283,7 @@ impl Environment for MaelstromCluster {
         } = attempt;
         if !self.ready.contains(&node) {
             let error = match self.config.dialect {
-                _ if !self.nodes.up().contains(&node) => "not running",
+                _ if !self.nodes.running_nodes().contains(&node) => "not running",
                 Dialect::Broadcast => "no answer to init or topology",
                 _ => "no answer to init",
             };
@@ -294,7 +296,7 @@ impl Environment for MaelstromCluster {
             );
         }
         let mut request = self.config.dialect.build_request(&call);
-        request.insert("msg_id".to_owned(), (id + FIRST).into());
+        request.insert("msg_id".to_owned(), (id + FIRST_CLIENT_MESSAGE).into());
         self.send_to_node(node, &format!("c{}", client + 1), request);
         inbox.await_answer(id, call, Duration::from_millis(timeout_ms));
     }
@@ -341,10 +343,10 @@ impl Environment for MaelstromCluster {
         self.network.next().map(|at_ns| inbox.instant_at(at_ns))
     }
 
-    fn current_view(&mut self) -> View {
-        View {
+    fn current_view(&mut self) -> ClusterView {
+        ClusterView {
             leader: None,
-            up: self.nodes.up(),
+            up: self.nodes.running_nodes(),
         }
     }
 }
@@ -400,7 +402,7 @@ impl MaelstromCluster {
         match fault {
             ResolvedFault::Kill { nodes, .. } => {
                 for node in &nodes {
-                    if !self.nodes.up().contains(node) {
+                    if !self.nodes.running_nodes().contains(node) {
                         self.held.insert(*node, Vec::new());
                         self.start_node(*node)?;
                     }

@@ -14,7 +14,7 @@ use super::message::Message;
 use crate::net::LinkFault;
 
 /// Messages that are kept for the report at most.
-const KEPT: usize = 2_000_000;
+const MAX_MESSAGES: usize = 2_000_000;
 
 /// How long a message is held back that others are to overtake, at most.
 const OVERTAKEN_NS: u64 = 50_000_000;
@@ -69,7 +69,7 @@ impl Distribution {
 #[derive(Debug)]
 pub struct Network {
     latency: Latency,
-    under_way: BinaryHeap<Reverse<UnderWay>>,
+    under_way: BinaryHeap<Reverse<InFlight>>,
     number: u64,
     mistreated: BTreeMap<u32, ImpairedLinks>,
     messages: Messages,
@@ -77,27 +77,27 @@ pub struct Network {
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     at: u64,
     number: u64,
     message: Message,
 }
 
-impl PartialEq for UnderWay {
+impl PartialEq for InFlight {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for UnderWay {}
+impl Eq for InFlight {}
 
-impl PartialOrd for UnderWay {
+impl PartialOrd for InFlight {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for UnderWay {
+impl Ord for InFlight {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.at, self.number).cmp(&(other.at, other.number))
     }
@@ -117,7 +117,7 @@ impl Network {
             under_way: BinaryHeap::new(),
             number: 0,
             mistreated: BTreeMap::new(),
-            messages: Messages::new(KEPT),
+            messages: Messages::new(MAX_MESSAGES),
             rng,
         }
     }
@@ -145,7 +145,7 @@ impl Network {
                 .distribution
                 .draw_ns(self.latency.mean, &mut self.rng);
         let Some(link) = link else {
-            self.put(arrives, message);
+            self.schedule_delivery(arrives, message);
             return;
         };
         let mut fate = Fate::Delivered;
@@ -188,15 +188,15 @@ impl Network {
         let Some(arrived) = arrived else { return };
         if let Some(later) = again {
             passed(Some(arrived + later), Fate::Duplicated);
-            self.put(arrived + later, message.clone());
+            self.schedule_delivery(arrived + later, message.clone());
         }
-        self.put(arrived, message);
+        self.schedule_delivery(arrived, message);
     }
 
-    fn put(&mut self, at: u64, message: Message) {
+    fn schedule_delivery(&mut self, at: u64, message: Message) {
         self.number += 1;
         let number = self.number;
-        self.under_way.push(Reverse(UnderWay { at, number, message }));
+        self.under_way.push(Reverse(InFlight { at, number, message }));
     }
 
     /// Whether no node has ever sent another one anything.

@@ -170,7 +170,7 @@ impl Nodes {
     }
 
     /// The nodes that run.
-    pub fn up(&self) -> Vec<Node> {
+    pub fn running_nodes(&self) -> Vec<Node> {
         let runs = |(place, running): (usize, &Option<NodeProcess>)| {
             running.as_ref().map(|_| Node(place as u16 + 1))
         };

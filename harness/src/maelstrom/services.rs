@@ -20,7 +20,7 @@ const REPLICAS: usize = 3;
 #[derive(Debug)]
 pub struct Services {
     linearizable: Store,
-    sequential: Sequential,
+    sequential: SequentialStore,
     last_writer: [BTreeMap<String, (u64, Value)>; REPLICAS],
     clock: u64,
     timestamp: u64,
@@ -29,7 +29,7 @@ pub struct Services {
 
 /// A store whose clients each see all changes in one order, but some of them late.
 #[derive(Debug, Default)]
-struct Sequential {
+struct SequentialStore {
     now: Store,
     /// Key → its values, each with the number of the change that made it.
     past: BTreeMap<String, Vec<(u64, Value)>>,
@@ -42,7 +42,7 @@ impl Services {
     pub fn new(rng: ChaCha8Rng) -> Self {
         Services {
             linearizable: Store::new(),
-            sequential: Sequential::default(),
+            sequential: SequentialStore::default(),
             last_writer: Default::default(),
             clock: 0,
             timestamp: 0,
@@ -102,7 +102,7 @@ impl Services {
     }
 }
 
-impl Sequential {
+impl SequentialStore {
     fn answer(&mut self, kind: &str, from: &str, asked: &Body, rng: &mut ChaCha8Rng) -> Body {
         let seen = self.seen.entry(from.to_owned()).or_default();
         if kind != "read" {

@@ -10,7 +10,7 @@ use super::network::Latency;
 use super::topology::Topology;
 
 /// The time that Maelstrom leaves nodes to converge, and that programs written for it count on.
-const SETTLE: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// The settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -26,12 +26,12 @@ pub struct Settings {
     /// Whom `topology` names as neighbours, in the workload `broadcast`.
     pub topology: Topology,
     /// The goals for efficiency.
-    pub goals: Goals,
+    pub goals: EfficiencyGoals,
 }
 
 /// The most that a cluster may take; what is none is only measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Goals {
+pub struct EfficiencyGoals {
     /// Messages between nodes for each operation of a client.
     pub messages_per_op: Option<f64>,
     /// Time from an acknowledgement until every node knows, for half of the elements.
@@ -63,7 +63,7 @@ impl Settings {
     /// What is no setting, or no value of one.
     pub fn parse(given: &BTreeMap<String, String>, dialect: Dialect) -> Result<Self, String> {
         let mut settings = Settings {
-            settle: SETTLE,
+            settle: SETTLE_TIME,
             ..Settings::default()
         };
         let names = names(dialect);

@@ -14,14 +14,14 @@ use super::faults::ActiveFault;
 const OVERTAKEN_AFTER: Duration = Duration::from_millis(5);
 
 /// The shape of the delays' distribution (Pareto): at 2.5 one in a hundred is four times the mean or more.
-const TAIL: f64 = 2.5;
+const PARETO_SHAPE: f64 = 2.5;
 
 /// No delay is longer than so many means.
 const LONGEST_DELAY_MEANS: f64 = 20.0;
 
 /// The fate of a packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fate {
+pub(crate) struct PacketFate {
     pub dropped: bool,
     /// How long it is held back. It keeps its place among the packets of the link.
     pub delay: Duration,
@@ -36,10 +36,10 @@ fn bump(count: &AtomicU64) {
 
 /// Draws a packet's fate and counts what is done to it. Every fault draws the same number of times for every
 /// packet, so that the fate of one packet does not shift the fates of all that follow.
-pub(crate) fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> Fate {
-    let mut fate = Fate {
+pub(crate) fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketFate {
+    let mut fate = PacketFate {
         copies: 1,
-        ..Fate::default()
+        ..PacketFate::default()
     };
     for ActiveFault { how, counts, .. } in faults {
         match how {
@@ -82,8 +82,8 @@ fn draw_delay(packets: &Packets, uniform: f64) -> Duration {
         return Duration::ZERO;
     }
     let mean = packets.delay_ms as f64 / 1e3;
-    let least = mean * (TAIL - 1.0) / TAIL;
-    let drawn = least / (1.0 - uniform).powf(1.0 / TAIL);
+    let least = mean * (PARETO_SHAPE - 1.0) / PARETO_SHAPE;
+    let drawn = least / (1.0 - uniform).powf(1.0 / PARETO_SHAPE);
     Duration::from_secs_f64(drawn.min(mean * LONGEST_DELAY_MEANS))
 }
 

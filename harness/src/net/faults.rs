@@ -30,14 +30,14 @@ impl Hits {
 
 /// The same, while it is counted. One thread adds; another reads when it is over.
 #[derive(Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct HitCounters {
     pub dropped: AtomicU64,
     pub delayed: AtomicU64,
     pub duplicated: AtomicU64,
     pub reordered: AtomicU64,
 }
 
-impl Counts {
+impl HitCounters {
     pub fn hits(&self) -> Hits {
         Hits {
             dropped: self.dropped.load(Ordering::Relaxed),
@@ -53,7 +53,7 @@ impl Counts {
 pub(crate) struct ActiveFault {
     pub id: u32,
     pub how: LinkFault,
-    pub counts: Arc<Counts>,
+    pub counts: Arc<HitCounters>,
 }
 
 /// Something was stopped by these faults: counts it for those that cut.
@@ -65,13 +65,13 @@ pub(crate) fn count_stopped(faults: &[ActiveFault]) {
 
 /// All faults that are active on a link.
 #[derive(Debug, Default)]
-pub(crate) struct Faults {
+pub(crate) struct LinkFaults {
     /// Whether there is any: what a packet pays on a link without.
     any: AtomicBool,
     active: Mutex<Vec<ActiveFault>>,
 }
 
-impl Faults {
+impl LinkFaults {
     pub fn add(&self, id: u32, how: LinkFault) {
         let mut active = self.lock();
         active.push(ActiveFault {
@@ -113,7 +113,7 @@ impl Faults {
 
 /// All links between the nodes of a network. The clients have none: no fault touches them.
 #[derive(Debug)]
-pub(crate) struct Links(BTreeMap<Link, Faults>);
+pub(crate) struct Links(BTreeMap<Link, LinkFaults>);
 
 impl Links {
     pub fn new(nodes: u16) -> Self {
@@ -121,19 +121,19 @@ impl Links {
         let links = (1..=nodes).flat_map(from).filter(|(from, to)| from != to);
         Links(
             links
-                .map(|(from, to)| (Link { from, to }, Faults::default()))
+                .map(|(from, to)| (Link { from, to }, LinkFaults::default()))
                 .collect(),
         )
     }
 
-    pub fn all(&self) -> impl Iterator<Item = (&Link, &Faults)> {
+    pub fn all(&self) -> impl Iterator<Item = (&Link, &LinkFaults)> {
         self.0.iter()
     }
 
     /// The active faults of a link.
     pub fn active_on(&self, from: Node, to: Node) -> Vec<ActiveFault> {
         let faults = self.0.get(&Link { from, to });
-        faults.map(Faults::active).unwrap_or_default()
+        faults.map(LinkFaults::active).unwrap_or_default()
     }
 
     /// See [`Net::mistreat`](super::Net::mistreat).

@@ -22,7 +22,7 @@ pub(crate) mod ports;
 mod proxies;
 
 pub use faults::Hits;
-pub use plain::Plain;
+pub use plain::LoopbackNet;
 #[cfg(target_os = "linux")]
 pub use {namespaces::Namespaces, proxies::Proxies};
 
@@ -90,7 +90,7 @@ pub trait Net: Send {
     ///
     /// # Errors
     /// Why it cannot be done.
-    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String>;
+    fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String>;
 
     /// Heals what a fault did to a link, and says how many packets (or pieces of streams) it hit. Healing what was not
     /// mistreated changes nothing.
@@ -103,12 +103,12 @@ pub trait Net: Send {
     fn leaks(&mut self) -> Vec<String>;
 
     /// Why it cannot mistreat links like this at all, and how to allow it; none if it can.
-    fn cannot(&self, how: LinkFault) -> Option<String>;
+    fn unsupported_reason(&self, how: LinkFault) -> Option<String>;
 }
 
 /// A kind of network between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum NetworkKind {
     /// Each node in a network namespace of its own.
     Namespaces,
     /// A proxy before each port.
@@ -117,21 +117,25 @@ pub enum Kind {
     Loopback,
 }
 
-impl Kind {
+impl NetworkKind {
     /// All, the best first.
-    pub const ALL: [Kind; 3] = [Kind::Namespaces, Kind::Proxies, Kind::Loopback];
+    pub const ALL: [NetworkKind; 3] = [
+        NetworkKind::Namespaces,
+        NetworkKind::Proxies,
+        NetworkKind::Loopback,
+    ];
 
     /// Its name, as [`Net::name`] has it.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Namespaces => "namespaces",
-            Kind::Proxies => "proxies",
-            Kind::Loopback => "loopback",
+            NetworkKind::Namespaces => "namespaces",
+            NetworkKind::Proxies => "proxies",
+            NetworkKind::Loopback => "loopback",
         }
     }
 
     /// The one of this name.
-    pub fn find_by_name(name: &str) -> Option<Kind> {
+    pub fn find_by_name(name: &str) -> Option<NetworkKind> {
         Self::ALL.into_iter().find(|kind| kind.name() == name)
     }
 }
@@ -140,15 +144,15 @@ impl Kind {
 ///
 /// # Errors
 /// If this machine does not allow it: why, and what would.
-pub fn start(kind: Kind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
+pub fn start(kind: NetworkKind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
     match kind {
-        Kind::Loopback => Ok(Box::new(Plain::default())),
+        NetworkKind::Loopback => Ok(Box::new(LoopbackNet::default())),
         #[cfg(target_os = "linux")]
-        Kind::Namespaces => Ok(Box::new(Namespaces::start(nodes, seed)?)),
+        NetworkKind::Namespaces => Ok(Box::new(Namespaces::start(nodes, seed)?)),
         #[cfg(target_os = "linux")]
-        Kind::Proxies => Ok(Box::new(Proxies::start(nodes, seed)?)),
+        NetworkKind::Proxies => Ok(Box::new(Proxies::start(nodes, seed)?)),
         #[cfg(not(target_os = "linux"))]
-        Kind::Namespaces | Kind::Proxies => {
+        NetworkKind::Namespaces | NetworkKind::Proxies => {
             let _ = (nodes, seed);
             Err(io::Error::other("links between nodes can be cut on Linux only"))
         }
@@ -160,10 +164,10 @@ pub fn start(kind: Kind, nodes: u16, seed: u64) -> io::Result<Box<dyn Net>> {
 /// # Errors
 /// If links between nodes cannot be broken here at all.
 pub fn best_available(nodes: u16, seed: u64) -> io::Result<(Box<dyn Net>, Option<String>)> {
-    match start(Kind::Namespaces, nodes, seed) {
+    match start(NetworkKind::Namespaces, nodes, seed) {
         Ok(net) => Ok((net, None)),
         Err(why) => {
-            let net = start(Kind::Proxies, nodes, seed)?;
+            let net = start(NetworkKind::Proxies, nodes, seed)?;
             let why = format!("links between nodes are proxies here, since {why}");
             Ok((net, Some(why)))
         }

@@ -12,12 +12,12 @@ use crate::host::spawn;
 
 /// The plain network.
 #[derive(Debug, Default)]
-pub struct Plain {
+pub struct LoopbackNet {
     ports: BTreeMap<(Node, String), SocketAddrV4>,
     taken: HashSet<u16>,
 }
 
-impl Net for Plain {
+impl Net for LoopbackNet {
     fn name(&self) -> &'static str {
         "loopback"
     }
@@ -43,8 +43,8 @@ impl Net for Plain {
         spawn::spawn_survivor(command)
     }
 
-    fn mistreat(&mut self, _: u32, _: Link, how: LinkFault) -> Result<(), String> {
-        Err(self.cannot(how).unwrap_or_default())
+    fn impair_link(&mut self, _: u32, _: Link, how: LinkFault) -> Result<(), String> {
+        Err(self.unsupported_reason(how).unwrap_or_default())
     }
 
     fn heal(&mut self, _: u32, _: Link) -> u64 {
@@ -59,7 +59,7 @@ impl Net for Plain {
         Vec::new()
     }
 
-    fn cannot(&self, _: LinkFault) -> Option<String> {
+    fn unsupported_reason(&self, _: LinkFault) -> Option<String> {
         Some(
             "the nodes talk to each other directly on loopback, so no link between them can be cut"
                 .to_owned(),
@@ -67,7 +67,7 @@ impl Net for Plain {
     }
 }
 
-impl Plain {
+impl LoopbackNet {
     /// A port that nobody listens on, and that was not given away before.
     fn free_port(&mut self) -> io::Result<SocketAddrV4> {
         let at = |port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);

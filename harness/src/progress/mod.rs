@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use perjury_runner::{Notice, Phase};
 
-pub use tally::Tally;
+pub use tally::LiveStatistics;
 
 /// How often live lines are drawn.
 const DRAW_EVERY: Duration = Duration::from_millis(200);
@@ -19,8 +19,8 @@ const PRINT_EVERY: Duration = Duration::from_secs(5);
 
 /// Listens to a test and tells a person.
 #[derive(Debug)]
-pub struct Progress {
-    tally: Tally,
+pub struct ProgressDisplay {
+    tally: LiveStatistics,
     show: Show,
     drawn: Instant,
     limit: Duration,
@@ -36,7 +36,7 @@ enum Show {
     Quiet,
 }
 
-impl Progress {
+impl ProgressDisplay {
     /// `limit` is the length of the main phase; `quiet` shows nothing.
     pub fn new(limit: Duration, quiet: bool) -> Self {
         let show = if quiet {
@@ -52,8 +52,8 @@ impl Progress {
         } else {
             Show::Plain
         };
-        Progress {
-            tally: Tally::default(),
+        ProgressDisplay {
+            tally: LiveStatistics::default(),
             show,
             drawn: Instant::now(),
             limit,

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use perjury_checker::{Event, EventKind, Process};
-use perjury_runner::{Notice, Phase, View};
+use perjury_runner::{ClusterView, Notice, Phase};
 
 /// The figures of a test so far: fed with notices, asked for lines.
 #[derive(Debug)]
-pub struct Tally {
+pub struct LiveStatistics {
     phase: Option<Phase>,
     /// When the main phase began and when the last notice came, in nanoseconds since the start.
     main_began: Option<u64>,
@@ -24,12 +24,12 @@ pub struct Tally {
     window_began: u64,
     window_done: u64,
     active: BTreeMap<u32, String>,
-    view: View,
+    view: ClusterView,
 }
 
-impl Default for Tally {
+impl Default for LiveStatistics {
     fn default() -> Self {
-        Tally {
+        LiveStatistics {
             phase: None,
             main_began: None,
             now: 0,
@@ -41,17 +41,17 @@ impl Default for Tally {
             window_began: 0,
             window_done: 0,
             active: BTreeMap::new(),
-            view: View::default(),
+            view: ClusterView::default(),
         }
     }
 }
 
-impl Tally {
+impl LiveStatistics {
     /// Takes a notice; what a person should be told at once comes back as a line.
     pub fn count_notice(&mut self, notice: &Notice) -> Option<String> {
         match notice {
             Notice::Event(event) => {
-                self.event(event);
+                self.count_event(event);
                 None
             }
             Notice::Phase { phase, at } => {
@@ -111,7 +111,7 @@ impl Tally {
         }
     }
 
-    fn event(&mut self, event: &Event) {
+    fn count_event(&mut self, event: &Event) {
         self.now = self.now.max(event.time);
         let Process::Client(process) = event.process else {
             return;

@@ -17,9 +17,11 @@ use base64::engine::general_purpose::STANDARD;
 use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
-use super::protocol::{CHUNK, Control, Event, GREETING, LEASE, Request, read_lines, spawn_writer};
+use super::protocol::{
+    AgentEvent, AgentRequest, CHUNK, GREETING, LEASE, ProgramRequest, read_lines, spawn_writer,
+};
 use crate::host::guard::Guard;
-use crate::host::keeper::{self, Kept};
+use crate::host::keeper::{self, KeeperHandle};
 use crate::host::{Supervised, allowed, command, processes, spawn};
 use crate::net::{Net, Proxies, ports};
 
@@ -38,25 +40,25 @@ pub fn main(mut arguments: impl Iterator<Item = OsString>) -> ExitCode {
     }
 }
 
-enum Input {
+enum AgentInput {
     Line(String),
     End,
     /// An event of a program or a command, to be passed on.
-    Event(u64, Event),
+    Event(u64, AgentEvent),
 }
 
 struct Program {
-    kept: Kept,
-    log: Log,
+    kept: KeeperHandle,
+    log: ProgramLog,
 }
 
 /// A program's output. It goes to a file first, so that a slow link never holds the program up.
-struct Log {
+struct ProgramLog {
     file: File,
     sent: u64,
 }
 
-impl Log {
+impl ProgramLog {
     /// Sends what was written since the last call.
     fn send(&mut self, id: u64, output: &Sender<String>) {
         let end = self.file.metadata().map_or(0, |metadata| metadata.len());
@@ -66,12 +68,12 @@ impl Log {
                 return;
             }
             self.sent += chunk.len() as u64;
-            send(output, id, &Event::Log(STANDARD.encode(chunk)));
+            send(output, id, &AgentEvent::Log(STANDARD.encode(chunk)));
         }
     }
 }
 
-fn send(output: &Sender<String>, id: u64, event: &Event) {
+fn send(output: &Sender<String>, id: u64, event: &AgentEvent) {
     if let Ok(line) = serde_json::to_string(&(id, event)) {
         // If the control node is gone, the input ends or the lease expires.
         let _ = output.send(line);
@@ -86,7 +88,7 @@ struct Agent {
     guard: Arc<Mutex<Guard>>,
     folder: PathBuf,
     listener: Option<TcpListener>,
-    inputs: Sender<Input>,
+    inputs: Sender<AgentInput>,
     output: Sender<String>,
 }
 
@@ -107,8 +109,8 @@ fn serve() -> io::Result<()> {
     };
     std::thread::spawn(move || {
         read_lines(io::stdin())
-            .map(Input::Line)
-            .chain([Input::End])
+            .map(AgentInput::Line)
+            .chain([AgentInput::End])
             .try_for_each(|input| inputs.send(input).ok())
     });
     let mut renewed = Instant::now();
@@ -119,16 +121,16 @@ fn serve() -> io::Result<()> {
             program.log.send(*id, &agent.output);
         }
         match input {
-            Ok(Input::Line(line)) => {
+            Ok(AgentInput::Line(line)) => {
                 if !line.is_empty() {
                     let (id, request) = serde_json::from_str(&line)?;
                     let result = agent.handle(id, request).map_err(|error| error.to_string());
-                    send(&agent.output, id, &Event::Reply(result));
+                    send(&agent.output, id, &AgentEvent::Reply(result));
                 }
                 renewed = Instant::now();
             }
-            Ok(Input::Event(id, event)) => send(&agent.output, id, &event),
-            Ok(Input::End) => return Ok(()),
+            Ok(AgentInput::Event(id, event)) => send(&agent.output, id, &event),
+            Ok(AgentInput::End) => return Ok(()),
             Err(_) => {}
         }
     }
@@ -139,22 +141,22 @@ fn serve() -> io::Result<()> {
 }
 
 impl Agent {
-    fn handle(&mut self, id: u64, request: Request) -> io::Result<Json> {
+    fn handle(&mut self, id: u64, request: AgentRequest) -> io::Result<Json> {
         self.listener = None;
         match request {
-            Request::Describe => return Ok(json!([self.folder.to_string_lossy(), own_addresses()])),
-            Request::Listen(address) => {
+            AgentRequest::Describe => return Ok(json!([self.folder.to_string_lossy(), own_addresses()])),
+            AgentRequest::Listen(address) => {
                 let port = ports::free_port(is_free)?;
                 let refused = |error| io::Error::other(format!("cannot listen at {address} ({error})"));
                 self.listener = Some(TcpListener::bind((address, port)).map_err(refused)?);
                 return Ok(port.into());
             }
-            Request::IsFree(port) => return Ok(is_free(port).into()),
-            Request::TryClocks => allowed::clocks().map_err(io::Error::other)?,
-            Request::TryDisks => allowed::disks().map_err(io::Error::other)?,
-            Request::CreateDir(path) => fs::create_dir_all(path)?,
-            Request::ChangeDir(path) => std::env::set_current_dir(path)?,
-            Request::WriteFile {
+            AgentRequest::IsFree(port) => return Ok(is_free(port).into()),
+            AgentRequest::TryClocks => allowed::clocks().map_err(io::Error::other)?,
+            AgentRequest::TryDisks => allowed::disks().map_err(io::Error::other)?,
+            AgentRequest::CreateDir(path) => fs::create_dir_all(path)?,
+            AgentRequest::ChangeDir(path) => std::env::set_current_dir(path)?,
+            AgentRequest::WriteFile {
                 path,
                 base64,
                 append,
@@ -169,10 +171,11 @@ impl Agent {
                     .open(path)?;
                 file.write_all(&STANDARD.decode(base64).map_err(io::Error::other)?)?;
             }
-            Request::Run { words, limit } => {
+            AgentRequest::Run { words, limit } => {
                 let (inputs, guard) = (self.inputs.clone(), Arc::clone(&self.guard));
-                let on_exit =
-                    Box::new(move |output| drop(inputs.send(Input::Event(id, Event::Exited(output)))));
+                let on_exit = Box::new(move |output| {
+                    drop(inputs.send(AgentInput::Event(id, AgentEvent::Exited(output))))
+                });
                 command::start(
                     &words,
                     Path::new("."),
@@ -182,19 +185,21 @@ impl Agent {
                     on_exit,
                 )?;
             }
-            Request::Start { words, disk } => self.start(id, &words, disk.as_deref())?,
-            Request::Control(program, control) => return self.control(program, control),
-            Request::StartProxies { node, nodes, seed } => {
+            AgentRequest::Start { words, disk } => self.start(id, &words, disk.as_deref())?,
+            AgentRequest::Control(program, control) => return self.handle_control(program, control),
+            AgentRequest::StartProxies { node, nodes, seed } => {
                 self.proxies = Some((node, Proxies::start_outgoing(node, nodes, seed)?))
             }
-            Request::Forward { node, target } => return Ok(json!(self.proxies()?.add_proxy(node, target)?)),
-            Request::Mistreat { fault, link, how } => self
+            AgentRequest::Forward { node, target } => {
+                return Ok(json!(self.proxies()?.add_proxy(node, target)?));
+            }
+            AgentRequest::Mistreat { fault, link, how } => self
                 .proxies()?
-                .mistreat(fault, link, how)
+                .impair_link(fault, link, how)
                 .map_err(io::Error::other)?,
-            Request::Heal { fault, link } => return Ok(self.proxies()?.heal(fault, link).into()),
-            Request::Hits { fault, link } => return Ok(self.proxies()?.hits(fault, link).into()),
-            Request::Leaks => return Ok(self.proxies()?.leaks().into()),
+            AgentRequest::Heal { fault, link } => return Ok(self.proxies()?.heal(fault, link).into()),
+            AgentRequest::Hits { fault, link } => return Ok(self.proxies()?.hits(fault, link).into()),
+            AgentRequest::Leaks => return Ok(self.proxies()?.leaks().into()),
         }
         Ok(Json::Null)
     }
@@ -218,29 +223,29 @@ impl Agent {
         let file = tempfile::tempfile_in(&self.folder)?;
         let mut command = keeper::command(None, disk)?;
         command.args(words).stderr(file.try_clone()?);
-        let mut kept = Kept::new(self.spawn(command)?);
+        let mut kept = KeeperHandle::new(self.spawn(command)?);
         let inputs = self.inputs.clone();
         kept.forward_reports(Box::new(move |report| {
-            drop(inputs.send(Input::Event(id, Event::Report(report))))
+            drop(inputs.send(AgentInput::Event(id, AgentEvent::Report(report))))
         }));
         self.programs.insert(
             id,
             Program {
                 kept,
-                log: Log { file, sent: 0 },
+                log: ProgramLog { file, sent: 0 },
             },
         );
         Ok(())
     }
 
-    fn control(&mut self, id: u64, control: Control) -> io::Result<Json> {
+    fn handle_control(&mut self, id: u64, control: ProgramRequest) -> io::Result<Json> {
         let Program { kept, log } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         match control {
-            Control::Tell(order) => kept.tell(order).map(Json::from),
-            Control::Freeze => kept.freeze().map(Json::from),
-            Control::Thaw => kept.thaw().map(Json::from),
-            Control::Listeners => Ok(kept.listeners().into()),
-            Control::Kill => {
+            ProgramRequest::Tell(order) => kept.send_order(order).map(Json::from),
+            ProgramRequest::Freeze => kept.freeze().map(Json::from),
+            ProgramRequest::Thaw => kept.thaw().map(Json::from),
+            ProgramRequest::Listeners => Ok(kept.listeners().into()),
+            ProgramRequest::Kill => {
                 kept.kill();
                 log.send(id, &self.output);
                 self.programs.remove(&id);

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use super::bootstrap::{self, Launcher, StartedAgent, Transport};
-use super::protocol::{CHUNK, Control, Event, LEASE, Request, spawn_writer};
+use super::protocol::{AgentEvent, AgentRequest, CHUNK, LEASE, ProgramRequest, spawn_writer};
 use crate::host::command::OnExit;
 use crate::host::keeper::{OnReport, Order};
 use crate::host::{RemoteHost, Supervised};
@@ -54,12 +54,12 @@ fn lock(receivers: &Mutex<Receivers>) -> MutexGuard<'_, Receivers> {
 
 impl Receivers {
     /// Returns none if nobody takes the event.
-    fn deliver(&mut self, id: u64, event: Event) -> Option<()> {
+    fn deliver(&mut self, id: u64, event: AgentEvent) -> Option<()> {
         match event {
-            Event::Reply(result) => self.replies.remove(&id)?.send(result).ok()?,
-            Event::Exited(output) => self.commands.remove(&id)?(output),
-            Event::Report(report) => self.programs.get(&id)?.1(report),
-            Event::Log(base64) => self
+            AgentEvent::Reply(result) => self.replies.remove(&id)?.send(result).ok()?,
+            AgentEvent::Exited(output) => self.commands.remove(&id)?(output),
+            AgentEvent::Report(report) => self.programs.get(&id)?.1(report),
+            AgentEvent::Log(base64) => self
                 .programs
                 .get_mut(&id)?
                 .0
@@ -116,12 +116,12 @@ impl Connection {
                 ..Receivers::default()
             };
         });
-        (connection.folder, connection.addresses) = connection.call(&Request::Describe)?;
+        (connection.folder, connection.addresses) = connection.call(&AgentRequest::Describe)?;
         Ok(connection)
     }
 
     /// Sends a request and waits for its reply.
-    pub fn call<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
+    pub fn call<T: DeserializeOwned>(&self, request: &AgentRequest) -> io::Result<T> {
         Ok(serde_json::from_value(self.exchange(self.new_id(), request)?)?)
     }
 
@@ -129,7 +129,7 @@ impl Connection {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn exchange(&self, id: u64, request: &Request) -> io::Result<Json> {
+    fn exchange(&self, id: u64, request: &AgentRequest) -> io::Result<Json> {
         let failed = |why: &str| io::Error::other(format!("host {}: {why}", self.name));
         let (sender, reply) = mpsc::channel();
         match &mut *lock(&self.receivers) {
@@ -156,13 +156,13 @@ impl RemoteHost for Connection {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.call(&Request::CreateDir(path.to_owned()))
+        self.call(&AgentRequest::CreateDir(path.to_owned()))
     }
 
     fn write_file(&self, path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
         for start in (0..content.len().max(1)).step_by(CHUNK) {
             let base64 = STANDARD.encode(&content[start..content.len().min(start + CHUNK)]);
-            self.call::<()>(&Request::WriteFile {
+            self.call::<()>(&AgentRequest::WriteFile {
                 path: path.to_owned(),
                 base64,
                 append: start > 0,
@@ -177,7 +177,7 @@ impl RemoteHost for Connection {
         lock(&self.receivers).commands.insert(id, on_exit);
         let started = self.exchange(
             id,
-            &Request::Run {
+            &AgentRequest::Run {
                 words: words.to_vec(),
                 limit,
             },
@@ -198,7 +198,7 @@ impl RemoteHost for Connection {
         lock(&self.receivers).programs.insert(id, (log, on_report));
         self.exchange(
             id,
-            &Request::Start {
+            &AgentRequest::Start {
                 words: words.to_vec(),
                 disk: disk.map(Path::to_owned),
             },
@@ -217,8 +217,8 @@ struct RemoteProgram {
 }
 
 impl RemoteProgram {
-    fn control<T: DeserializeOwned>(&self, control: Control) -> io::Result<T> {
-        self.connection.call(&Request::Control(self.id, control))
+    fn control<T: DeserializeOwned>(&self, control: ProgramRequest) -> io::Result<T> {
+        self.connection.call(&AgentRequest::Control(self.id, control))
     }
 }
 
@@ -229,27 +229,27 @@ impl std::fmt::Debug for RemoteProgram {
 }
 
 impl Supervised for RemoteProgram {
-    fn tell(&mut self, order: Order) -> io::Result<()> {
-        self.control(Control::Tell(order))
+    fn send_order(&mut self, order: Order) -> io::Result<()> {
+        self.control(ProgramRequest::Tell(order))
     }
 
     fn freeze(&self) -> io::Result<usize> {
-        self.control(Control::Freeze)
+        self.control(ProgramRequest::Freeze)
     }
 
     fn thaw(&self) -> io::Result<usize> {
-        self.control(Control::Thaw)
+        self.control(ProgramRequest::Thaw)
     }
 
     fn listeners(&self) -> Vec<String> {
-        self.control(Control::Listeners).unwrap_or_default()
+        self.control(ProgramRequest::Listeners).unwrap_or_default()
     }
 }
 
 impl Drop for RemoteProgram {
     fn drop(&mut self) {
         // An agent that cannot be reached kills it when the lease expires.
-        let _ = self.control::<()>(Control::Kill);
+        let _ = self.control::<()>(ProgramRequest::Kill);
         lock(&self.connection.receivers).programs.remove(&self.id);
     }
 }

@@ -17,7 +17,7 @@ use perjury_nemesis::{Link, Node};
 
 use super::bootstrap::Launcher;
 use super::connection::Connection;
-use super::protocol::Request;
+use super::protocol::AgentRequest;
 use crate::host::{RemoteHost, spawn};
 use crate::net::{Address, LinkFault, Net, ports};
 
@@ -25,7 +25,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 /// A host to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
+pub struct HostTarget {
     /// Its name in messages.
     pub name: String,
     /// How commands are run there.
@@ -48,7 +48,7 @@ impl Hosts {
     ///
     /// # Errors
     /// If a host cannot be logged in to, or clients could not reach a node there.
-    pub fn connect(targets: &[Target], folder: &Path) -> io::Result<Self> {
+    pub fn connect(targets: &[HostTarget], folder: &Path) -> io::Result<Self> {
         let connections = std::thread::scope(|scope| {
             let threads: Vec<_> = targets
                 .iter()
@@ -91,7 +91,7 @@ impl Hosts {
                 copy_into(connection, path, &folder)
                     .map_err(|error| io::Error::other(format!("cannot copy {}: {error}", path.display())))?;
             }
-            connection.call::<()>(&Request::ChangeDir(folder))?;
+            connection.call::<()>(&AgentRequest::ChangeDir(folder))?;
         }
         Ok(())
     }
@@ -106,7 +106,9 @@ impl Hosts {
         (1..)
             .map(Node)
             .zip(&self.connections)
-            .try_for_each(|(node, connection)| connection.call(&Request::StartProxies { node, nodes, seed }))
+            .try_for_each(|(node, connection)| {
+                connection.call(&AgentRequest::StartProxies { node, nodes, seed })
+            })
     }
 
     /// Checks that all hosts allow clocks to be bent.
@@ -114,7 +116,7 @@ impl Hosts {
     /// # Errors
     /// Which does not, and why.
     pub fn try_clocks(&self) -> Result<(), String> {
-        self.call_all(&Request::TryClocks)
+        self.call_all(&AgentRequest::TryClocks)
     }
 
     /// Checks that all hosts allow disks to be broken.
@@ -122,10 +124,10 @@ impl Hosts {
     /// # Errors
     /// Which does not, and why.
     pub fn try_disks(&self) -> Result<(), String> {
-        self.call_all(&Request::TryDisks)
+        self.call_all(&AgentRequest::TryDisks)
     }
 
-    fn call_all(&self, request: &Request) -> Result<(), String> {
+    fn call_all(&self, request: &AgentRequest) -> Result<(), String> {
         self.connections
             .iter()
             .try_for_each(|connection| connection.call(request))
@@ -143,14 +145,18 @@ impl Hosts {
     }
 
     /// A host that is lost counts nothing; its loss is reported by itself.
-    fn sum_hits(&self, link: Link, request: &Request) -> u64 {
+    fn sum_hits(&self, link: Link, request: &AgentRequest) -> u64 {
         self.ends(link)
             .filter_map(|connection| connection.call::<u64>(request).ok())
             .sum()
     }
 }
 
-fn choose_address(target: &Target, connection: &Connection, taken: &[Ipv4Addr]) -> Result<Ipv4Addr, String> {
+fn choose_address(
+    target: &HostTarget,
+    connection: &Connection,
+    taken: &[Ipv4Addr],
+) -> Result<Ipv4Addr, String> {
     let name = &target.name;
     let address = match (target.address, &connection.addresses[..]) {
         (Some(address), _) | (None, &[address]) => address,
@@ -163,7 +169,7 @@ fn choose_address(target: &Target, connection: &Connection, taken: &[Ipv4Addr]) 
         ));
     }
     let port: u16 = connection
-        .call(&Request::Listen(address))
+        .call(&AgentRequest::Listen(address))
         .map_err(|error| error.to_string())?;
     TcpStream::connect_timeout(&(address, port).into(), CONNECT_LIMIT).map_err(|error| {
         format!("clients run here, and cannot reach host {name} at {address}:{port} ({error})")
@@ -197,7 +203,7 @@ impl Net for Hosts {
             let is_free = |port| {
                 self.connections
                     .iter()
-                    .all(|host| host.call(&Request::IsFree(port)).unwrap_or(true))
+                    .all(|host| host.call(&AgentRequest::IsFree(port)).unwrap_or(true))
             };
             let port =
                 ports::free_port(|port| self.ports.values().all(|taken| *taken != port) && is_free(port))?;
@@ -207,7 +213,7 @@ impl Net for Hosts {
         let mut announced = target;
         if self.proxied {
             for connection in &self.connections {
-                announced = connection.call(&Request::Forward { node, target })?;
+                announced = connection.call(&AgentRequest::Forward { node, target })?;
             }
         }
         Ok(Address {
@@ -226,19 +232,19 @@ impl Net for Hosts {
         Some(self.connection(node)?.clone())
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
-        let request = Request::Mistreat { fault, link, how };
+    fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
+        let request = AgentRequest::Mistreat { fault, link, how };
         self.ends(link)
             .try_for_each(|connection| connection.call(&request))
             .map_err(|error| error.to_string())
     }
 
     fn heal(&mut self, fault: u32, link: Link) -> u64 {
-        self.sum_hits(link, &Request::Heal { fault, link })
+        self.sum_hits(link, &AgentRequest::Heal { fault, link })
     }
 
     fn hits(&self, fault: u32, link: Link) -> u64 {
-        self.sum_hits(link, &Request::Hits { fault, link })
+        self.sum_hits(link, &AgentRequest::Hits { fault, link })
     }
 
     fn leaks(&mut self) -> Vec<String> {
@@ -246,13 +252,13 @@ impl Net for Hosts {
             return Vec::new();
         }
         let leaks = |host: &Arc<Connection>| {
-            host.call(&Request::Leaks)
+            host.call(&AgentRequest::Leaks)
                 .unwrap_or_else(|error| vec![error.to_string()])
         };
         self.connections.iter().flat_map(leaks).collect()
     }
 
-    fn cannot(&self, how: LinkFault) -> Option<String> {
+    fn unsupported_reason(&self, how: LinkFault) -> Option<String> {
         how.refusal_by_proxies()
     }
 }

@@ -12,5 +12,5 @@ mod hosts;
 mod protocol;
 
 pub use bootstrap::Launcher;
-pub use hosts::{Hosts, Target};
+pub use hosts::{HostTarget, Hosts};
 pub use protocol::LEASE;

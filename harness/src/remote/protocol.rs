@@ -26,7 +26,7 @@ pub const CHUNK: usize = 128 << 10;
 
 /// A request to an agent, sent as `[id, request]`. Programs and commands are known by the id that started them.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Request {
+pub enum AgentRequest {
     /// Returns the agent's temporary directory and the host's addresses.
     Describe,
     /// Listens at this address until the next request, and returns the port.
@@ -51,7 +51,7 @@ pub enum Request {
         words: Vec<String>,
         disk: Option<PathBuf>,
     },
-    Control(u64, Control),
+    Control(u64, ProgramRequest),
     StartProxies {
         node: Node,
         nodes: u16,
@@ -80,7 +80,7 @@ pub enum Request {
 
 /// A request about a running program: the methods of [`Supervised`](crate::host::Supervised).
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Control {
+pub enum ProgramRequest {
     Tell(Order),
     Freeze,
     Thaw,
@@ -90,7 +90,7 @@ pub enum Control {
 
 /// A message of an agent, sent as `[id, event]` with the id of the request that it belongs to.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Event {
+pub enum AgentEvent {
     Reply(Result<serde_json::Value, String>),
     Exited(Output),
     Report(Report),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use libtest_mimic::{Arguments, Failed, Trial};
 use perjury::foreign::description::Description;
 use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury::net::Plain;
+use perjury::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 
@@ -299,7 +299,7 @@ fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
             actions.push(Action::Finish);
         }
     };
-    ForeignCluster::start(config, Box::new(Plain::default()))?.run(&mut step, &mut |_| {});
+    ForeignCluster::start(config, Box::new(LoopbackNet::default()))?.run(&mut step, &mut |_| {});
     Ok(reported)
 }
 

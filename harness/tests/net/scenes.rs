@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use libtest_mimic::{Completion, Trial};
-use perjury::host::keeper::{self, Kept, Lost, Order, Report, Tail};
+use perjury::host::keeper::{self, KeeperHandle, LostWrites, Order, Report, Tail};
 use perjury::host::{Supervised, allowed};
 use perjury::net::{Address, CLIENTS, LinkFault, Namespaces, Net, Proxies};
 use perjury_nemesis::{Link, Node, Packets};
@@ -20,7 +20,7 @@ const NODES: u16 = 3;
 
 /// Three peers in a network, and a process at the clients' side.
 struct Stage {
-    kept: Vec<Kept>,
+    kept: Vec<KeeperHandle>,
     clients: Child,
     to_clients: ChildStdin,
     from_clients: BufReader<ChildStdout>,
@@ -56,13 +56,13 @@ impl Stage {
         stage
     }
 
-    fn start(&mut self, node: u16) -> Kept {
+    fn start(&mut self, node: u16) -> KeeperHandle {
         let mut command = keeper::command(None, None).expect("a command");
         let listen = self.at[usize::from(node) - 1].listen.to_string();
         command
             .arg(std::env::current_exe().expect("this test"))
             .args([PEER, "serve", &listen]);
-        Kept::new(self.net.spawn(Node(node), command).expect("started"))
+        KeeperHandle::new(self.net.spawn(Node(node), command).expect("started"))
     }
 
     fn wait_for(&mut self, node: u16) {
@@ -100,7 +100,7 @@ impl Stage {
 
     fn cut(&mut self, fault: u32, from: u16, to: u16) {
         self.net
-            .mistreat(fault, link(from, to), LinkFault::Cut)
+            .impair_link(fault, link(from, to), LinkFault::Cut)
             .expect("possible");
     }
 
@@ -174,7 +174,7 @@ fn delays_delay(stage: &mut Stage) {
     };
     stage
         .net
-        .mistreat(1, link(1, 2), LinkFault::Packets(packets))
+        .impair_link(1, link(1, 2), LinkFault::Packets(packets))
         .expect("possible");
     let begun = Instant::now();
     stage.ask(1, "send to-n2 late");
@@ -265,7 +265,7 @@ fn streams_have_no_packets_to_lose(stage: &mut Stage) {
         loss_percent: 5,
         ..Packets::default()
     };
-    let refused = stage.net.mistreat(1, link(1, 2), LinkFault::Packets(packets));
+    let refused = stage.net.impair_link(1, link(1, 2), LinkFault::Packets(packets));
     assert!(refused.is_err_and(|why| why.contains("streams")));
 }
 
@@ -277,7 +277,7 @@ fn proxies() -> Box<dyn Net> {
 fn reports(program: &[&str]) -> Vec<Report> {
     let mut command = keeper::command(None, None).expect("a command");
     command.args(program).stderr(Stdio::null());
-    let mut kept = Kept::new(proxies().spawn(Node(1), command).expect("started"));
+    let mut kept = KeeperHandle::new(proxies().spawn(Node(1), command).expect("started"));
     let reports = kept.reports().expect("piped");
     // With a daemon, the pipe ends only when that does.
     let lines = BufReader::new(reports).lines().take(1);
@@ -323,7 +323,7 @@ fn packets_are_lost_doubled_and_cut(stage: &mut Stage) {
         (LinkFault::Packets(twice), 200..=200),
         (LinkFault::Cut, 0..=0),
     ] {
-        stage.net.mistreat(1, link(1, 2), how).expect("possible");
+        stage.net.impair_link(1, link(1, 2), how).expect("possible");
         let answers = answers(stage);
         assert!(expected.contains(&answers), "{how:?}: {answers} answers");
         assert!(stage.heal(1, 1, 2) > 0);
@@ -350,7 +350,9 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
         Report::parse(&line).expect("a report")
     };
     for offset in [3600, -86_400, 7] {
-        stage.kept[0].tell(clock(offset * 1000, None)).expect("told");
+        stage.kept[0]
+            .send_order(clock(offset * 1000, None))
+            .expect("told");
         assert_eq!(report(), Report::Bent(1));
         assert_eq!(ahead(stage, 1), offset);
         assert_eq!(ahead(stage, 2), 0, "the others' are right");
@@ -362,26 +364,26 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
         let ours = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         theirs.is_ok_and(|theirs| theirs > ours.expect("after 1970").as_millis() + 5_000)
     });
-    stage.kept[0].tell(clock(60_000, Some(50))).expect("told");
+    stage.kept[0].send_order(clock(60_000, Some(50))).expect("told");
     assert_eq!(report(), Report::Bent(2));
     until("it flips", || ahead(stage, 1) == 0);
     until("it flips back", || ahead(stage, 1) == 60);
-    stage.kept[0].tell(clock(0, None)).expect("told");
+    stage.kept[0].send_order(clock(0, None)).expect("told");
     assert_eq!(report(), Report::Bent(2));
     assert_eq!(ahead(stage, 1), 0);
 }
 
 /// Runs a shell's commands over a disk that can be broken until `done` is there, crashes them, and says what was lost and
 /// what `file` holds then.
-fn crash(commands: &str, tail: Tail) -> (Lost, String) {
+fn crash(commands: &str, tail: Tail) -> (LostWrites, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap_or_default();
     let mut command = keeper::command(None, Some(directory.path())).expect("a command");
     let commands = format!("cd {}; {commands}; > done; sleep 60", directory.path().display());
     command.args(["sh", "-c", &commands]);
-    let mut kept = Kept::new(proxies().spawn(Node(1), command).expect("started"));
+    let mut kept = KeeperHandle::new(proxies().spawn(Node(1), command).expect("started"));
     until("it has written", || directory.path().join("done").exists());
-    kept.tell(Order::Crash(tail)).expect("told");
+    kept.send_order(Order::Crash(tail)).expect("told");
     let reports = BufReader::new(kept.reports().expect("piped")).lines();
     let last = reports.last().expect("a report").expect("a line");
     match Report::parse(&last) {
@@ -391,7 +393,7 @@ fn crash(commands: &str, tail: Tail) -> (Lost, String) {
 }
 
 fn a_crash_forgets_what_was_not_fsynced() {
-    let lost = |files, bytes| Lost { files, bytes };
+    let lost = |files, bytes| LostWrites { files, bytes };
     let written = "mkdir -p a/b; printf durable > a/b/f; sync a/b/f; mv a/b/f file; ls -la a > list";
     let (nothing, left) = crash(&format!("{written}; sync list"), Tail::Lost);
     assert_eq!((nothing, &*left), (lost(0, 0), "durable"));

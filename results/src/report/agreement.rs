@@ -7,9 +7,9 @@ use askama::Template;
 use perjury_generals::{Order, ReportedMessage};
 use perjury_nemesis::Node;
 
-use super::page::{chips, policy_of};
+use super::page::{build_chips, policy_of};
 use super::picture::px;
-use super::tables::{self, Judgement};
+use super::tables::{self, VerdictRow};
 use crate::agreement::AgreementRecord;
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge};
@@ -24,19 +24,19 @@ const SCRIPT: &str = include_str!("../../assets/page.js");
 /// What is judged of a run with machines only.
 const OF_MACHINES: [&str; 3] = ["coverage", "system", "harness"];
 /// A round with more messages than this is a table only.
-const DRAWN: usize = 12;
+const MAX_DRAWN_MESSAGES: usize = 12;
 /// Rows of a round's table.
-const ROWS: usize = 80;
+const MAX_ROWS: usize = 80;
 
 const WIDTH: f64 = 340.0;
 const HEIGHT: f64 = 300.0;
 const RADIUS: f64 = 108.0;
 /// A general's size, with room for an arrow's head.
-const GENERAL: f64 = 25.0;
+const GENERAL_SIZE: f64 = 25.0;
 
 #[derive(Template)]
 #[template(path = "agreement.html")]
-struct Page<'e> {
+struct AgreementPage<'e> {
     policy: String,
     style: &'static str,
     script: &'static str,
@@ -49,10 +49,10 @@ struct Page<'e> {
     started: String,
     chips: Vec<(&'static str, String)>,
     command: String,
-    judgements: Vec<Judgement>,
+    judgements: Vec<VerdictRow>,
     failed: bool,
     story: Vec<String>,
-    rounds: Vec<Round>,
+    rounds: Vec<DrawnRound>,
     decisions: Vec<(String, String, bool)>,
     strategies: Vec<(String, String)>,
     tried: String,
@@ -60,7 +60,7 @@ struct Page<'e> {
 }
 
 /// A round: drawn where that is readable, and as a table.
-struct Round {
+struct DrawnRound {
     number: usize,
     drawing: Option<Drawing>,
     heads: Vec<String>,
@@ -71,20 +71,20 @@ struct Round {
 /// One general's messages about one order, to each of the others.
 struct MessageRow {
     speaker: String,
-    cells: Vec<Cell>,
+    cells: Vec<MessageCell>,
 }
 
-struct Cell {
+struct MessageCell {
     text: String,
     lie: bool,
 }
 
 struct Drawing {
-    generals: Vec<General>,
+    generals: Vec<DrawnGeneral>,
     arrows: Vec<Arrow>,
 }
 
-struct General {
+struct DrawnGeneral {
     x: f64,
     y: f64,
     /// Where what he is stands: outside, so that no arrow crosses it.
@@ -121,7 +121,7 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
                 .map(|line| words::sanitize(line, 600))
                 .collect()
         });
-    let page = Page {
+    let page = AgreementPage {
         policy: policy_of(STYLE, SCRIPT, "'none'"),
         style: STYLE,
         script: SCRIPT,
@@ -136,7 +136,7 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
         sentence: headline::sentence(evidence),
         run: test,
         started: test.started_at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
-        chips: chips(evidence)
+        chips: build_chips(evidence)
             .into_iter()
             .filter(|(name, _)| !matches!(*name, "operations" | "lasted" | "environment"))
             .collect(),
@@ -147,8 +147,8 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
             .collect(),
         failed: agreement.tried.failed > 0,
         story,
-        rounds: rounds(agreement, test.nodes),
-        decisions: decisions(agreement),
+        rounds: build_rounds(agreement, test.nodes),
+        decisions: build_decisions(agreement),
         strategies: agreement
             .tried
             .strategies
@@ -161,7 +161,7 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
     page.render()
 }
 
-fn decisions(agreement: &AgreementRecord) -> Vec<(String, String, bool)> {
+fn build_decisions(agreement: &AgreementRecord) -> Vec<(String, String, bool)> {
     let loyal = !agreement.traitors.contains(&agreement.commander);
     let first = agreement.decisions.values().next().copied().flatten();
     let expected = if loyal { Some(agreement.order) } else { first };
@@ -172,7 +172,7 @@ fn decisions(agreement: &AgreementRecord) -> Vec<(String, String, bool)> {
     agreement.decisions.iter().map(decision).collect()
 }
 
-fn rounds(agreement: &AgreementRecord, generals: u16) -> Vec<Round> {
+fn build_rounds(agreement: &AgreementRecord, generals: u16) -> Vec<DrawnRound> {
     let mut by_round: BTreeMap<usize, Vec<&ReportedMessage>> = BTreeMap::new();
     for told in &agreement.told {
         by_round.entry(told.round).or_default().push(told);
@@ -186,22 +186,22 @@ fn rounds(agreement: &AgreementRecord, generals: u16) -> Vec<Round> {
         let rows: Vec<MessageRow> = said
             .into_iter()
             .map(|((from, through), told)| MessageRow {
-                speaker: speaker(from, through),
+                speaker: describe_speaker(from, through),
                 cells: nodes.iter().map(|to| render_cell(*to, &told)).collect(),
             })
             .collect();
-        Round {
+        DrawnRound {
             number,
             drawing: draw(agreement, &nodes, &told),
             heads: nodes.iter().map(|node| format!("to {node}")).collect(),
-            more: rows.len().saturating_sub(ROWS),
-            rows: rows.into_iter().take(ROWS).collect(),
+            more: rows.len().saturating_sub(MAX_ROWS),
+            rows: rows.into_iter().take(MAX_ROWS).collect(),
         }
     };
     by_round.into_iter().map(round).collect()
 }
 
-fn speaker(from: Node, through: &[Node]) -> String {
+fn describe_speaker(from: Node, through: &[Node]) -> String {
     let names: Vec<String> = through.iter().rev().map(Node::to_string).collect();
     match names.is_empty() {
         true => format!("{from} orders"),
@@ -210,7 +210,7 @@ fn speaker(from: Node, through: &[Node]) -> String {
 }
 
 /// The messages to one general; several orders where a traitor said both.
-fn render_cell(to: Node, told: &[&ReportedMessage]) -> Cell {
+fn render_cell(to: Node, told: &[&ReportedMessage]) -> MessageCell {
     let heard: Vec<&&ReportedMessage> = told.iter().filter(|one| one.to == to).collect();
     let words: Vec<String> = heard
         .iter()
@@ -219,7 +219,7 @@ fn render_cell(to: Node, told: &[&ReportedMessage]) -> Cell {
                 .map_or_else(|| "nothing".to_owned(), |order| order.to_string())
         })
         .collect();
-    Cell {
+    MessageCell {
         text: words.join(", then "),
         lie: heard.iter().any(|one| one.lie),
     }
@@ -229,7 +229,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) 
     let mut pairs: Vec<(Node, Node)> = told.iter().map(|one| (one.from, one.to)).collect();
     pairs.sort_unstable();
     pairs.dedup();
-    if pairs.len() != told.len() || told.len() > DRAWN {
+    if pairs.len() != told.len() || told.len() > MAX_DRAWN_MESSAGES {
         return None;
     }
     let place = |node: Node| {
@@ -241,7 +241,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) 
     };
     let generals = nodes.iter().map(|node| {
         let (x, y) = place(*node);
-        General {
+        DrawnGeneral {
             x: px(x),
             y: px(y),
             role_y: px(if y < HEIGHT / 2.0 { y - 23.0 } else { y + 30.0 }),
@@ -261,7 +261,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) 
         // Two who speak to each other have a line each.
         let (aside_x, aside_y) = (-dy * 7.0, dx * 7.0);
         let at = |along: f64| (px(x1 + dx * along + aside_x), px(y1 + dy * along + aside_y));
-        let ((from_x, from_y), (to_x, to_y)) = (at(GENERAL), at(length - GENERAL));
+        let ((from_x, from_y), (to_x, to_y)) = (at(GENERAL_SIZE), at(length - GENERAL_SIZE));
         let (x, y) = at(length * 0.36);
         Arrow {
             path: format!("M{from_x} {from_y}L{to_x} {to_y}"),
@@ -279,7 +279,7 @@ fn draw(agreement: &AgreementRecord, nodes: &[Node], told: &[&ReportedMessage]) 
             },
             title: format!(
                 "{}: {}",
-                speaker(one.from, &one.through),
+                describe_speaker(one.from, &one.through),
                 render_cell(one.to, &[one]).text
             ),
         }

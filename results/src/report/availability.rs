@@ -17,7 +17,7 @@ use crate::headline;
 use crate::words;
 
 /// Rows of the table of heals.
-const HEALS: usize = 60;
+const MAX_HEALS: usize = 60;
 /// Of every hundred requests so many must succeed on a side for it to count as available.
 const AVAILABLE_PERCENT: u64 = 99;
 
@@ -47,7 +47,7 @@ impl Availability {
         Availability {
             word,
             sentence,
-            sides: sides.map(|sides| sides.table()).unwrap_or_default(),
+            sides: sides.map(|sides| sides.build_table()).unwrap_or_default(),
             heals,
             more_heals,
             kinds: kinds_rows(evidence),
@@ -133,7 +133,7 @@ impl Answers {
     }
 
     /// The most frequent errors: `no-leader 38 times, time-out 3 times`.
-    fn errors(&self) -> String {
+    fn describe_errors(&self) -> String {
         let mut errors: Vec<_> = self.errors.iter().collect();
         errors.sort_by(|a, b| b.1.cmp(a.1).then(a.0.cmp(b.0)));
         let told: Vec<String> = errors
@@ -271,13 +271,13 @@ impl Sides {
         (word, format!("{seen}: {meaning}.{slowest}"))
     }
 
-    fn table(self) -> Table {
+    fn build_table(self) -> Table {
         let rows: Vec<Vec<String>> = self
             .answers
             .into_iter()
             .map(|((function, larger), mut answers)| {
                 answers.latencies.sort_unstable();
-                let errors = answers.errors();
+                let errors = answers.describe_errors();
                 vec![
                     format!("{function}, {}", if larger { "larger side" } else { "cut off" }),
                     words::count(answers.request_count()),
@@ -329,7 +329,7 @@ fn heal_rows(evidence: &Evidence) -> (Table, usize) {
             continue;
         };
         healed += 1;
-        if rows.len() == HEALS {
+        if rows.len() == MAX_HEALS {
             continue;
         }
         let after = successes.partition_point(|(at, _)| *at < to);
@@ -356,8 +356,8 @@ fn heal_rows(evidence: &Evidence) -> (Table, usize) {
             last = at;
         }
         rows.push(vec![
-            words::fault(fault, 80),
-            words::moment(to),
+            words::describe_fault(fault, 80),
+            words::format_moment(to),
             words::duration(silence),
             any.map_or_else(|| "never".to_owned(), words::duration),
             if each.is_empty() {
@@ -379,7 +379,7 @@ fn heal_rows(evidence: &Evidence) -> (Table, usize) {
         .into(),
         rows,
     };
-    (table, healed - healed.min(HEALS))
+    (table, healed - healed.min(MAX_HEALS))
 }
 
 /// Latency of what succeeded, by kind of operation.

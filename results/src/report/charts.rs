@@ -20,14 +20,14 @@ const BUCKETS: usize = 120;
 /// Rows of the table behind the pictures.
 const ROWS: usize = 30;
 /// Kinds of operations that the latency scatter tells apart; further ones share a place.
-const KINDS: usize = 6;
+const MAX_KINDS: usize = 6;
 const OTHERS: &str = "others";
 /// Pixels of a cell of the latency scatter.
-const CELL: f64 = 4.0;
+const CELL_PX: f64 = 4.0;
 
 /// The frame that all charts share: the time axis, and the faults behind it.
 #[derive(Debug)]
-pub(crate) struct Frame {
+pub(crate) struct ChartFrame {
     pub bands: Vec<Band>,
     pub ticks: Vec<Tick>,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Tick {
 
 /// A line with its name at its right end.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct ChartLine {
     pub class: &'static str,
     pub path: String,
     pub name: &'static str,
@@ -60,25 +60,25 @@ pub(crate) struct Line {
 
 /// Cells of a scatter, of one class.
 #[derive(Debug)]
-pub(crate) struct Cells {
+pub(crate) struct ScatterCells {
     pub class: String,
     pub path: String,
 }
 
 /// Latency by outcome, with quantiles of what succeeded.
 #[derive(Debug)]
-pub(crate) struct Latency {
+pub(crate) struct LatencyChart {
     /// By kind of operation.
-    pub kinds: Vec<(String, Vec<Cells>)>,
-    pub lines: Vec<Line>,
+    pub kinds: Vec<(String, Vec<ScatterCells>)>,
+    pub lines: Vec<ChartLine>,
     pub ticks: Vec<Tick>,
     pub bottom: f64,
 }
 
 /// Completions a second by outcome.
 #[derive(Debug)]
-pub(crate) struct Throughput {
-    pub lines: Vec<Line>,
+pub(crate) struct ThroughputChart {
+    pub lines: Vec<ChartLine>,
     pub ticks: Vec<Tick>,
     pub bottom: f64,
 }
@@ -97,11 +97,11 @@ pub(crate) struct ChartRow {
 /// All charts of a run.
 #[derive(Debug)]
 pub(crate) struct Charts {
-    pub frame: Frame,
+    pub frame: ChartFrame,
     pub likelihood: Option<Curve>,
     pub gossip: Option<Gossip>,
-    pub latency: Latency,
-    pub throughput: Throughput,
+    pub latency: LatencyChart,
+    pub throughput: ThroughputChart,
     pub nodes: Vec<NodeRow>,
     pub nodes_bottom: f64,
     pub rows: Vec<ChartRow>,
@@ -113,17 +113,17 @@ impl Charts {
             return None;
         }
         let end = evidence.end();
-        let frame = frame(evidence, end);
+        let frame = build_frame(evidence, end);
         let series = Series::of(evidence, end);
         let nodes = nodes(evidence, end);
         Some(Charts {
             likelihood: Curve::of(evidence),
             gossip: Gossip::of(evidence, end),
-            latency: latency(evidence, end, &series),
-            throughput: throughput(&series, end),
-            nodes_bottom: TOP + super::nodes::ROW * nodes.len() as f64,
+            latency: build_latency(evidence, end, &series),
+            throughput: build_throughput(&series, end),
+            nodes_bottom: TOP + super::nodes::ROW_PX * nodes.len() as f64,
             nodes,
-            rows: rows(evidence, &series, end),
+            rows: build_rows(evidence, &series, end),
             frame,
         })
     }
@@ -143,7 +143,7 @@ pub(super) fn x_of(time: u64, end: u64) -> f64 {
     LEFT + (RIGHT - LEFT) * (time.min(end) as f64 / end as f64)
 }
 
-fn frame(evidence: &Evidence, end: u64) -> Frame {
+fn build_frame(evidence: &Evidence, end: u64) -> ChartFrame {
     let bands = evidence
         .faults
         .iter()
@@ -182,12 +182,12 @@ fn frame(evidence: &Evidence, end: u64) -> Frame {
             label: format!("{second:.digits$} s"),
         })
         .collect();
-    Frame { bands, ticks }
+    ChartFrame { bands, ticks }
 }
 
 /// A moment of a fault, or that it never came.
 pub(crate) fn format_moment(at: Option<u64>) -> String {
-    at.map_or_else(|| "never".to_owned(), words::moment)
+    at.map_or_else(|| "never".to_owned(), words::format_moment)
 }
 
 /// The next of 1, 2, 5, 10, … above a step.
@@ -218,7 +218,7 @@ impl Series {
                 continue;
             };
             let bucket = bucket(at.time, end);
-            series.counts[bucket][class(operation.completion.outcome)] += 1;
+            series.counts[bucket][outcome_index(operation.completion.outcome)] += 1;
             if operation.completion.outcome == Outcome::Ok {
                 series.latencies[bucket].push(at.time.saturating_sub(operation.invoked.time));
             }
@@ -234,7 +234,7 @@ fn bucket(time: u64, end: u64) -> usize {
     ((time as u128 * BUCKETS as u128 / (u128::from(end) + 1)) as usize).min(BUCKETS - 1)
 }
 
-pub(crate) fn class(outcome: Outcome) -> usize {
+pub(crate) fn outcome_index(outcome: Outcome) -> usize {
     match outcome {
         Outcome::Ok => 0,
         Outcome::Fail => 1,
@@ -257,7 +257,7 @@ const QUANTILES: [(f64, &str, &str); 4] = [
     (1.0, "max", "max"),
 ];
 
-fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
+fn build_latency(evidence: &Evidence, end: u64, series: &Series) -> LatencyChart {
     const BOTTOM: f64 = 246.0;
     let observed = || {
         evidence.history.operations.iter().filter_map(|operation| {
@@ -281,24 +281,24 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
     let high = (high as f64).log10().ceil().max(low + 1.0);
     let y_of =
         |latency: u64| BOTTOM - (BOTTOM - TOP) * (((latency.max(1) as f64).log10() - low) / (high - low));
-    let columns = ((RIGHT - LEFT) / CELL) as usize + 1;
-    let lines = ((BOTTOM - TOP) / CELL) as usize + 1;
+    let columns = ((RIGHT - LEFT) / CELL_PX) as usize + 1;
+    let lines = ((BOTTOM - TOP) / CELL_PX) as usize + 1;
     let mut grids: BTreeMap<&str, Vec<[u32; 3]>> = BTreeMap::new();
     for (operation, at, latency) in observed() {
-        let column = (((x_of(at, end) - LEFT) / CELL) as usize).min(columns - 1);
-        let line = (((y_of(latency) - TOP) / CELL) as usize).min(lines - 1);
+        let column = (((x_of(at, end) - LEFT) / CELL_PX) as usize).min(columns - 1);
+        let line = (((y_of(latency) - TOP) / CELL_PX) as usize).min(lines - 1);
         let kind = match operation.f.name() {
-            name if grids.len() < KINDS || grids.contains_key(name) => name,
+            name if grids.len() < MAX_KINDS || grids.contains_key(name) => name,
             _ => OTHERS,
         };
         let grid = grids.entry(kind).or_insert_with(|| vec![[0; 3]; columns * lines]);
-        grid[line * columns + column][class(operation.completion.outcome)] += 1;
+        grid[line * columns + column][outcome_index(operation.completion.outcome)] += 1;
     }
     let kinds = grids
         .into_iter()
         .map(|(kind, grid)| (words::sanitize(kind, 40), render_cells(&grid, columns)))
         .collect();
-    let mut drawn: Vec<Line> = QUANTILES
+    let mut drawn: Vec<ChartLine> = QUANTILES
         .into_iter()
         .take(3)
         .map(|(q, class, name)| {
@@ -307,7 +307,7 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
                 .iter()
                 .map(|sorted| quantile(sorted, q).map(y_of));
             let (path, last) = render_polyline(points);
-            Line {
+            ChartLine {
                 class,
                 path,
                 name,
@@ -325,7 +325,7 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
             }
         })
         .collect();
-    Latency {
+    LatencyChart {
         kinds,
         lines: drawn,
         ticks,
@@ -334,12 +334,12 @@ fn latency(evidence: &Evidence, end: u64, series: &Series) -> Latency {
 }
 
 /// A scatter as paths, one a class: squares for what succeeded, crosses and triangles for what did not.
-fn render_cells(grid: &[[u32; 3]], columns: usize) -> Vec<Cells> {
+fn render_cells(grid: &[[u32; 3]], columns: usize) -> Vec<ScatterCells> {
     let names = ["ok few", "ok some", "ok many", "fail", "info"];
     let mut paths: [String; 5] = Default::default();
     for (place, counts) in grid.iter().enumerate() {
-        let x = LEFT as usize + place % columns * CELL as usize;
-        let y = TOP as usize + place / columns * CELL as usize;
+        let x = LEFT as usize + place % columns * CELL_PX as usize;
+        let y = TOP as usize + place / columns * CELL_PX as usize;
         if counts[0] > 0 {
             let class = match counts[0] {
                 1..3 => 0,
@@ -359,7 +359,7 @@ fn render_cells(grid: &[[u32; 3]], columns: usize) -> Vec<Cells> {
         .into_iter()
         .zip(paths)
         .filter(|(_, path)| !path.is_empty())
-        .map(|(class, path)| Cells {
+        .map(|(class, path)| ScatterCells {
             class: class.to_owned(),
             path,
         })
@@ -399,7 +399,7 @@ fn render_polyline(points: impl Iterator<Item = Option<f64>>) -> (String, f64) {
 }
 
 /// Moves the names at the lines' ends apart.
-fn spread_labels(lines: &mut [Line], bottom: f64) {
+fn spread_labels(lines: &mut [ChartLine], bottom: f64) {
     lines.sort_by(|a, b| b.label_y.total_cmp(&a.label_y));
     let mut limit = bottom;
     for line in lines {
@@ -408,14 +408,14 @@ fn spread_labels(lines: &mut [Line], bottom: f64) {
     }
 }
 
-fn throughput(series: &Series, end: u64) -> Throughput {
+fn build_throughput(series: &Series, end: u64) -> ThroughputChart {
     const BOTTOM: f64 = 186.0;
     let seconds = end as f64 / 1e9 / BUCKETS as f64;
     let most = series.counts.iter().flatten().copied().max().unwrap_or(0).max(1) as f64 / seconds;
     let step = round_step(most / 4.0);
     let top = (most / step).ceil() * step;
     let y_of = |rate: f64| BOTTOM - (BOTTOM - TOP) * (rate / top);
-    let mut lines: Vec<Line> = [("ok", 0), ("fail", 1), ("info", 2)]
+    let mut lines: Vec<ChartLine> = [("ok", 0), ("fail", 1), ("info", 2)]
         .into_iter()
         .filter(|(_, class)| series.counts.iter().any(|counts| counts[*class] > 0))
         .map(|(name, class)| {
@@ -424,7 +424,7 @@ fn throughput(series: &Series, end: u64) -> Throughput {
                 .iter()
                 .map(|counts| Some(y_of(counts[class] as f64 / seconds)));
             let (path, last) = render_polyline(points);
-            Line {
+            ChartLine {
                 class: name,
                 path,
                 name,
@@ -447,14 +447,14 @@ fn throughput(series: &Series, end: u64) -> Throughput {
             }
         })
         .collect();
-    Throughput {
+    ThroughputChart {
         lines,
         ticks,
         bottom: BOTTOM,
     }
 }
 
-fn rows(evidence: &Evidence, series: &Series, end: u64) -> Vec<ChartRow> {
+fn build_rows(evidence: &Evidence, series: &Series, end: u64) -> Vec<ChartRow> {
     let each = BUCKETS / ROWS;
     let length = end as f64 / ROWS as f64;
     (0..ROWS)

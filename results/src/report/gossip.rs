@@ -12,20 +12,20 @@ use crate::words;
 
 const SPREAD_BOTTOM: f64 = 186.0;
 /// Pixels of an observer's lane, if there is room for its name.
-const LANE: f64 = 12.0;
+const LANE_PX: f64 = 12.0;
 /// The most pixels of all lanes about one node.
-const ROW: f64 = 9.0 * LANE;
+const MAX_ROW_PX: f64 = 9.0 * LANE_PX;
 const GAP: f64 = 8.0;
 
 /// Both charts, over the axis that all charts share.
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     pub spread_sentence: String,
-    pub spreads: Vec<Shape>,
+    pub spreads: Vec<SvgPath>,
     pub ticks: Vec<Tick>,
     pub spread_bottom: f64,
     pub belief_sentence: String,
-    pub beliefs: Vec<Shape>,
+    pub beliefs: Vec<SvgPath>,
     /// The top of each row.
     pub subjects: Vec<Tick>,
     pub observers: Vec<Tick>,
@@ -34,7 +34,7 @@ pub(crate) struct Gossip {
 
 /// A path with a tooltip.
 #[derive(Debug)]
-pub(crate) struct Shape {
+pub(crate) struct SvgPath {
     pub class: &'static str,
     pub path: String,
     pub title: String,
@@ -80,7 +80,7 @@ impl Gossip {
                 complete.push(took);
             }
             let (key, took) = (words::sanitize(&spread.key, 60), words::duration(took));
-            self.spreads.push(Shape {
+            self.spreads.push(SvgPath {
                 class: if count < nodes { "spread partial" } else { "spread" },
                 path,
                 title: format!(
@@ -114,7 +114,7 @@ impl Gossip {
     }
 
     fn draw_beliefs(&mut self, record: &GossipRecord, nodes: u16, end: u64) {
-        let lane = LANE.min(ROW / f64::from(nodes));
+        let lane = LANE_PX.min(MAX_ROW_PX / f64::from(nodes));
         let subjects: BTreeSet<Node> = record.beliefs.iter().map(|belief| belief.subject).collect();
         for subject in &subjects {
             let top = self.belief_bottom;
@@ -123,7 +123,7 @@ impl Gossip {
                 at: px(top),
                 label: subject.to_string(),
             });
-            let named = (1..=nodes).filter(|node| *node != subject.0 && lane >= LANE);
+            let named = (1..=nodes).filter(|node| *node != subject.0 && lane >= LANE_PX);
             self.observers.extend(named.map(|node| Tick {
                 at: px(y_of(node)),
                 label: format!("by n{node}"),
@@ -139,7 +139,7 @@ impl Gossip {
                 } else {
                     ("believed-silent", "suspect")
                 };
-                self.beliefs.push(Shape {
+                self.beliefs.push(SvgPath {
                     class,
                     path: format!(
                         "M{x} {:.2}h{width}v{:.2}H{x}z",
@@ -149,8 +149,8 @@ impl Gossip {
                     title: format!(
                         "{} held {subject} {verb} from {} to {}",
                         belief.observer,
-                        words::moment(from),
-                        words::moment(until)
+                        words::format_moment(from),
+                        words::format_moment(until)
                     ),
                 });
             }

@@ -30,7 +30,7 @@ pub(crate) struct Dot {
 
 const BOTTOM: f64 = 126.0;
 /// A decisive stretch is at least this wide, in pixels.
-const NARROWEST: f64 = 3.0;
+const MIN_STRETCH_PX: f64 = 3.0;
 
 impl Curve {
     pub(crate) fn of(evidence: &Evidence) -> Option<Self> {
@@ -45,7 +45,7 @@ impl Curve {
                 y: y_of(moment.share()),
                 title: format!(
                     "{}: {} of {} branches failed",
-                    words::moment(moment.at),
+                    words::format_moment(moment.at),
                     moment.failed,
                     moment.branches
                 ),
@@ -54,7 +54,7 @@ impl Curve {
         let points: Vec<String> = dots.iter().map(|dot| format!("{} {}", dot.x, dot.y)).collect();
         let decisive = decisive_moments(record).map(|(from, to)| {
             let (from, to) = (x_of(from.at, end), x_of(to.at, end));
-            (px(from), px((to - from).max(NARROWEST)))
+            (px(from), px((to - from).max(MIN_STRETCH_PX)))
         });
         Some(Curve {
             sentence: sentence(record),
@@ -88,7 +88,7 @@ fn decisive_moments(record: &LikelihoodRecord) -> Option<(&MomentRecord, &Moment
     ))
 }
 
-fn percent(moment: &MomentRecord) -> String {
+fn format_percent(moment: &MomentRecord) -> String {
     format!("{:.0} %", moment.share() * 100.0)
 }
 
@@ -98,14 +98,14 @@ fn sentence(record: &LikelihoodRecord) -> String {
         (Some((from, to)), _) => format!(
             "Had all that came later been left to chance, {property} would have broken in {} of the branches at {}, and in {} at \
              {}: what decided it lies in between.",
-            percent(from),
-            words::moment(from.at),
-            percent(to),
-            words::moment(to.at)
+            format_percent(from),
+            words::format_moment(from.at),
+            format_percent(to),
+            words::format_moment(to.at)
         ),
         (None, Some(first)) => format!(
             "No moment was decisive: from the start, {property} broke in {} of the branches.",
-            percent(first)
+            format_percent(first)
         ),
         (None, None) => "No branch was tried.".to_owned(),
     }

@@ -7,9 +7,9 @@ use crate::evidence::Evidence;
 use crate::words;
 
 /// Lines on the page at most, all nodes together.
-const LINES: usize = 2_000;
+const MAX_LINES: usize = 2_000;
 /// Characters of a line.
-const LINE: usize = 600;
+const MAX_LINE_CHARS: usize = 600;
 /// Nanoseconds of a day: logs that say only the time of day begin anew after it.
 const DAY: i128 = 86_400_000_000_000;
 
@@ -37,7 +37,7 @@ pub(crate) struct LogRow {
 impl Logs {
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let started = evidence.test.started_at.as_nanosecond();
-        let each = LINES / evidence.logs.len().max(1);
+        let each = MAX_LINES / evidence.logs.len().max(1);
         let mut logs = Logs::default();
         for log in &evidence.logs {
             let node = words::sanitize(&log.node, 40);
@@ -63,10 +63,10 @@ impl Logs {
             for (line, at) in lines.iter().zip(line_times(lines, started)) {
                 logs.rows.push(LogRow {
                     at: at.map(|at| at / 1_000),
-                    when: at.map_or_else(|| "–".to_owned(), words::moment),
+                    when: at.map_or_else(|| "–".to_owned(), words::format_moment),
                     node: node.clone(),
                     skew: at.map(|at| skew_at(evidence, &log.node, at)).unwrap_or_default(),
-                    line: words::sanitize(line, LINE),
+                    line: words::sanitize(line, MAX_LINE_CHARS),
                 });
             }
         }
@@ -82,7 +82,7 @@ impl Logs {
 
     /// The place of the line of a node that is nearest to a time, in nanoseconds since the start, among those that
     /// are about leading, and within a second of it.
-    pub(crate) fn about_leading(&self, node: &str, at: u64) -> Option<usize> {
+    pub(crate) fn find_election_line(&self, node: &str, at: u64) -> Option<usize> {
         let at = at / 1_000;
         let near = |row: &LogRow| row.at.filter(|_| row.node == node).map(|then| then.abs_diff(at));
         let lines = self.rows.iter().enumerate();

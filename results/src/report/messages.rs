@@ -5,11 +5,11 @@ use serde::Serialize;
 
 use super::tables::Table;
 use crate::evidence::Evidence;
-use crate::messages::{Traffic, choose_around, focus_times};
+use crate::messages::{StoredMessages, choose_around, focus_times};
 use crate::words;
 
 /// Messages on the page at most; at some 25 bytes each this is 250 KB.
-const MOST: usize = 10_000;
+const MAX_MESSAGES: usize = 10_000;
 
 /// The data for the page's script: a column for each part of the messages. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
@@ -47,8 +47,8 @@ impl Diagram {
             f: Vec::new(),
         };
         let times = traffic.messages.iter().map(|message| message.at);
-        let ranges = choose_around(times, &focus_times(evidence.verdict.as_ref()), MOST);
-        let all_here = traffic.messages.len() <= MOST && traffic.windows.is_empty();
+        let ranges = choose_around(times, &focus_times(evidence.verdict.as_ref()), MAX_MESSAGES);
+        let all_here = traffic.messages.len() <= MAX_MESSAGES && traffic.windows.is_empty();
         for range in ranges {
             let chosen = &traffic.messages[range];
             if let ([first, .., last], false) = (chosen, all_here) {
@@ -68,11 +68,17 @@ impl Diagram {
     }
 
     /// What is not on the page one by one, for whoever reads it; none if everything is.
-    pub(crate) fn left_out(&self, traffic: &Traffic) -> Option<String> {
+    pub(crate) fn left_out(&self, traffic: &StoredMessages) -> Option<String> {
         let spans: Vec<String> = self
             .exact
             .iter()
-            .map(|[from, to]| format!("{} – {}", words::moment(from * 1_000), words::moment(to * 1_000)))
+            .map(|[from, to]| {
+                format!(
+                    "{} – {}",
+                    words::format_moment(from * 1_000),
+                    words::format_moment(to * 1_000)
+                )
+            })
             .collect();
         (!spans.is_empty()).then(|| {
             format!(
@@ -86,7 +92,7 @@ impl Diagram {
 }
 
 /// How many messages of each kind met each fate.
-pub(crate) fn counts_rows(traffic: &Traffic) -> Table {
+pub(crate) fn counts_rows(traffic: &StoredMessages) -> Table {
     let seen = traffic.kinds.iter().zip(&traffic.counts);
     let rows = seen
         .filter(|(_, counts)| counts.iter().any(|count| *count > 0))

@@ -6,7 +6,7 @@ use perjury_checker::Outcome;
 use perjury_nemesis::Node;
 use perjury_runner::FaultRecord;
 
-use super::charts::{Cells, LEFT, TOP, x_of};
+use super::charts::{LEFT, ScatterCells, TOP, x_of};
 use super::picture::px;
 use crate::evidence::{Evidence, hit_nodes};
 use crate::words;
@@ -16,15 +16,15 @@ use crate::words;
 pub(crate) struct NodeRow {
     pub name: String,
     pub y: f64,
-    pub up: Vec<Span>,
-    pub led: Vec<Span>,
-    pub hit: Vec<Span>,
-    pub answered: Vec<Cells>,
+    pub up: Vec<StripSegment>,
+    pub led: Vec<StripSegment>,
+    pub hit: Vec<StripSegment>,
+    pub answered: Vec<ScatterCells>,
 }
 
 /// A stretch of a strip.
 #[derive(Debug)]
-pub(crate) struct Span {
+pub(crate) struct StripSegment {
     pub x: f64,
     pub width: f64,
     pub label: String,
@@ -32,36 +32,36 @@ pub(crate) struct Span {
 }
 
 /// Pixels of a node's row.
-pub(super) const ROW: f64 = 34.0;
+pub(super) const ROW_PX: f64 = 34.0;
 
 /// The most nodes that get a row.
-const ROWS: u16 = 32;
+const MAX_ROWS: u16 = 32;
 
 pub(super) fn nodes(evidence: &Evidence, end: u64) -> Vec<NodeRow> {
     let hit_by: Vec<_> = evidence.faults.iter().map(hit_nodes).collect();
-    (1..=evidence.test.nodes.min(ROWS))
+    (1..=evidence.test.nodes.min(MAX_ROWS))
         .map(|number| {
             let node = Node(number);
             let name = node.to_string();
             NodeRow {
-                y: TOP + ROW * f64::from(number - 1),
-                up: up(evidence, node, end),
+                y: TOP + ROW_PX * f64::from(number - 1),
+                up: uptime_segments(evidence, node, end),
                 led: leadership_spans(evidence, node, end),
                 hit: evidence
                     .faults
                     .iter()
                     .zip(&hit_by)
                     .filter(|(_, nodes)| nodes.contains(&node))
-                    .filter_map(|(fault, _)| hit(fault, end))
+                    .filter_map(|(fault, _)| fault_segment(fault, end))
                     .collect(),
-                answered: success_spans(evidence, &name, end, TOP + ROW * f64::from(number - 1) + 20.0),
+                answered: success_spans(evidence, &name, end, TOP + ROW_PX * f64::from(number - 1) + 20.0),
                 name,
             }
         })
         .collect()
 }
 
-fn up(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
+fn uptime_segments(evidence: &Evidence, node: Node, end: u64) -> Vec<StripSegment> {
     evidence
         .stretches_of(end, |view| view.up.contains(&node).then_some(()))
         .into_iter()
@@ -69,7 +69,7 @@ fn up(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
         .collect()
 }
 
-fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
+fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<StripSegment> {
     evidence
         .stretches_of(end, |view| {
             view.leader
@@ -91,7 +91,7 @@ fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<Span> {
         .collect()
 }
 
-fn hit(fault: &FaultRecord, end: u64) -> Option<Span> {
+fn fault_segment(fault: &FaultRecord, end: u64) -> Option<StripSegment> {
     let from = fault.injected_at?;
     let class = format!("hit {}", words::sanitize(&fault.kind, 20));
     Some(span(
@@ -103,9 +103,9 @@ fn hit(fault: &FaultRecord, end: u64) -> Option<Span> {
     ))
 }
 
-fn span(from: u64, to: u64, end: u64, label: String, class: &str) -> Span {
+fn span(from: u64, to: u64, end: u64, label: String, class: &str) -> StripSegment {
     let x = x_of(from, end);
-    Span {
+    StripSegment {
         x: px(x),
         width: px((x_of(to, end) - x).max(1.5)),
         label,
@@ -114,7 +114,7 @@ fn span(from: u64, to: u64, end: u64, label: String, class: &str) -> Span {
 }
 
 /// When a node answered clients with a success: darker for more.
-fn success_spans(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<Cells> {
+fn success_spans(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<ScatterCells> {
     const COLUMNS: usize = 340;
     let mut counts = vec![0_u32; COLUMNS];
     for operation in &evidence.history.operations {
@@ -147,7 +147,7 @@ fn success_spans(evidence: &Evidence, name: &str, end: u64, y: f64) -> Vec<Cells
         .into_iter()
         .zip(paths)
         .filter(|(_, path)| !path.is_empty())
-        .map(|(class, path)| Cells {
+        .map(|(class, path)| ScatterCells {
             class: class.to_owned(),
             path,
         })

@@ -15,10 +15,10 @@ use super::charts::Charts;
 use super::logs::Logs;
 use super::messages;
 use super::picture::Picture;
-use super::quorum::Quorums;
-use super::ring::{self, Proof, Proofs, Ring};
+use super::quorum::QuorumSection;
+use super::ring::{self, CycleDrawing, Proof, Proofs};
 use super::story::{self, Piece, Sentence};
-use super::tables::{self, FaultRow, Judgement, Table};
+use super::tables::{self, FaultRow, Table, VerdictRow};
 use super::timeline::Timeline;
 use crate::evidence::Evidence;
 use crate::headline::{self, Badge};
@@ -35,11 +35,11 @@ const SCRIPT: &str = concat!(
 );
 
 /// Witnesses that are told and drawn; further ones are counted.
-const WITNESSES: usize = 5;
+const MAX_WITNESSES: usize = 5;
 /// Operations of a witness that are drawn; a larger one is told in its table alone.
-const DRAWN: usize = 60;
+const MAX_DRAWN_OPERATIONS: usize = 60;
 /// Operations of a witness in its table.
-const ROWS: usize = 500;
+const MAX_ROWS: usize = 500;
 
 /// The whole page.
 #[derive(Template)]
@@ -59,9 +59,9 @@ struct Page<'e> {
     started: String,
     chips: Vec<(&'static str, String)>,
     command: String,
-    judgements: Vec<Judgement>,
+    judgements: Vec<VerdictRow>,
     history_problem: Option<String>,
-    cases: Vec<Case>,
+    cases: Vec<WitnessSection>,
     more_cases: usize,
     run_is_empty: bool,
     timeline: Timeline,
@@ -69,7 +69,7 @@ struct Page<'e> {
     messages_left_out: Option<String>,
     charts: Option<Charts>,
     availability: Availability,
-    quorums: Quorums,
+    quorums: QuorumSection,
     functions: Table,
     kinds: Table,
     recovery: Table,
@@ -84,7 +84,7 @@ struct Page<'e> {
 }
 
 /// A witness: the story, the picture, the words of the picture.
-struct Case {
+struct WitnessSection {
     number: usize,
     property: String,
     key: String,
@@ -92,7 +92,7 @@ struct Case {
     argument: Vec<Vec<Piece>>,
     story: Vec<Sentence>,
     untold: usize,
-    ring: Option<Ring>,
+    ring: Option<CycleDrawing>,
     pictures: Vec<DrawnOrder>,
     rows: Vec<OperationRow>,
     more_rows: usize,
@@ -162,20 +162,20 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
             .started_at
             .strftime("%Y-%m-%d %H:%M UTC")
             .to_string(),
-        chips: chips(evidence),
+        chips: build_chips(evidence),
         command: words::sanitize(&evidence.test.command, 8_000),
         judgements: tables::judgement_rows(evidence),
         history_problem: evidence
             .history_problem
             .as_deref()
             .map(|problem| words::sanitize(problem, 500)),
-        more_cases: witnesses.len().saturating_sub(WITNESSES),
+        more_cases: witnesses.len().saturating_sub(MAX_WITNESSES),
         cases: witnesses
             .into_iter()
-            .take(WITNESSES)
+            .take(MAX_WITNESSES)
             .enumerate()
             .map(|(position, (finding, witness))| {
-                case(
+                build_case(
                     evidence,
                     &logs,
                     position + 1,
@@ -198,7 +198,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         timeline,
         charts: Charts::of(evidence),
         availability: Availability::of(evidence),
-        quorums: Quorums::of(evidence),
+        quorums: QuorumSection::of(evidence),
         functions: verdict.map(tables::function_rows).unwrap_or_default(),
         kinds: verdict.map(tables::fault_kind_rows).unwrap_or_default(),
         recovery: verdict.map(tables::recovery_rows).unwrap_or_default(),
@@ -255,7 +255,7 @@ fn json_in_html(value: &impl serde::Serialize) -> String {
     safe
 }
 
-pub(super) fn chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
+pub(super) fn build_chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
     let test = &evidence.test;
     let mut chips = vec![("system", test.system.clone())];
     if let Some(mutant) = &test.mutant {
@@ -291,23 +291,26 @@ pub(super) fn chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
     chips
 }
 
-fn case(
+fn build_case(
     evidence: &Evidence,
     logs: &Logs,
     number: usize,
     finding: &perjury_checker::Finding,
     witness: &Witness,
     proof: Option<&Proof>,
-) -> Case {
-    let argument = proof.map_or_else(|| story::argument(evidence, witness), story::explain_anomaly);
+) -> WitnessSection {
+    let argument = proof.map_or_else(
+        || story::build_argument(evidence, witness),
+        story::explain_anomaly,
+    );
     let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
-    let (story, untold) = story::chronicle(evidence, logs, witness, members);
-    let small = witness.operations.len() <= DRAWN;
+    let (story, untold) = story::build_chronicle(evidence, logs, witness, members);
+    let small = witness.operations.len() <= MAX_DRAWN_OPERATIONS;
     let mut pictures: Vec<DrawnOrder> = witness
         .orders
         .iter()
-        .filter(|order| crate::witness::says_something(order, witness))
+        .filter(|order| crate::witness::is_informative(order, witness))
         .take(3)
         .map(|order| DrawnOrder {
             picture: small.then(|| Picture::draw(evidence, witness, Some(order))),
@@ -343,7 +346,7 @@ fn case(
             stuck: Vec::new(),
         });
     }
-    Case {
+    WitnessSection {
         number,
         property: words::sanitize(&finding.property, 60),
         key: witness
@@ -360,10 +363,10 @@ fn case(
         rows: witness
             .operations
             .iter()
-            .take(ROWS)
-            .map(|operation| row(witness, operation))
+            .take(MAX_ROWS)
+            .map(|operation| build_row(witness, operation))
             .collect(),
-        more_rows: witness.operations.len().saturating_sub(ROWS),
+        more_rows: witness.operations.len().saturating_sub(MAX_ROWS),
     }
 }
 
@@ -375,13 +378,13 @@ fn operation_label(witness: &Witness, id: usize) -> String {
         "client {}: {} {}",
         operation.process,
         words::describe_call(operation, 40),
-        words::result(operation, 40, words::common_prefix_length(&witness.operations))
+        words::describe_result(operation, 40, words::common_prefix_length(&witness.operations))
     )
 }
 
-fn row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRow {
+fn build_row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRow {
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
-    let mut result = words::result(operation, 400, 0);
+    let mut result = words::describe_result(operation, 400, 0);
     if let Some(error) = operation
         .completion
         .error
@@ -400,12 +403,12 @@ fn row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRo
             .as_deref()
             .map_or_else(|| "–".to_owned(), |key| words::sanitize(key, 60)),
         result,
-        outcome: words::outcome(operation.completion.outcome),
-        invoked: words::moment(operation.invoked.time),
+        outcome: words::outcome_name(operation.completion.outcome),
+        invoked: words::format_moment(operation.invoked.time),
         returned: operation
             .completion
             .at
-            .map_or_else(|| "never".to_owned(), |at| words::moment(at.time)),
+            .map_or_else(|| "never".to_owned(), |at| words::format_moment(at.time)),
         culprit: witness.culprit == Some(operation.id),
     }
 }

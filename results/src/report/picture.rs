@@ -6,7 +6,7 @@ use perjury_checker::{Operation, Witness};
 
 use super::scale::Scale;
 use crate::evidence::Evidence;
-use crate::witness::{focus_time, return_moment, says_something, time_span};
+use crate::witness::{focus_time, is_informative, return_moment, time_span};
 use crate::words;
 
 const GUTTER: f64 = 92.0;
@@ -15,7 +15,7 @@ const ROW: f64 = 20.0;
 const LANE: f64 = 62.0;
 const LETTER: f64 = 7.3;
 /// Faults that are drawn at most; the rest is counted.
-const FAULTS: usize = 6;
+const MAX_FAULTS: usize = 6;
 
 /// A drawing of one order of a witness.
 #[derive(Debug)]
@@ -105,7 +105,7 @@ pub(crate) fn px(x: f64) -> f64 {
 
 impl Picture {
     pub(crate) fn draw(evidence: &Evidence, witness: &Witness, order: Option<&Order>) -> Self {
-        let order = order.filter(|order| says_something(order, witness));
+        let order = order.filter(|order| is_informative(order, witness));
         let alike = words::common_prefix_length(&witness.operations);
         let scale = Scale::lay_out(
             witness.operations.iter(),
@@ -119,9 +119,9 @@ impl Picture {
                 lanes.push(operation.process);
             }
         }
-        let (bands, more_faults) = bands(evidence, witness, &scale);
+        let (bands, more_faults) = build_bands(evidence, witness, &scale);
         let leaders_y = px(6.0 + ROW * bands.len() as f64);
-        let leaders = leaders(evidence, &scale);
+        let leaders = leader_segments(evidence, &scale);
         let lanes_top = leaders_y + if leaders.is_empty() { 4.0 } else { ROW + 6.0 };
         let place = |process: u64| lanes.iter().position(|lane| *lane == process).unwrap_or(0);
         let lane_y = |process: u64| lanes_top + LANE * place(process) as f64;
@@ -130,7 +130,7 @@ impl Picture {
             .operations
             .iter()
             .map(|operation| {
-                interval(
+                build_interval(
                     operation,
                     witness,
                     order,
@@ -175,7 +175,7 @@ impl Picture {
             points,
             states,
             states_y: px(states_y),
-            ticks: ticks(&scale),
+            ticks: build_ticks(&scale),
             axis_y: px(axis_y),
             lanes_top: px(lanes_top),
             lanes_bottom: px(lanes_bottom),
@@ -187,7 +187,7 @@ fn label(operation: &Operation, alike: usize) -> String {
     format!(
         "{} {}",
         words::describe_call(operation, 14),
-        words::result(operation, 34, alike)
+        words::describe_result(operation, 34, alike)
     )
 }
 
@@ -195,7 +195,7 @@ fn label_width(operation: &Operation, alike: usize) -> f64 {
     label(operation, alike).chars().count() as f64 * LETTER + 18.0
 }
 
-fn interval(
+fn build_interval(
     operation: &Operation,
     witness: &Witness,
     order: Option<&Order>,
@@ -217,7 +217,7 @@ fn interval(
         width: px((end - x).max(4.0)),
         label: label(operation, words::common_prefix_length(&witness.operations)),
         under: format!("#{} · {node}{took}", operation.id),
-        outcome: words::outcome(operation.completion.outcome),
+        outcome: words::outcome_name(operation.completion.outcome),
         culprit: witness.culprit == Some(operation.id),
         stuck: order.is_some_and(|order| order.stuck.iter().any(|stuck| stuck.operation == operation.id)),
         title: crate::teller::describe_operation(
@@ -302,7 +302,7 @@ fn state_segments(order: &Order, points: &[Point], scale: &Scale) -> Vec<Segment
     states
 }
 
-fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, usize) {
+fn build_bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, usize) {
     let (from, to) = time_span(witness, evidence.verdict.as_ref());
     let focus = focus_time(witness, evidence.verdict.as_ref());
     let mut active: Vec<_> = evidence.faults_during(from, to).collect();
@@ -317,7 +317,7 @@ fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, u
             focus.saturating_sub(end)
         }
     });
-    active.truncate(FAULTS);
+    active.truncate(MAX_FAULTS);
     active.sort_by_key(|fault| fault.injected_at);
     let bands = active
         .iter()
@@ -332,7 +332,7 @@ fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, u
                 x: px(x),
                 width: px(width),
                 y: px(4.0 + ROW * row as f64),
-                label: words::fault(fault, 60),
+                label: words::describe_fault(fault, 60),
                 kind: words::sanitize(&fault.kind, 20),
                 from_before: fault.injected_at.is_some_and(|at| at < from),
                 beyond: fault.healed_at.is_none_or(|at| at > to),
@@ -343,7 +343,7 @@ fn bands(evidence: &Evidence, witness: &Witness, scale: &Scale) -> (Vec<Band>, u
     (bands, more)
 }
 
-fn leaders(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
+fn leader_segments(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
     let mut segments: Vec<Segment> = Vec::new();
     if !evidence.was_led() {
         return segments;
@@ -385,13 +385,13 @@ fn leaders(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
     segments
 }
 
-fn ticks(scale: &Scale) -> Vec<Tick> {
+fn build_ticks(scale: &Scale) -> Vec<Tick> {
     let mut ticks: Vec<Tick> = Vec::new();
     for (moment, x) in scale.events() {
         if ticks.last().is_none_or(|last| x - last.x > 70.0) {
             ticks.push(Tick {
                 x: px(*x),
-                label: words::moment(moment.time),
+                label: words::format_moment(moment.time),
             });
         }
     }

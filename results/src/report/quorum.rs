@@ -8,7 +8,7 @@ use crate::evidence::Evidence;
 use crate::words;
 
 /// Operations of a pair that are drawn, at most.
-const OPERATIONS: usize = 4;
+const MAX_OPERATIONS: usize = 4;
 /// Distance between two replicas, and between two operations, in the picture.
 const STEP: f64 = 34.0;
 /// Where the picture's grid begins.
@@ -16,13 +16,13 @@ const GRID: (f64, f64) = (300.0, 30.0);
 
 /// The part of the report; empty for systems that tell nothing of quorums.
 #[derive(Debug, Default)]
-pub(crate) struct Quorums {
+pub(crate) struct QuorumSection {
     /// Whether there is anything to show.
     pub any: bool,
     /// How stale reads were, in a sentence.
     pub sentence: String,
     /// The operations that convict, and the replicas that took part.
-    pub pair: Option<Pair>,
+    pub pair: Option<ReplicaGrid>,
     /// By *k*.
     pub behind: Table,
     /// By time since the newest write.
@@ -36,7 +36,7 @@ pub(crate) struct Quorums {
 
 /// Replicas by operations.
 #[derive(Debug)]
-pub(crate) struct Pair {
+pub(crate) struct ReplicaGrid {
     pub replicas: Vec<(f64, String)>,
     pub rows: Vec<QuorumRow>,
     pub width: f64,
@@ -51,18 +51,18 @@ pub(crate) struct Pair {
 pub(crate) struct QuorumRow {
     pub y: f64,
     pub label: String,
-    pub dots: Vec<Dot>,
+    pub dots: Vec<ReplicaDot>,
 }
 
 /// Whether a replica was counted for an operation.
 #[derive(Debug)]
-pub(crate) struct Dot {
+pub(crate) struct ReplicaDot {
     pub x: f64,
     pub class: &'static str,
     pub title: String,
 }
 
-impl Quorums {
+impl QuorumSection {
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let pair = evidence
             .verdict
@@ -70,34 +70,34 @@ impl Quorums {
             .flat_map(|verdict| &verdict.findings)
             .filter(|finding| finding.verdict == Verdict::Invalid)
             .flat_map(|finding| &finding.witnesses)
-            .find_map(|witness| Pair::of(&witness.operations));
+            .find_map(|witness| ReplicaGrid::of(&witness.operations));
         let Some(measured) = staleness(&evidence.history) else {
-            return Quorums {
+            return QuorumSection {
                 any: pair.is_some(),
                 pair,
-                ..Quorums::default()
+                ..QuorumSection::default()
             };
         };
         let verdict = evidence.verdict.as_ref();
         let predicted = verdict.map_or(&[][..], |verdict| &verdict.predicted_visibility);
-        Quorums {
+        QuorumSection {
             any: true,
             sentence: measured.sentence(),
             pair,
-            behind: behind(&measured),
+            behind: staleness_table(&measured),
             curve: render_curve(&measured, &measured.visibility),
             predicted: render_curve(&measured, predicted),
-            ticks: ticks(&measured),
-            visibility: visibility(&measured, predicted),
+            ticks: build_ticks(&measured),
+            visibility: visibility_table(&measured, predicted),
         }
     }
 }
 
-fn percent(share: f64) -> String {
+fn format_percent(share: f64) -> String {
     format!("{:.1} %", 100.0 * share)
 }
 
-fn behind(measured: &Staleness) -> Table {
+fn staleness_table(measured: &Staleness) -> Table {
     let heads = [
         "writes behind",
         "reads",
@@ -108,8 +108,8 @@ fn behind(measured: &Staleness) -> Table {
         vec![
             k.to_string(),
             reads.to_string(),
-            percent(measured.share(k)),
-            percent(measured.predicted(k)),
+            format_percent(measured.share(k)),
+            format_percent(measured.predicted(k)),
         ]
     });
     Table {
@@ -127,7 +127,7 @@ fn measured_points<'a>(
     any.filter_map(|point| curve.iter().find(|of| of.after_ns == point.after_ns))
 }
 
-fn visibility(measured: &Staleness, predicted: &[Visibility]) -> Table {
+fn visibility_table(measured: &Staleness, predicted: &[Visibility]) -> Table {
     let mut heads = vec!["after the newest write", "reads", "returned it"];
     if !predicted.is_empty() {
         heads.push("predicted for reads just then");
@@ -136,10 +136,10 @@ fn visibility(measured: &Staleness, predicted: &[Visibility]) -> Table {
         let mut row = vec![
             words::duration(point.after_ns),
             point.reads.to_string(),
-            percent(point.share()),
+            format_percent(point.share()),
         ];
         let then = |of: &&Visibility| of.after_ns == point.after_ns;
-        row.extend(predicted.iter().find(then).map(|of| percent(of.share())));
+        row.extend(predicted.iter().find(then).map(|of| format_percent(of.share())));
         row
     });
     Table {
@@ -158,7 +158,7 @@ fn render_curve(measured: &Staleness, curve: &[Visibility]) -> String {
     points.iter().enumerate().map(at).collect::<Vec<_>>().join(" ")
 }
 
-fn ticks(measured: &Staleness) -> Vec<(f64, String)> {
+fn build_ticks(measured: &Staleness) -> Vec<(f64, String)> {
     let points: Vec<_> = measured_points(measured, &measured.visibility).collect();
     let width = 100.0 / points.len().saturating_sub(1).max(1) as f64;
     let each = points.len().div_ceil(6).max(1);
@@ -168,13 +168,13 @@ fn ticks(measured: &Staleness) -> Vec<(f64, String)> {
         .collect()
 }
 
-impl Pair {
+impl ReplicaGrid {
     /// None unless the operations tell which replicas took part.
     fn of(operations: &[Operation]) -> Option<Self> {
         let told: Vec<_> = operations
             .iter()
             .filter_map(|operation| Some((operation, operation.completion.quorum.as_deref()?)))
-            .take(OPERATIONS)
+            .take(MAX_OPERATIONS)
             .collect();
         if told.is_empty() {
             return None;
@@ -221,7 +221,7 @@ impl Pair {
                     None => ("outside", "not a replica".to_owned()),
                 };
                 cells.push(title.clone());
-                Dot {
+                ReplicaDot {
                     x: x(place),
                     class,
                     title: format!("n{node}: {title}"),
@@ -247,7 +247,7 @@ impl Pair {
             }
             (_, false) => format!("Counted for all of them: {}.", common.join(", ")),
         };
-        Some(Pair {
+        Some(ReplicaGrid {
             replicas: nodes
                 .iter()
                 .enumerate()

@@ -15,19 +15,19 @@ const LEFT: f64 = 8.0;
 const LINE: f64 = 17.0;
 const GAP: f64 = 46.0;
 /// Letters that fit into a box.
-const LETTERS: usize = 45;
+const MAX_LETTERS: usize = 45;
 /// A ring of more transactions is told, not drawn.
-const MOST: usize = 12;
+const MAX_DRAWN_TRANSACTIONS: usize = 12;
 /// What a transaction did is told in so many lines.
-const STEPS: usize = 5;
+const MAX_STEPS: usize = 5;
 
 /// The drawing, and its words.
 #[derive(Debug)]
-pub(crate) struct Ring {
+pub(crate) struct CycleDrawing {
     pub name: String,
     pub width: f64,
     pub height: f64,
-    pub boxes: Vec<Member>,
+    pub boxes: Vec<TransactionBox>,
     pub arrows: Vec<Arrow>,
     /// One for each arrow, unless the conclusion says it all.
     pub reasons: Vec<String>,
@@ -36,7 +36,7 @@ pub(crate) struct Ring {
 
 /// A transaction.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub(crate) struct TransactionBox {
     /// The operation, to be linked to.
     pub id: usize,
     pub x: f64,
@@ -105,7 +105,7 @@ impl Proofs {
             .filter(|other| other.operations == witness.operations)
             .count();
         let proof = self.0.get(&(finding.property.clone(), members))?.get(place)?;
-        (proof.legs.len() <= MOST).then_some(proof)
+        (proof.legs.len() <= MAX_DRAWN_TRANSACTIONS).then_some(proof)
     }
 }
 
@@ -126,25 +126,25 @@ fn with_client_names(mut proof: Proof, evidence: &Evidence) -> Proof {
 }
 
 /// Lays out the cycle of a proof.
-pub(super) fn draw(proof: &Proof) -> Ring {
+pub(super) fn draw(proof: &Proof) -> CycleDrawing {
     let count = proof.legs.len();
     let mut y = 8.0;
     let (mut boxes, mut arrows) = (Vec::new(), Vec::new());
     for (place, member) in proof.members.iter().take(count).enumerate() {
-        let steps = member.steps.iter().take(STEPS);
+        let steps = member.steps.iter().take(MAX_STEPS);
         let lines: Vec<(f64, String)> = steps
             .enumerate()
-            .map(|(line, step)| (y + 38.0 + LINE * line as f64, words::sanitize(step, LETTERS)))
+            .map(|(line, step)| (y + 38.0 + LINE * line as f64, words::sanitize(step, MAX_LETTERS)))
             .collect();
         let height = 30.0 + LINE * lines.len() as f64 + 4.0;
-        boxes.push(Member {
+        boxes.push(TransactionBox {
             id: member.operation,
             x: LEFT,
             y,
             width: BOX,
             height,
             label: member.label.clone(),
-            run: words::sanitize(&member.run, LETTERS + 6),
+            run: words::sanitize(&member.run, MAX_LETTERS + 6),
             lines,
         });
         y += height;
@@ -176,7 +176,7 @@ pub(super) fn draw(proof: &Proof) -> Ring {
         let [from, to] = [leg.from, leg.to].map(|place| &proof.members[place].label);
         format!("{from} comes before {to}: {}", words::sanitize(&leg.reason, 400))
     };
-    Ring {
+    CycleDrawing {
         name: proof.title(),
         width: WIDTH,
         height: y,

@@ -6,9 +6,9 @@ use perjury_checker::{Moment, Operation};
 use crate::witness::return_moment;
 
 /// Pixels between neighbouring events at least.
-const GAP: f64 = 18.0;
+const MIN_GAP_PX: f64 = 18.0;
 /// Pixels that a stretch of time may add to a gap at most.
-const STRETCH: f64 = 30.0;
+const MAX_STRETCH_PX: f64 = 30.0;
 
 /// Maps events and times to pixels.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ impl Scale {
                 None => left + BEFORE,
                 Some(before) => {
                     let elapsed_ms = event.time.saturating_sub(events[before].time) as f64 / 1e6;
-                    places[before] + GAP + (8.0 * (1.0 + elapsed_ms).ln()).min(STRETCH)
+                    places[before] + MIN_GAP_PX + (8.0 * (1.0 + elapsed_ms).ln()).min(MAX_STRETCH_PX)
                 }
             };
             for operation in operations

@@ -9,15 +9,15 @@ use super::tables::{Table, judgement_rows, setup_rows};
 use crate::evidence::Evidence;
 use crate::folder::RunState;
 use crate::record::{RunOutcome, VerdictRecord};
-use crate::store::{ListedRun, Store};
+use crate::store::{ListedRun, RunStore};
 use crate::{StoreError, headline, words};
 
 const SCRIPT: &str = include_str!("../../assets/store.js");
 
 /// Runs that are listed at most.
-const RUNS: usize = 5_000;
+const MAX_RUNS: usize = 5_000;
 /// Characters of a cell.
-const CELL: usize = 200;
+const MAX_CELL_CHARS: usize = 200;
 
 #[derive(Template)]
 #[template(path = "store.html")]
@@ -66,7 +66,7 @@ fn own_policy() -> String {
     security_policy(SCRIPT, "'self'")
 }
 
-fn page(page: impl Template) -> Result<String, StoreError> {
+fn render_page(page: impl Template) -> Result<String, StoreError> {
     page.render().map_err(|error| {
         StoreError::new(
             Path::new("the page"),
@@ -80,24 +80,24 @@ fn page(page: impl Template) -> Result<String, StoreError> {
 ///
 /// # Errors
 /// If the store cannot be listed.
-pub fn store(store: &Store, has_matrix: bool) -> Result<String, StoreError> {
+pub fn store(store: &RunStore, has_matrix: bool) -> Result<String, StoreError> {
     let rows = store
         .list()?
         .into_iter()
-        .take(RUNS)
-        .map(|run| row(&run))
+        .take(MAX_RUNS)
+        .map(|run| build_row(&run))
         .collect();
-    page(StorePage {
+    render_page(StorePage {
         policy: own_policy(),
         style: STYLE,
         script: SCRIPT,
-        root: words::sanitize(&store.root().display().to_string(), CELL),
+        root: words::sanitize(&store.root().display().to_string(), MAX_CELL_CHARS),
         has_matrix,
         rows,
     })
 }
 
-fn row(run: &ListedRun) -> RunRow {
+fn build_row(run: &ListedRun) -> RunRow {
     let mut row = RunRow {
         id: words::sanitize(&run.id, 40),
         ..RunRow::default()
@@ -117,21 +117,21 @@ fn row(run: &ListedRun) -> RunRow {
             "broken",
             "!",
             1,
-            words::sanitize(&format!("damaged: {error}"), CELL),
+            words::sanitize(&format!("damaged: {error}"), MAX_CELL_CHARS),
         ),
     };
     match &run.test {
         Ok(test) => {
-            row.name = words::sanitize(&test.name, CELL);
-            row.system = words::sanitize(&test.system, CELL);
-            row.workload = words::sanitize(&test.workload, CELL);
-            row.faults = words::sanitize(&test.nemesis.join(", "), CELL);
-            row.mutant = words::sanitize(test.mutant.as_deref().unwrap_or_default(), CELL);
-            row.environment = words::sanitize(&test.environment, CELL);
+            row.name = words::sanitize(&test.name, MAX_CELL_CHARS);
+            row.system = words::sanitize(&test.system, MAX_CELL_CHARS);
+            row.workload = words::sanitize(&test.workload, MAX_CELL_CHARS);
+            row.faults = words::sanitize(&test.nemesis.join(", "), MAX_CELL_CHARS);
+            row.mutant = words::sanitize(test.mutant.as_deref().unwrap_or_default(), MAX_CELL_CHARS);
+            row.environment = words::sanitize(&test.environment, MAX_CELL_CHARS);
             row.seed = test.seed.to_string();
             row.started = test.started_at.strftime("%Y-%m-%d %H:%M:%S").to_string();
         }
-        Err(error) => row.name = words::sanitize(&format!("damaged: {error}"), CELL),
+        Err(error) => row.name = words::sanitize(&format!("damaged: {error}"), MAX_CELL_CHARS),
     }
     if let Ok(Some(verdict)) = run.folder.verdict() {
         row.duration_ns = verdict.ran_ns;
@@ -163,7 +163,7 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
         let recovered = evidence
             .verdict
             .as_ref()
-            .and_then(|verdict: &VerdictRecord| verdict.recovery.as_ref()?.slowest())
+            .and_then(|verdict: &VerdictRecord| verdict.recovery.as_ref()?.slowest_ns())
             .map(|slowest| ("slowest recovery".to_owned(), words::duration(slowest)));
         judged.chain(recovered).chain(facts).collect()
     };
@@ -204,7 +204,7 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
             })
             .collect(),
     };
-    page(Sheet {
+    render_page(Sheet {
         policy: own_policy(),
         style: STYLE,
         script: SCRIPT,
@@ -256,8 +256,8 @@ pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
     heads.sort_by_key(|head| !matches!(head.as_str(), "mutant" | "name"));
     let cell = |value: Option<&serde_json::Value>| match value {
         None | Some(serde_json::Value::Null) => "–".to_owned(),
-        Some(serde_json::Value::String(text)) => words::sanitize(text, CELL),
-        Some(other) => words::sanitize(&other.to_string(), CELL),
+        Some(serde_json::Value::String(text)) => words::sanitize(text, MAX_CELL_CHARS),
+        Some(other) => words::sanitize(&other.to_string(), MAX_CELL_CHARS),
     };
     let rows: Vec<Vec<String>> = objects
         .iter()
@@ -276,7 +276,7 @@ pub fn matrix_of(
     rows: Vec<Vec<String>>,
     note: String,
 ) -> Result<String, StoreError> {
-    page(Sheet {
+    render_page(Sheet {
         policy: own_policy(),
         style: STYLE,
         script: SCRIPT,

@@ -15,10 +15,10 @@ use crate::witness::{breach_of, focus_time, time_span};
 use crate::{names, words};
 
 /// Faults and changes of leadership that a story tells at most; the rest is counted.
-const CONTEXT: usize = 12;
+const MAX_CONTEXT_SENTENCES: usize = 12;
 
 /// How long before the first trace of a witness without operations its story begins, in nanoseconds.
-const PRELUDE: u64 = 300_000_000;
+const PRELUDE_NS: u64 = 300_000_000;
 
 /// One sentence of the story.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Piece {
 }
 
 /// Tells what happened around a witness. `members` are its transactions, if it is about isolation.
-pub(crate) fn chronicle(
+pub(crate) fn build_chronicle(
     evidence: &Evidence,
     logs: &Logs,
     witness: &Witness,
@@ -66,7 +66,7 @@ pub(crate) fn chronicle(
     let (mut from, to) = time_span(witness, evidence.verdict.as_ref());
     if witness.operations.is_empty() {
         // What the nodes wrote down came of what had been broken and who had led shortly before.
-        from = from.saturating_sub(PRELUDE);
+        from = from.saturating_sub(PRELUDE_NS);
     }
     let (context, untold) = context_sentences(
         evidence,
@@ -88,7 +88,7 @@ pub(crate) fn chronicle(
             None => pieces.extend(linked_predicate(operation, alike, witness)),
         }
         let sentence = Sentence {
-            when: words::moment(operation.invoked.time),
+            when: words::format_moment(operation.invoked.time),
             kind: if lie { "lie" } else { "op" },
             pieces,
         };
@@ -182,7 +182,7 @@ fn trace_sentences(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
         .iter()
         .map(|told| {
             let sentence = Sentence {
-                when: words::moment(told.at),
+                when: words::format_moment(told.at),
                 kind: "trace",
                 pieces: vec![Piece::plain(words::sanitize(&told.text, 400))],
             };
@@ -206,29 +206,29 @@ fn context_sentences(
     let mut told: Vec<(u64, Sentence)> = Vec::new();
     let mut standing: Vec<Sentence> = Vec::new();
     for fault in evidence.faults_during(from, to) {
-        let link = Piece::link(words::fault(fault, 120), format!("fault-{}", fault.id));
+        let link = Piece::link(words::describe_fault(fault, 120), format!("fault-{}", fault.id));
         match fault.injected_at {
             Some(at) if at >= from => told.push((
                 at,
                 Sentence {
-                    when: words::moment(at),
+                    when: words::format_moment(at),
                     kind: "fault",
                     pieces: vec![Piece::plain("Fault: "), link, Piece::plain(".")],
                 },
             )),
             Some(at) => standing.push(Sentence {
-                when: words::moment(at),
+                when: words::format_moment(at),
                 kind: "fault",
                 pieces: vec![Piece::plain("Already active: "), link, Piece::plain(".")],
             }),
             None => {}
         }
         if let Some(at) = fault.healed_at.filter(|at| (from..=to).contains(at)) {
-            let link = Piece::link(words::fault(fault, 120), format!("fault-{}", fault.id));
+            let link = Piece::link(words::describe_fault(fault, 120), format!("fault-{}", fault.id));
             told.push((
                 at,
                 Sentence {
-                    when: words::moment(at),
+                    when: words::format_moment(at),
                     kind: "heal",
                     pieces: vec![Piece::plain("Healed: "), link, Piece::plain(".")],
                 },
@@ -237,7 +237,7 @@ fn context_sentences(
     }
     if let Some((node, term)) = evidence.leader_at(from) {
         standing.push(Sentence {
-            when: words::moment(from),
+            when: words::format_moment(from),
             kind: "leader",
             pieces: describe_leader(evidence, logs, node, term, from),
         });
@@ -255,7 +255,7 @@ fn context_sentences(
         told.push((
             at,
             Sentence {
-                when: words::moment(at),
+                when: words::format_moment(at),
                 kind: "leader",
                 pieces,
             },
@@ -273,7 +273,7 @@ fn context_sentences(
             told.push((
                 *at,
                 Sentence {
-                    when: words::moment(*at),
+                    when: words::format_moment(*at),
                     kind: "died",
                     pieces: vec![name, Piece::plain(text)],
                 },
@@ -282,9 +282,9 @@ fn context_sentences(
     }
     let all = told.len();
     told.sort_by_key(|(at, _)| at.abs_diff(focus));
-    told.truncate(CONTEXT);
+    told.truncate(MAX_CONTEXT_SENTENCES);
     let untold = all - told.len();
-    let more = standing.len().saturating_sub(CONTEXT);
+    let more = standing.len().saturating_sub(MAX_CONTEXT_SENTENCES);
     let standing = standing
         .into_iter()
         .skip(more)
@@ -304,7 +304,7 @@ fn describe_leader(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: 
         .find(|(_, view)| view.leader == Some((node, term)));
     let since = led.map_or(at, |(since, _)| since);
     let name = node.to_string();
-    let subject = match logs.about_leading(&name, since) {
+    let subject = match logs.find_election_line(&name, since) {
         Some(line) => Piece::link(name, log_line(line)),
         None => Piece::plain(name),
     };
@@ -318,7 +318,7 @@ fn log_line(place: usize) -> String {
 
 /// The sentences of a checker's story that say more than what an operation did: the argument. Where they name
 /// an operation of the witness, they link to it.
-pub(crate) fn argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>> {
+pub(crate) fn build_argument(evidence: &Evidence, witness: &Witness) -> Vec<Vec<Piece>> {
     let piece = |span: Span<'_>| {
         let is_named = |operation: &&Operation| matches!(span, Span::Process { number, .. } if number == operation.process);
         let mut named = witness.operations.iter().filter(is_named);

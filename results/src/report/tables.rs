@@ -11,11 +11,11 @@ use crate::record::VerdictRecord;
 use crate::words;
 
 /// Rows of the table of faults.
-const FAULTS: usize = 500;
+const MAX_FAULTS: usize = 500;
 
 /// A line of the first table: a property, or one of coverage, system and harness.
 #[derive(Debug)]
-pub(crate) struct Judgement {
+pub(crate) struct VerdictRow {
     pub name: String,
     /// `valid`, `invalid`, `unknown`, `broken`.
     pub class: &'static str,
@@ -26,9 +26,9 @@ pub(crate) struct Judgement {
 }
 
 /// Every property, then what is no property and must not be mixed with one. Trouble in the harness comes first.
-pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<Judgement> {
+pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
     let Some(verdict) = &evidence.verdict else {
-        return vec![Judgement {
+        return vec![VerdictRow {
             name: "harness".to_owned(),
             class: "broken",
             mark: "!",
@@ -40,26 +40,26 @@ pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<Judgement> {
         }];
     };
     let mut rows = Vec::new();
-    let harness = harness(verdict);
+    let harness = harness_row(verdict);
     let troubled = harness.class == "broken";
     if troubled {
         rows.push(harness);
     }
-    rows.extend(verdict.findings.iter().map(|finding| Judgement {
+    rows.extend(verdict.findings.iter().map(|finding| VerdictRow {
         name: words::sanitize(&finding.property, 60),
-        class: class(finding.verdict),
+        class: css_class(finding.verdict),
         mark: headline::mark(finding.verdict),
         word: finding.verdict.to_string(),
         sentence: sentence(finding, verdict),
-        method: method(finding),
+        method: describe_method(finding),
     }));
     if verdict.is_check_only() {
         return rows;
     }
-    rows.push(coverage(evidence, verdict));
+    rows.push(coverage_row(evidence, verdict));
     rows.push(system(verdict));
     if !troubled {
-        rows.push(self::harness(verdict));
+        rows.push(self::harness_row(verdict));
     }
     rows
 }
@@ -82,7 +82,7 @@ fn finding_row(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> S
     format!("It is {}{more}.", headline::describe_proof(finding))
 }
 
-fn class(verdict: Verdict) -> &'static str {
+fn css_class(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Valid => "valid",
         Verdict::Unknown => "unknown",
@@ -90,7 +90,7 @@ fn class(verdict: Verdict) -> &'static str {
     }
 }
 
-fn method(finding: &perjury_checker::Finding) -> String {
+fn describe_method(finding: &perjury_checker::Finding) -> String {
     let mut method = words::sanitize(&finding.method, 120);
     if finding.operations > 0 {
         method.push_str(&format!(" · {}", words::plural(finding.operations, "operation")));
@@ -101,7 +101,7 @@ fn method(finding: &perjury_checker::Finding) -> String {
     method
 }
 
-fn harness(verdict: &VerdictRecord) -> Judgement {
+fn harness_row(verdict: &VerdictRecord) -> VerdictRow {
     let (class, mark, word, sentence) = match verdict.troubles.as_slice() {
         [] => (
             "valid",
@@ -118,7 +118,7 @@ fn harness(verdict: &VerdictRecord) -> Judgement {
             ("broken", "!", "in trouble", all.join(" — "))
         }
     };
-    Judgement {
+    VerdictRow {
         name: "harness".to_owned(),
         class,
         mark,
@@ -128,7 +128,7 @@ fn harness(verdict: &VerdictRecord) -> Judgement {
     }
 }
 
-fn coverage(evidence: &Evidence, verdict: &VerdictRecord) -> Judgement {
+fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     let coverage = &verdict.coverage;
     let ok: u64 = coverage.functions.values().map(|counts| counts.ok).sum();
     let during: u64 = coverage
@@ -170,7 +170,7 @@ fn coverage(evidence: &Evidence, verdict: &VerdictRecord) -> Judgement {
             .collect::<Vec<_>>()
             .join("; ")
     };
-    Judgement {
+    VerdictRow {
         name: "coverage".to_owned(),
         class,
         mark,
@@ -180,12 +180,12 @@ fn coverage(evidence: &Evidence, verdict: &VerdictRecord) -> Judgement {
     }
 }
 
-fn system(verdict: &VerdictRecord) -> Judgement {
+fn system(verdict: &VerdictRecord) -> VerdictRow {
     let problems = headline::system_problems(verdict);
     let slowest = verdict
         .recovery
         .as_ref()
-        .and_then(crate::record::Recovery::slowest);
+        .and_then(crate::record::RecoveryRecord::slowest_ns);
     let recovered = match slowest {
         Some(slowest) => {
             format!(
@@ -210,7 +210,7 @@ fn system(verdict: &VerdictRecord) -> Judgement {
             format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
         )
     };
-    Judgement {
+    VerdictRow {
         name: "system".to_owned(),
         class,
         mark,
@@ -343,14 +343,14 @@ pub(crate) fn fault_rows(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
             None => words::sanitize(&fault.bite.evidence, 300),
         },
     };
-    let rows = evidence.faults.iter().take(FAULTS).map(row).collect();
-    (rows, evidence.faults.len().saturating_sub(FAULTS))
+    let rows = evidence.faults.iter().take(MAX_FAULTS).map(row).collect();
+    (rows, evidence.faults.len().saturating_sub(MAX_FAULTS))
 }
 
 /// Names and values: how the run was set up.
 pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
     let test = &evidence.test;
-    let [ok, fail, info] = evidence.outcomes();
+    let [ok, fail, info] = evidence.count_outcomes();
     let mut facts = vec![
         ("run", test.id.clone()),
         ("test", test.name.clone()),
@@ -415,7 +415,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
         ),
         ("plan", words::plural(test.plan.steps.len() as u64, "step")),
         ("perjury", test.version.clone()),
-        ("machine", machine(test)),
+        ("machine", describe_machine(test)),
     ];
     for (name, value) in &test.settings {
         facts.push(("setting", format!("{name} = {value}")));
@@ -446,7 +446,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
     facts
 }
 
-fn machine(test: &crate::record::TestRecord) -> String {
+fn describe_machine(test: &crate::record::TestRecord) -> String {
     let machine = &test.machine;
     let mut text = format!(
         "{} {}, {}",
@@ -467,7 +467,7 @@ fn machine(test: &crate::record::TestRecord) -> String {
 pub(crate) fn phase_rows(evidence: &Evidence) -> Table {
     let rows = evidence
         .phases()
-        .map(|(phase, at)| vec![phase_name(phase).to_owned(), words::moment(at)])
+        .map(|(phase, at)| vec![phase_name(phase).to_owned(), words::format_moment(at)])
         .collect();
     Table {
         heads: vec!["phase".to_owned(), "began at".to_owned()],

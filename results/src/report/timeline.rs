@@ -7,26 +7,26 @@ use perjury_checker::{Operation, Outcome};
 use perjury_runner::Phase;
 use serde::Serialize;
 
-use super::charts::class;
+use super::charts::outcome_index;
 use super::messages::Diagram;
 use crate::evidence::Evidence;
 use crate::witness::time_span;
 use crate::{names, words};
 
 /// Operations that are shown one by one at most. At some 45 bytes each this stays below 1.5 MB.
-const EXACT: usize = 30_000;
+const MAX_EXACT_OPERATIONS: usize = 30_000;
 /// Witnesses that operations are shown around, if there are more operations than that.
-const CENTRES: usize = 5;
+const MAX_CENTRES: usize = 5;
 /// Counters of the aggregate: lanes times stretches of time.
-const COUNTERS: usize = 48_000;
+const MAX_COUNTERS: usize = 48_000;
 /// Characters of a value.
-const VALUE: usize = 48;
+const MAX_VALUE_CHARS: usize = 48;
 /// Bytes of all values together; later ones are left out.
 const VALUES_BYTES: usize = 1_000_000;
 /// Lanes by key at most; the busiest are shown.
-const KEYS: usize = 64;
+const MAX_KEYS: usize = 64;
 /// Faults and changes of the cluster at most.
-const MARKS: usize = 4_000;
+const MAX_MARKS: usize = 4_000;
 
 /// The data for the page's script. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
@@ -41,10 +41,10 @@ pub(crate) struct Timeline {
     cluster: Vec<String>,
     strings: Vec<String>,
     ops: Columns,
-    counts: Vec<Counts>,
+    counts: Vec<LaneCounts>,
     stretches: usize,
     faults: Vec<Fault>,
-    views: Vec<View>,
+    views: Vec<ClusterMark>,
     phases: Vec<(u64, &'static str)>,
     witnesses: Vec<WitnessMark>,
     pub(crate) messages: Option<Diagram>,
@@ -76,7 +76,7 @@ struct Columns {
 
 /// Invocations of one lane by stretch of time and outcome, run-length: `[stretch, ok, fail, info]`.
 #[derive(Debug, Serialize)]
-struct Counts {
+struct LaneCounts {
     lane: usize,
     cells: Vec<[u32; 4]>,
 }
@@ -93,7 +93,7 @@ struct Fault {
 }
 
 #[derive(Debug, Serialize)]
-struct View {
+struct ClusterMark {
     t: u64,
     leader: Option<String>,
     term: Option<u64>,
@@ -125,7 +125,7 @@ impl Timeline {
         let clients = count_lanes(evidence);
         let witnesses = witnesses(evidence);
         let (chosen, exact) = choose(operations, &witnesses);
-        let mut names = Names::new(operations);
+        let mut names = StringTable::new(operations);
         let mut columns = Columns::default();
         for &position in &chosen {
             let operation = &operations[position];
@@ -142,21 +142,21 @@ impl Timeline {
             columns.k.push(names.key(operation));
             columns.f.push(names.function(operation));
             columns.n.push(names.node(operation));
-            columns.o.push(class(operation.completion.outcome));
-            let asked = words::describe_call(operation, VALUE);
+            columns.o.push(outcome_index(operation.completion.outcome));
+            let asked = words::describe_call(operation, MAX_VALUE_CHARS);
             columns.a.push(names.intern_string(asked));
             let told = match operation.completion.outcome {
                 Outcome::Info => operation.completion.error.as_deref().map_or_else(
                     || "unknown".to_owned(),
-                    |error| format!("unknown: {}", words::sanitize(error, VALUE)),
+                    |error| format!("unknown: {}", words::sanitize(error, MAX_VALUE_CHARS)),
                 ),
                 Outcome::Fail if !operation.precondition_failed() => {
                     operation.completion.error.as_deref().map_or_else(
                         || "failed".to_owned(),
-                        |error| format!("failed: {}", words::sanitize(error, VALUE)),
+                        |error| format!("failed: {}", words::sanitize(error, MAX_VALUE_CHARS)),
                     )
                 }
-                _ => words::result(operation, VALUE, 0),
+                _ => words::describe_result(operation, MAX_VALUE_CHARS, 0),
             };
             columns.r.push(names.intern_string(told));
         }
@@ -234,7 +234,7 @@ fn witnesses(evidence: &Evidence) -> Vec<WitnessMark> {
 
 /// The operations that are shown one by one, and the spans (in microseconds) in which that is all of them.
 fn choose(operations: &[Operation], witnesses: &[WitnessMark]) -> (Vec<usize>, Vec<[u64; 2]>) {
-    if operations.len() <= EXACT {
+    if operations.len() <= MAX_EXACT_OPERATIONS {
         return ((0..operations.len()).collect(), Vec::new());
     }
     let mut chosen = std::collections::BTreeSet::new();
@@ -249,9 +249,9 @@ fn choose(operations: &[Operation], witnesses: &[WitnessMark]) -> (Vec<usize>, V
     let centres = if witnesses.is_empty() {
         &nobody[..]
     } else {
-        &witnesses[..witnesses.len().min(CENTRES)]
+        &witnesses[..witnesses.len().min(MAX_CENTRES)]
     };
-    let around_each = EXACT / centres.len();
+    let around_each = MAX_EXACT_OPERATIONS / centres.len();
     let place = |id: usize| {
         operations
             .binary_search_by_key(&(id as u64), |operation| operation.invoked.index)
@@ -278,7 +278,7 @@ fn choose(operations: &[Operation], witnesses: &[WitnessMark]) -> (Vec<usize>, V
 }
 
 /// Strings and names, each written once.
-struct Names {
+struct StringTable {
     keys: Vec<String>,
     key_places: BTreeMap<perjury_checker::Key, i32>,
     functions: Vec<String>,
@@ -288,7 +288,7 @@ struct Names {
     bytes: usize,
 }
 
-impl Names {
+impl StringTable {
     fn new(operations: &[Operation]) -> Self {
         let mut used: BTreeMap<&perjury_checker::Key, u64> = BTreeMap::new();
         for key in operations.iter().filter_map(|operation| operation.key.as_ref()) {
@@ -296,12 +296,12 @@ impl Names {
         }
         let mut busiest: Vec<_> = used.into_iter().collect();
         busiest.sort_by(|a, b| b.1.cmp(&a.1).then(a.0.cmp(b.0)));
-        busiest.truncate(KEYS);
+        busiest.truncate(MAX_KEYS);
         busiest.sort();
-        Names {
+        StringTable {
             keys: busiest
                 .iter()
-                .map(|(key, _)| words::sanitize(key, VALUE))
+                .map(|(key, _)| words::sanitize(key, MAX_VALUE_CHARS))
                 .collect(),
             key_places: busiest
                 .iter()
@@ -350,7 +350,7 @@ impl Names {
 
 /// The place of a name in a short list, which grows to `most` names; what comes after shares the last.
 fn intern_name(names: &mut Vec<String>, name: &str, most: usize) -> usize {
-    let name = words::sanitize(name, VALUE);
+    let name = words::sanitize(name, MAX_VALUE_CHARS);
     if let Some(found) = names.iter().position(|known| *known == name) {
         return found;
     }
@@ -360,19 +360,19 @@ fn intern_name(names: &mut Vec<String>, name: &str, most: usize) -> usize {
     names.len() - 1
 }
 
-fn count(evidence: &Evidence, clients: usize) -> (Vec<Counts>, usize) {
-    let stretches = (COUNTERS / clients).clamp(60, 1_500);
+fn count(evidence: &Evidence, clients: usize) -> (Vec<LaneCounts>, usize) {
+    let stretches = (MAX_COUNTERS / clients).clamp(60, 1_500);
     let end = u128::from(evidence.end()) + 1;
     let mut grid = vec![[0_u32; 3]; clients * stretches];
     for operation in &evidence.history.operations {
         let stretch = (u128::from(operation.invoked.time) * stretches as u128 / end) as usize;
         let place = lane(operation, clients) * stretches + stretch.min(stretches - 1);
-        grid[place][class(operation.completion.outcome)] += 1;
+        grid[place][outcome_index(operation.completion.outcome)] += 1;
     }
     let counts = grid
         .chunks(stretches)
         .enumerate()
-        .map(|(lane, cells)| Counts {
+        .map(|(lane, cells)| LaneCounts {
             lane,
             cells: cells
                 .iter()
@@ -392,24 +392,24 @@ fn faults(evidence: &Evidence) -> Vec<Fault> {
             from: fault.injected_at? / 1_000,
             to: fault.healed_at.map(|at| at / 1_000),
             kind: words::sanitize(&fault.kind, 20),
-            text: words::fault(fault, 120),
+            text: words::describe_fault(fault, 120),
             nodes: crate::evidence::hit_nodes(fault)
                 .into_iter()
                 .map(|node| node.to_string())
                 .collect(),
         })
     });
-    injected.take(MARKS).collect()
+    injected.take(MAX_MARKS).collect()
 }
 
-fn views(evidence: &Evidence) -> Vec<View> {
-    let views = evidence.views().map(|(at, view)| View {
+fn views(evidence: &Evidence) -> Vec<ClusterMark> {
+    let views = evidence.views().map(|(at, view)| ClusterMark {
         t: at / 1_000,
         leader: view.leader.map(|(node, _)| node.to_string()),
         term: view.leader.map(|(_, term)| term),
         up: view.up.iter().map(ToString::to_string).collect(),
     });
-    views.take(MARKS).collect()
+    views.take(MAX_MARKS).collect()
 }
 
 pub(crate) fn phase_name(phase: Phase) -> &'static str {

@@ -10,11 +10,11 @@ use perjury_checker::quorum::Visibility;
 use perjury_checker::{Event, EventKind, Function, History, Options, Process, Quorum, Tag, Value, Verdict};
 use perjury_nemesis::{Link, Node, Plan, ResolvedFault};
 use perjury_results::{
-    BreachRecord, Evidence, INVARIANTS, Machine, NodeLog, Recovery, RunOutcome, SCHEMA, TestRecord,
-    TracedStep, VerdictRecord, run_id,
+    BreachRecord, Evidence, INVARIANTS, MachineRecord, NodeLog, RecoveryRecord, RunOutcome, SCHEMA,
+    TestRecord, TracedStep, VerdictRecord, run_id,
 };
-use perjury_runner::{FaultEffect, FaultRecord, Notice, Phase, View};
-use perjury_workloads::{Counts, Coverage, FaultCounts};
+use perjury_runner::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
+use perjury_workloads::{Coverage, FaultCounts, OutcomeCounts};
 
 pub const SECOND: u64 = 1_000_000_000;
 const MS: u64 = 1_000_000;
@@ -92,7 +92,7 @@ pub fn test(sample: &Sample) -> TestRecord {
         plan: Plan::default(),
         traitors: BTreeMap::new(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
+        machine: MachineRecord::here(),
         started_at,
         command: format!(
             "perjury test --system raft --workload cas --nemesis partition --time-limit {}s --seed {}{}",
@@ -377,7 +377,7 @@ fn notices(sample: &Sample) -> Vec<Notice> {
         let (leads, term) = leader(sample, at);
         Notice::View {
             at,
-            view: View {
+            view: ClusterView {
                 leader: Some((Node(leads as u16 + 1), term)),
                 up: up.clone(),
             },
@@ -422,7 +422,7 @@ fn coverage(sample: &Sample, history: &History, faults: &[FaultRecord]) -> Cover
         ..Coverage::default()
     };
     for operation in &history.operations {
-        let counts: &mut Counts = coverage
+        let counts: &mut OutcomeCounts = coverage
             .functions
             .entry(operation.f.name().to_owned())
             .or_default();
@@ -487,7 +487,7 @@ pub fn run(sample: &Sample) -> Evidence {
         coverage: coverage(sample, &history, &faults),
         ran_ns: sample.seconds * SECOND + 350 * MS,
         checked_ns: 48 * MS,
-        recovery: Some(Recovery {
+        recovery: Some(RecoveryRecord {
             limit_ns: 10 * SECOND,
             nodes: (1..=5)
                 .map(|number| (Node(number), Some(u64::from(number) * 41 * MS)))

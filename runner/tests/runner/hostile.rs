@@ -2,7 +2,7 @@
 
 use crate::toy::Test;
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, Failure, FaultEffect, Input, Options, Phase, View, exit};
+use perjury_runner::{Action, Answer, ClusterView, Failure, FaultEffect, Input, Options, Phase, exit};
 use rand::RngExt;
 
 const MS: u64 = 1_000_000;
@@ -38,11 +38,11 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     };
     match rng.random_range(0..40) {
         0 => Input::Started,
-        1 => Input::View(View {
+        1 => Input::View(ClusterView {
             leader: Some((node, id.into())),
             up: vec![node],
         }),
-        2 => Input::View(View::default()),
+        2 => Input::View(ClusterView::default()),
         3 => Input::Injected {
             id,
             result: Ok(bite()),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use perjury_checker::{Function, Value};
 use perjury_nemesis::{Link, Nemesis, Node, Plan, ResolvedFault, plan, stream};
 use perjury_runner::{
-    Action, Answer, Attempt, FaultEffect, FinishedTest, Input, Notice, Options, Runner, Summary, View,
+    Action, Answer, Attempt, ClusterView, FaultEffect, FinishedTest, Input, Notice, Options, Runner, Summary,
 };
 use perjury_workloads::{Call, build};
 use rand::RngExt;
@@ -169,7 +169,7 @@ pub struct Toy {
     queued: u64,
     faults: BTreeMap<u32, ResolvedFault>,
     wake_ns: u64,
-    view: View,
+    view: ClusterView,
     /// Everything that the runner wanted done, for comparison.
     pub trace: Vec<String>,
     pub notices: Vec<Notice>,
@@ -194,7 +194,7 @@ impl Toy {
             queued: 0,
             faults: BTreeMap::new(),
             wake_ns: u64::MAX,
-            view: View::default(),
+            view: ClusterView::default(),
             trace: Vec::new(),
             notices: Vec::new(),
             traced: false,
@@ -336,7 +336,7 @@ impl Toy {
         let leader = (1..=self.nodes).map(Node).find(|node| self.connected(*node));
         let term = self.view.leader.map_or(0, |(_, term)| term);
         let same = self.view.leader.map(|(node, _)| node) == leader;
-        let view = View {
+        let view = ClusterView {
             leader: leader.map(|node| (node, term + u64::from(!same))),
             up,
         };

@@ -5,12 +5,12 @@ use std::fmt;
 use super::{Datum, labelled, spell_out};
 
 /// The most fields that the sentence of a lie names, of the true ones and of the false ones.
-const FIELDS: usize = 3;
+const MAX_FIELDS: usize = 3;
 
 type Fields<'a> = Vec<(&'a str, &'a str)>;
 
 /// The difference between a message that was sent and the one that the protocol wanted.
-pub(crate) struct Lie<'a> {
+pub(crate) struct MessageDifference<'a> {
     pub(crate) receiver: &'a str,
     kind: &'a str,
     unchanged: Fields<'a>,
@@ -18,7 +18,7 @@ pub(crate) struct Lie<'a> {
     truth: Fields<'a>,
 }
 
-impl<'a> Lie<'a> {
+impl<'a> MessageDifference<'a> {
     /// The lie, if the step is a [`perjury_systems::traitor::Lied`].
     pub(crate) fn from_step(step: &'a Datum) -> Option<Self> {
         let Datum::Record(_, fields) = step else {
@@ -42,7 +42,7 @@ impl<'a> Lie<'a> {
             said.pop();
             unchanged.insert(same, truth.pop()?);
         }
-        Some(Lie {
+        Some(MessageDifference {
             receiver,
             kind: message.kind(),
             unchanged,
@@ -52,7 +52,7 @@ impl<'a> Lie<'a> {
     }
 }
 
-impl fmt::Display for Lie<'_> {
+impl fmt::Display for MessageDifference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "lied to {} in {}", self.receiver, spell_out(self.kind))?;
         if !self.unchanged.is_empty() {
@@ -68,11 +68,11 @@ impl fmt::Display for Lie<'_> {
 }
 
 fn list_fields(fields: &Fields<'_>) -> String {
-    let shown = fields.iter().take(FIELDS);
+    let shown = fields.iter().take(MAX_FIELDS);
     let parts: Vec<String> = shown.map(|(field, value)| labelled(field, value)).collect();
     match fields.len() {
         0 => "nothing".to_owned(),
-        1..=FIELDS => parts.join(", "),
+        1..=MAX_FIELDS => parts.join(", "),
         _ => parts.join(", ") + ", …",
     }
 }

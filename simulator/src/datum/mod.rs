@@ -8,13 +8,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use lie::Lie;
+pub(crate) use lie::MessageDifference;
 
 /// The name of a type, a variant or a field; empty where there is none, as in a tuple.
 pub type Name = Cow<'static, str>;
 
 /// The most items of a list that are written out.
-const LISTED: usize = 8;
+const MAX_LISTED_ITEMS: usize = 8;
 
 /// A step or a message, or a part of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,14 +73,22 @@ impl Datum {
 /// `BecameLeader { term: 2 }` is `became leader (term 2)`.
 impl fmt::Display for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(lie) = Lie::from_step(self) {
+        if let Some(lie) = MessageDifference::from_step(self) {
             return lie.fmt(f);
         }
         match self {
             Datum::Atom(value) => f.write_str(value),
             Datum::List(items) => {
-                let shown: Vec<String> = items.iter().take(LISTED).map(Datum::to_string).collect();
-                let more = if items.len() > LISTED { ", …" } else { "" };
+                let shown: Vec<String> = items
+                    .iter()
+                    .take(MAX_LISTED_ITEMS)
+                    .map(Datum::to_string)
+                    .collect();
+                let more = if items.len() > MAX_LISTED_ITEMS {
+                    ", …"
+                } else {
+                    ""
+                };
                 write!(f, "[{}{more}]", shown.join(", "))
             }
             Datum::Record(name, fields) => {
@@ -131,7 +139,7 @@ mod tests {
     use perjury_systems::paxos::Ballot;
     use perjury_systems::raft::{Message, Position, Trace};
     use perjury_systems::replica::NodeId;
-    use perjury_systems::traitor::Lied;
+    use perjury_systems::traitor::FalseMessage;
 
     use super::*;
 
@@ -174,7 +182,7 @@ mod tests {
     fn a_lie_is_told_by_what_it_falsifies() {
         let [said, instead_of] = [true, false].map(|granted| Message::VoteReply { term: 3, granted });
         assert_eq!(
-            in_words(&Lied {
+            in_words(&FalseMessage {
                 to: NodeId(2),
                 said,
                 instead_of

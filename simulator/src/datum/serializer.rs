@@ -10,7 +10,7 @@ type Str = &'static str;
 type Result<T = Datum> = std::result::Result<T, Error>;
 
 /// Numbers from here on are hashes, which are shown in eight digits: no counter or time gets so far.
-const HASHES: u64 = 1 << 53;
+const MIN_HASH: u64 = 1 << 53;
 
 #[derive(Default)]
 pub(super) struct ToDatum {
@@ -24,14 +24,14 @@ fn fold_hash(hash: u64) -> Datum {
 }
 
 /// The parts of a value so far.
-pub(super) struct Parts {
+pub(super) struct CompoundBuilder {
     name: Str,
     fields: Vec<(Name, Datum)>,
 }
 
-impl Parts {
+impl CompoundBuilder {
     fn new(name: Str) -> Self {
-        Parts {
+        CompoundBuilder {
             name,
             fields: Vec::new(),
         }
@@ -83,13 +83,13 @@ macro_rules! methods {
 impl Serializer for ToDatum {
     type Ok = Datum;
     type Error = Error;
-    type SerializeSeq = Parts;
-    type SerializeTuple = Parts;
-    type SerializeTupleStruct = Parts;
-    type SerializeTupleVariant = Parts;
-    type SerializeMap = Parts;
-    type SerializeStruct = Parts;
-    type SerializeStructVariant = Parts;
+    type SerializeSeq = CompoundBuilder;
+    type SerializeTuple = CompoundBuilder;
+    type SerializeTupleStruct = CompoundBuilder;
+    type SerializeTupleVariant = CompoundBuilder;
+    type SerializeMap = CompoundBuilder;
+    type SerializeStruct = CompoundBuilder;
+    type SerializeStructVariant = CompoundBuilder;
 
     methods! {
         serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64,
@@ -101,19 +101,19 @@ impl Serializer for ToDatum {
         serialize_bytes(bytes: &[u8]) -> Datum = Datum::new(bytes);
         serialize_none() -> Datum = Datum::new("none");
         serialize_unit() -> Datum = Datum::new("none");
-        serialize_unit_variant(_: Str, _: u32, name: Str) -> Datum = Parts::new(name).into_variant();
-        serialize_seq(_: Option<usize>) -> Parts = Parts::new("");
-        serialize_map(_: Option<usize>) -> Parts = Parts::new("");
-        serialize_tuple(_: usize) -> Parts = Parts::new("");
-        serialize_struct(name: Str, _: usize) -> Parts = Parts::new(name);
-        serialize_tuple_struct(name: Str, _: usize) -> Parts = Parts::new(name);
-        serialize_tuple_variant(_: Str, _: u32, name: Str, _: usize) -> Parts = Parts::new(name);
-        serialize_struct_variant(_: Str, _: u32, name: Str, _: usize) -> Parts = Parts::new(name);
+        serialize_unit_variant(_: Str, _: u32, name: Str) -> Datum = CompoundBuilder::new(name).into_variant();
+        serialize_seq(_: Option<usize>) -> CompoundBuilder = CompoundBuilder::new("");
+        serialize_map(_: Option<usize>) -> CompoundBuilder = CompoundBuilder::new("");
+        serialize_tuple(_: usize) -> CompoundBuilder = CompoundBuilder::new("");
+        serialize_struct(name: Str, _: usize) -> CompoundBuilder = CompoundBuilder::new(name);
+        serialize_tuple_struct(name: Str, _: usize) -> CompoundBuilder = CompoundBuilder::new(name);
+        serialize_tuple_variant(_: Str, _: u32, name: Str, _: usize) -> CompoundBuilder = CompoundBuilder::new(name);
+        serialize_struct_variant(_: Str, _: u32, name: Str, _: usize) -> CompoundBuilder = CompoundBuilder::new(name);
     }
 
     fn serialize_u64(self, number: u64) -> Result {
         Ok(match number {
-            HASHES.. if !self.keeps_hashes => fold_hash(number),
+            MIN_HASH.. if !self.keeps_hashes => fold_hash(number),
             _ => Datum::Atom(number.to_string()),
         })
     }
@@ -156,7 +156,7 @@ impl Serializer for ToDatum {
 
 macro_rules! compounds {
     ($($trait:ident: $($method:ident($($field:ident)?))+ => $end:ident;)*) => {$(
-        impl ser::$trait for Parts {
+        impl ser::$trait for CompoundBuilder {
             type Ok = Datum;
             type Error = Error;
 

@@ -25,18 +25,18 @@ use crate::systems::Simulated;
 use crate::world::Invariants;
 
 /// The most messages until a cluster comes to rest.
-const RESTLESS: usize = 10_000;
+const MAX_MESSAGES_UNTIL_REST: usize = 10_000;
 
 /// A healthy majority serves within so many rounds of everybody's timers.
-const ROUNDS: usize = 60;
+const MAX_ROUNDS: usize = 60;
 
 /// A node that serves answers a read within so many rounds.
-const FINAL_ROUNDS: usize = 10;
+const MAX_FINAL_ROUNDS: usize = 10;
 
 /// Between two rounds of timers, so that requests, handovers and leases run out.
 const ROUND: Duration = Duration::from_millis(200);
 
-struct Machine<R: Replica> {
+struct DirectedNode<R: Replica> {
     driver: Option<Driver<R>>,
     boots: u64,
     durable: Durable<R::Record>,
@@ -62,7 +62,7 @@ struct PendingRequest {
 /// The cluster, and what its clients saw.
 pub(super) struct DirectedCluster<R: Simulated> {
     cluster: Cluster,
-    machines: BTreeMap<NodeId, Machine<R>>,
+    machines: BTreeMap<NodeId, DirectedNode<R>>,
     /// On the way, oldest first.
     net: Vec<Packet<R>>,
     held: Vec<Packet<R>>,
@@ -81,7 +81,7 @@ pub(super) struct DirectedCluster<R: Simulated> {
 impl<R: Simulated> DirectedCluster<R> {
     /// All nodes run. `cluster` has passed [`Replica::validate`].
     pub(super) fn new(cluster: Cluster) -> Self {
-        let machine = || Machine {
+        let machine = || DirectedNode {
             driver: None,
             boots: 0,
             durable: Durable::default(),
@@ -120,7 +120,7 @@ impl<R: Simulated> DirectedCluster<R> {
             Directive::Timer(node, name) => {
                 let timer =
                     R::timer(name).ok_or_else(|| format!("{} has no timer called {name:?}", R::NAME))?;
-                self.fire(*node, timer);
+                self.fire_timer(*node, timer);
             }
             Directive::Elect(node, voters) => {
                 self.net.clear();
@@ -134,7 +134,7 @@ impl<R: Simulated> DirectedCluster<R> {
             Directive::Beat(node, others) => {
                 let heartbeat = R::timer("heartbeat")
                     .ok_or_else(|| format!("{} has no timer called \"heartbeat\"", R::NAME))?;
-                self.fire(*node, heartbeat);
+                self.fire_timer(*node, heartbeat);
                 let mut all = others.clone();
                 all.push(*node);
                 self.deliver_all(&all);
@@ -149,7 +149,7 @@ impl<R: Simulated> DirectedCluster<R> {
                     .into_iter()
                     .partition(|packet| (packet.from, packet.to) == (*from, *to));
                 self.held = held;
-                self.hand(released);
+                self.deliver_packets(released);
             }
             Directive::Lose(None) => self.net.clear(),
             Directive::Lose(Some((from, to))) => drop(self.take_messages(*from, *to, None)),
@@ -169,7 +169,7 @@ impl<R: Simulated> DirectedCluster<R> {
             Directive::Start(node) => self.start(*node),
             Directive::Wipe(node) => {
                 self.kill(*node, 0);
-                self.watch.wiped(*node);
+                self.watch.on_wiped(*node);
                 self.machine(*node).durable = Durable::default();
             }
             Directive::HoldDisk(node) => self.machine(*node).prompt = false,
@@ -196,7 +196,7 @@ impl<R: Simulated> DirectedCluster<R> {
     pub(super) fn heal(&mut self) {
         let nodes = self.cluster.nodes.clone();
         let held = std::mem::take(&mut self.held);
-        self.hand(held);
+        self.deliver_packets(held);
         for node in &nodes {
             self.machine(*node).prompt = true;
             self.start(*node);
@@ -216,7 +216,7 @@ impl<R: Simulated> DirectedCluster<R> {
 
     /// Reads a key at a node, again and again until it is answered; in vain where the node does not serve.
     fn read_in_the_end(&mut self, node: NodeId, key: &str, nodes: &[NodeId]) {
-        for _ in 0..FINAL_ROUNDS {
+        for _ in 0..MAX_FINAL_ROUNDS {
             let Ok(id) = self.call(node, Function::Read, key, Value::Nil) else {
                 return;
             };
@@ -247,7 +247,7 @@ impl<R: Simulated> DirectedCluster<R> {
         let breach = self.breach.map(Violation::Invariant);
         let unserved = self.unserved.map(|nodes| Violation::Stalled {
             quorum: nodes.iter().map(|node| perjury_nemesis::Node(node.0)).collect(),
-            limit_ms: (ROUND * ROUNDS as u32).as_millis() as u64,
+            limit_ms: (ROUND * MAX_ROUNDS as u32).as_millis() as u64,
             obstacles: Vec::new(),
         });
         Ok((
@@ -258,7 +258,7 @@ impl<R: Simulated> DirectedCluster<R> {
         ))
     }
 
-    fn machine(&mut self, node: NodeId) -> &mut Machine<R> {
+    fn machine(&mut self, node: NodeId) -> &mut DirectedNode<R> {
         self.machines.get_mut(&node).expect("a node of the cluster")
     }
 
@@ -278,17 +278,17 @@ impl<R: Simulated> DirectedCluster<R> {
     fn campaign(&mut self, node: NodeId) -> Result<(), String> {
         let election =
             R::timer("election").ok_or_else(|| format!("{} has no timer called \"election\"", R::NAME))?;
-        self.fire(node, election);
+        self.fire_timer(node, election);
         Ok(())
     }
 
-    fn fire(&mut self, node: NodeId, timer: R::Timer) {
-        self.drive(node, |driver, clocks, out| {
+    fn fire_timer(&mut self, node: NodeId, timer: R::Timer) {
+        self.with_driver(node, |driver, clocks, out| {
             driver.step(Event::Timer(timer), clocks, out);
         });
     }
 
-    fn drive(&mut self, node: NodeId, act: impl FnOnce(&mut Driver<R>, Clocks, &mut Vec<Output<R>>)) {
+    fn with_driver(&mut self, node: NodeId, act: impl FnOnce(&mut Driver<R>, Clocks, &mut Vec<Output<R>>)) {
         let clocks = (self.now, self.now);
         let mut out = Vec::new();
         if let Some(driver) = &mut self.machine(node).driver {
@@ -320,9 +320,9 @@ impl<R: Simulated> DirectedCluster<R> {
         machine.stop();
         let kept: Vec<_> = machine.unsynced.drain(..).take(keeps).collect();
         kept.into_iter()
-            .for_each(|(lsn, what)| harden(&mut machine.durable, lsn, what));
-        self.watch.stopped(node);
-        self.tell(node, "is killed".to_owned());
+            .for_each(|(lsn, what)| make_durable(&mut machine.durable, lsn, what));
+        self.watch.on_stopped(node);
+        self.narrate(node, "is killed".to_owned());
         let lost: Vec<RequestId> = self
             .open
             .iter()
@@ -344,9 +344,9 @@ impl<R: Simulated> DirectedCluster<R> {
             return;
         };
         for (lsn, what) in machine.unsynced.drain(..) {
-            harden(&mut machine.durable, lsn, what);
+            make_durable(&mut machine.durable, lsn, what);
         }
-        self.drive(node, |driver, clocks, out| driver.on_durable(until, clocks, out));
+        self.with_driver(node, |driver, clocks, out| driver.on_durable(until, clocks, out));
     }
 
     fn carry_out(&mut self, node: NodeId, out: Vec<Output<R>>) {
@@ -370,7 +370,7 @@ impl<R: Simulated> DirectedCluster<R> {
             }
         }
         for trace in &traces {
-            self.tell(node, format!("{trace:?}"));
+            self.narrate(node, format!("{trace:?}"));
         }
         let Some(driver) = &self.machines[&node].driver else {
             return;
@@ -397,16 +397,16 @@ impl<R: Simulated> DirectedCluster<R> {
 
     fn deliver(&mut self, from: NodeId, to: NodeId, count: Option<usize>) {
         let packets = self.take_messages(from, to, count);
-        self.hand(packets);
+        self.deliver_packets(packets);
     }
 
-    fn hand(&mut self, packets: Vec<Packet<R>>) {
+    fn deliver_packets(&mut self, packets: Vec<Packet<R>>) {
         for Packet { from, to, message } in packets {
-            self.tell(
+            self.narrate(
                 to,
                 format!("receives from {from}: {}", describe_message(&message)),
             );
-            self.drive(to, |driver, clocks, out| {
+            self.with_driver(to, |driver, clocks, out| {
                 driver.step(Event::Message { from, message }, clocks, out);
             });
         }
@@ -414,14 +414,14 @@ impl<R: Simulated> DirectedCluster<R> {
 
     /// Delivers among these nodes until nothing is on the way between them; the rest is lost.
     fn deliver_all(&mut self, nodes: &[NodeId]) {
-        for _ in 0..RESTLESS {
+        for _ in 0..MAX_MESSAGES_UNTIL_REST {
             self.net
                 .retain(|packet| nodes.contains(&packet.from) && nodes.contains(&packet.to));
             if self.net.is_empty() {
                 return;
             }
             let next = self.net.remove(0);
-            self.hand(vec![next]);
+            self.deliver_packets(vec![next]);
         }
     }
 
@@ -429,14 +429,14 @@ impl<R: Simulated> DirectedCluster<R> {
     fn run_round(&mut self, nodes: &[NodeId]) {
         self.now += ROUND;
         for node in nodes {
-            self.drive(*node, Driver::fire_due_timers);
+            self.with_driver(*node, Driver::fire_due_timers);
             self.deliver_all(nodes);
         }
     }
 
     /// Whether these nodes, of which everybody is healthy, carry out a write.
     fn can_serve(&mut self, nodes: &[NodeId]) -> Result<bool, String> {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             if let Some(leader) = nodes.iter().copied().find(|node| self.may_serve(*node)) {
                 let id = self.call(
                     leader,
@@ -462,19 +462,19 @@ impl<R: Simulated> DirectedCluster<R> {
         }
         let call = Call { f, key, value };
         let request = calls::build_request(&call, None, 0)?;
-        Ok(self.ask(node, request, Some(call)))
+        Ok(self.send_request(node, request, Some(call)))
     }
 
     fn reconfigure(&mut self, node: NodeId, change: Reconfigure) {
         let command = Command::Reconfigure(change);
         let session = None;
-        self.ask(node, Request::new(session, command), None);
+        self.send_request(node, Request::new(session, command), None);
     }
 
-    fn ask(&mut self, node: NodeId, request: Request, call: Option<Call>) -> RequestId {
+    fn send_request(&mut self, node: NodeId, request: Request, call: Option<Call>) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.tell(node, format!("is asked: {:?}", request.command));
+        self.narrate(node, format!("is asked: {:?}", request.command));
         let process = self.requests;
         if let Some(call) = &call {
             self.record(process, node, EventKind::Invoke, call, call.value.clone(), None);
@@ -485,7 +485,7 @@ impl<R: Simulated> DirectedCluster<R> {
             let error = "connection-refused".into();
             self.answer(id, Answer::Unavailable { error, leader: None });
         } else {
-            self.drive(node, |driver, clocks, out| {
+            self.with_driver(node, |driver, clocks, out| {
                 driver.step(Event::Request { id, request }, clocks, out);
             });
         }
@@ -497,7 +497,7 @@ impl<R: Simulated> DirectedCluster<R> {
             self.open.remove(&id);
             return;
         };
-        let answer = calls::conclude(&call, response);
+        let answer = calls::interpret_response(&call, response);
         self.answer(id, answer);
     }
 
@@ -537,7 +537,7 @@ impl<R: Simulated> DirectedCluster<R> {
         error: Option<Arc<str>>,
     ) {
         let index = self.events.len() as u64;
-        self.tell(
+        self.narrate(
             node,
             format!("{kind:?} {} {} {value}", call.f, call.key).to_lowercase(),
         );
@@ -557,12 +557,12 @@ impl<R: Simulated> DirectedCluster<R> {
         });
     }
 
-    fn tell(&mut self, node: NodeId, what: String) {
+    fn narrate(&mut self, node: NodeId, what: String) {
         self.told.push(format!("{node} {what}"));
     }
 }
 
-impl<R: Replica> Machine<R> {
+impl<R: Replica> DirectedNode<R> {
     /// The process ends.
     fn stop(&mut self) {
         if let Some(driver) = self.driver.take() {
@@ -573,7 +573,7 @@ impl<R: Replica> Machine<R> {
     }
 }
 
-fn harden<R: Replica>(durable: &mut Durable<R::Record>, lsn: Lsn, what: LogWrite<R>) {
+fn make_durable<R: Replica>(durable: &mut Durable<R::Record>, lsn: Lsn, what: LogWrite<R>) {
     durable.end = lsn;
     match what {
         LogWrite::Record(record) => durable.records.push((lsn, record)),

@@ -178,7 +178,7 @@ fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Sched
     let cluster = schedule.cluster(mutant);
     R::validate(&cluster)?;
     let mut stage = DirectedCluster::<R>::new(cluster);
-    take(&mut stage, &schedule.steps)?;
+    apply_directive(&mut stage, &schedule.steps)?;
     stage.heal();
     let workload = perjury_workloads::build("register", &perjury_workloads::Options::default())
         .map_err(|error| ConfigError(error.to_string()))?;
@@ -197,7 +197,7 @@ fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Sched
     })
 }
 
-fn take<R: Simulated>(
+fn apply_directive<R: Simulated>(
     stage: &mut DirectedCluster<R>,
     steps: &[(usize, Directive)],
 ) -> Result<(), ConfigError> {
@@ -205,7 +205,7 @@ fn take<R: Simulated>(
         match step {
             Directive::Repeat(times, steps) => {
                 for _ in 0..*times {
-                    take(stage, steps)?;
+                    apply_directive(stage, steps)?;
                 }
             }
             step => stage

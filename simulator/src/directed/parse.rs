@@ -63,7 +63,7 @@ impl FromStr for Schedule {
             match (*verb, rest) {
                 ("repeat", [times]) => open.push(OpenRepetition {
                     line,
-                    times: number(times).map_err(wrong)?,
+                    times: parse_number(times).map_err(wrong)?,
                     steps: Vec::new(),
                 }),
                 ("end", []) => {
@@ -108,14 +108,14 @@ fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bo
     match (verb, rest) {
         ("system", [name]) => schedule.system = (*name).to_owned(),
         ("nodes", [count]) => {
-            schedule.nodes = number(count)?;
+            schedule.nodes = parse_number(count)?;
             if !(1..=MAX_NODES).contains(&schedule.nodes) {
                 return Err(format!("a schedule has 1 to {MAX_NODES} nodes"));
             }
             schedule.members = schedule.nodes;
         }
         ("members", [count]) => {
-            schedule.members = number(count)?;
+            schedule.members = parse_number(count)?;
             if !(1..=schedule.nodes).contains(&schedule.members) {
                 return Err("members are some of the nodes; say `nodes N` first".to_owned());
             }
@@ -132,7 +132,7 @@ fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bo
     Ok(true)
 }
 
-fn number<T: FromStr>(word: &str) -> Result<T, String> {
+fn parse_number<T: FromStr>(word: &str) -> Result<T, String> {
     word.parse()
         .map_err(|_| format!("{word:?} is not a number, or too large a one"))
 }
@@ -151,18 +151,20 @@ fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Directive, String> {
         ("elect", [who, voters @ ..]) => Directive::Elect(node(who)?, some(voters)?),
         ("beat", [who, others @ ..]) => Directive::Beat(node(who)?, some(others)?),
         ("deliver", [from, to]) => Directive::Deliver(node(from)?, node(to)?, None),
-        ("deliver", [from, to, count]) => Directive::Deliver(node(from)?, node(to)?, Some(number(count)?)),
+        ("deliver", [from, to, count]) => {
+            Directive::Deliver(node(from)?, node(to)?, Some(parse_number(count)?))
+        }
         ("hold", [from, to]) => Directive::Hold(node(from)?, node(to)?),
         ("release", [from, to]) => Directive::Release(node(from)?, node(to)?),
         ("lose", []) => Directive::Lose(None),
         ("lose", [from, to]) => Directive::Lose(Some((node(from)?, node(to)?))),
-        ("write", [at, key, value]) => Directive::Write(node(at)?, (*key).to_owned(), number(value)?),
+        ("write", [at, key, value]) => Directive::Write(node(at)?, (*key).to_owned(), parse_number(value)?),
         ("read", [at, key]) => Directive::Read(node(at)?, (*key).to_owned()),
         ("join", [at, who]) => Directive::Join(node(at)?, node(who)?),
         ("leave", [at, who]) => Directive::Leave(node(at)?, node(who)?),
         ("replace", [at, leaves, joins]) => Directive::Replace(node(at)?, node(leaves)?, node(joins)?),
         ("kill", [who]) => Directive::Kill(node(who)?, 0),
-        ("kill", [who, keeps]) => Directive::Kill(node(who)?, number(keeps)?),
+        ("kill", [who, keeps]) => Directive::Kill(node(who)?, parse_number(keeps)?),
         ("start", [who]) => Directive::Start(node(who)?),
         ("wipe", [who]) => Directive::Wipe(node(who)?),
         ("hold-disk", [who]) => Directive::HoldDisk(node(who)?),

@@ -16,16 +16,16 @@ use super::{ADMIN_TICKETS, Alarm, Environment};
 use crate::world::{MILLISECOND, draw_below, draw_exponential};
 
 /// A change that was not carried out by then is given up.
-const PATIENCE: u64 = 5_000 * MILLISECOND;
+const CHANGE_TIMEOUT: u64 = 5_000 * MILLISECOND;
 
 /// Between two attempts.
-const PAUSE: u64 = 100 * MILLISECOND;
+const RETRY_PAUSE: u64 = 100 * MILLISECOND;
 
 /// How often it is looked whether all members are there, once everything is healed.
-const REPAIR: u64 = 500 * MILLISECOND;
+const REPAIR_INTERVAL: u64 = 500 * MILLISECOND;
 
 /// An attempt that is not answered by then is made again.
-const ANSWER_WITHIN: u64 = 2_500 * MILLISECOND;
+const ATTEMPT_TIMEOUT: u64 = 2_500 * MILLISECOND;
 
 /// The percentage of joins that replace another node.
 const REPLACE_PERCENT: u64 = 35;
@@ -38,7 +38,7 @@ const ANY_CLAIMANT_PERCENT: u64 = 30;
 
 /// One change of one node.
 #[derive(Clone, Copy, Debug)]
-struct Change {
+struct MembershipChange {
     fault: u32,
     node: Node,
     joins: bool,
@@ -48,9 +48,9 @@ struct Change {
 
 /// The changes under way.
 #[derive(Debug, Default)]
-pub(super) struct Admins {
+pub(super) struct PendingChanges {
     next: u64,
-    changes: BTreeMap<u64, Change>,
+    changes: BTreeMap<u64, MembershipChange>,
     /// Whom to ask next when nobody claims to lead.
     asked: u16,
 }
@@ -79,7 +79,7 @@ impl<R: Replica> Environment<R> {
                 .collect();
             active.outside.extend(missing);
         }
-        let at = self.world.now() + self.weather.scale_time(PATIENCE);
+        let at = self.world.now() + self.weather.scale_time(CHANGE_TIMEOUT);
         self.world.set_alarm(
             at,
             Alarm::GiveUp {
@@ -111,7 +111,7 @@ impl<R: Replica> Environment<R> {
         };
         match change {
             Some((node, replaces)) => {
-                let change = Change {
+                let change = MembershipChange {
                     fault,
                     node,
                     joins,
@@ -187,7 +187,7 @@ impl<R: Replica> Environment<R> {
         let at = self.world.now() + self.client_latency();
         self.ask_as_operator(at, node, ticket, request);
         self.world.set_alarm(
-            at + self.weather.scale_time(ANSWER_WITHIN),
+            at + self.weather.scale_time(ATTEMPT_TIMEOUT),
             Alarm::Admin { ticket },
         );
     }
@@ -243,9 +243,11 @@ impl<R: Replica> Environment<R> {
         if self.phase > Phase::Recover {
             return;
         }
-        self.world
-            .set_alarm(self.world.now() + self.weather.scale_time(REPAIR), Alarm::Repair);
-        let Some((spokesman, voters)) = self.spokesman() else {
+        self.world.set_alarm(
+            self.world.now() + self.weather.scale_time(REPAIR_INTERVAL),
+            Alarm::Repair,
+        );
+        let Some((spokesman, voters)) = self.find_spokesman() else {
             return;
         };
         let missing = self.members.iter().find(|member| !voters.contains(member));
@@ -259,7 +261,7 @@ impl<R: Replica> Environment<R> {
 
     /// Who knows the voters best, and whom it takes for them: the leader, or, where nobody ever leads, the node with the
     /// newest configuration.
-    fn spokesman(&self) -> Option<(Node, Vec<NodeId>)> {
+    fn find_spokesman(&self) -> Option<(Node, Vec<NodeId>)> {
         let status = |node: Node| Some((node, self.world.replica(node)?.status()));
         let (node, status) = if R::LEADERLESS {
             self.world
@@ -313,7 +315,7 @@ impl<R: Replica> Environment<R> {
             _ => false,
         };
         if !done {
-            let at = self.world.now() + self.weather.scale_time(PAUSE);
+            let at = self.world.now() + self.weather.scale_time(RETRY_PAUSE);
             self.world.set_alarm(at, Alarm::Admin { ticket });
             return;
         }

@@ -119,7 +119,7 @@ impl<R: Replica> Environment<R> {
         if let Some(turn_log) = &mut self.world.taps.turn_log {
             turn_log.on_replied(ticket);
         }
-        let answer = calls::conclude(&open.call, response);
+        let answer = calls::interpret_response(&open.call, response);
         self.answer_later(ticket, answer);
     }
 

@@ -13,10 +13,10 @@ use crate::world::{CrashSurvival, MILLISECOND, draw_below};
 const STALL: (u64, u64) = (200 * MILLISECOND, 600 * MILLISECOND);
 
 /// How often it is looked whether there is something to lose by now.
-const LOOK: u64 = 50 * MILLISECOND;
+const POLL_INTERVAL: u64 = 50 * MILLISECOND;
 
 /// A node that is to be killed in the middle of a step is killed after this long even if it does nothing.
-const DOOM: u64 = 30 * MILLISECOND;
+const KILL_DEADLINE: u64 = 30 * MILLISECOND;
 
 /// A fault in force.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl<R: Replica> Environment<R> {
                 for node in nodes {
                     active.hits += u64::from(self.world.pause(node));
                 }
-                told = Some(bite(
+                told = Some(fault_effect(
                     active.hits > 0,
                     format!("froze {}", plural(active.hits, "process")),
                 ));
@@ -109,7 +109,7 @@ impl<R: Replica> Environment<R> {
         } else if leaves {
             self.begin_leave(id);
         } else {
-            self.tell_killed(id);
+            self.report_killed(id);
         }
     }
 
@@ -127,7 +127,7 @@ impl<R: Replica> Environment<R> {
                 }
                 Crash::Kill => {
                     self.world.doom_node(node);
-                    let at = now + self.weather.scale_time(DOOM);
+                    let at = now + self.weather.scale_time(KILL_DEADLINE);
                     active.pending.insert(node, at);
                     self.world.set_alarm(at, Alarm::Crash { fault: id, node });
                 }
@@ -135,7 +135,8 @@ impl<R: Replica> Environment<R> {
                     let (least, most) = (self.weather.scale_time(STALL.0), self.weather.scale_time(STALL.1));
                     self.world.stall_disk(node, now + most);
                     active.pending.insert(node, now + most);
-                    let first = now + self.weather.scale_time(LOOK) + draw_below(&mut self.rng, least);
+                    let first =
+                        now + self.weather.scale_time(POLL_INTERVAL) + draw_below(&mut self.rng, least);
                     self.world.set_alarm(first, Alarm::Crash { fault: id, node });
                 }
             }
@@ -161,7 +162,7 @@ impl<R: Replica> Environment<R> {
         };
         if *crash != Crash::Kill && now < *latest && self.world.count_unsynced(node) == 0 {
             self.world.set_alarm(
-                (now + self.weather.scale_time(LOOK)).min(*latest),
+                (now + self.weather.scale_time(POLL_INTERVAL)).min(*latest),
                 Alarm::Crash { fault, node },
             );
             return;
@@ -187,10 +188,10 @@ impl<R: Replica> Environment<R> {
             active.hits += u64::from(lost.is_some());
             active.lost += lost.unwrap_or(0);
         }
-        self.tell_killed(fault);
+        self.report_killed(fault);
     }
 
-    fn tell_killed(&mut self, fault: u32) {
+    fn report_killed(&mut self, fault: u32) {
         let Some(active) = self.active.get_mut(&fault) else {
             return;
         };
@@ -237,7 +238,7 @@ impl<R: Replica> Environment<R> {
                     waited += self.world.count_held(node);
                     self.world.resume(node);
                 }
-                bite(
+                fault_effect(
                     active.hits > 0,
                     format!("{waited} events waited for frozen processes"),
                 )
@@ -252,7 +253,7 @@ impl<R: Replica> Environment<R> {
                     ClockFault::Drift { .. } => "drifted",
                     ClockFault::Strobe { .. } => "flipped",
                 };
-                bite(steps > 0, format!("{steps} steps by clocks that had {how}"))
+                fault_effect(steps > 0, format!("{steps} steps by clocks that had {how}"))
             }
             ResolvedFault::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
             ResolvedFault::Kill { .. } => {
@@ -284,7 +285,7 @@ impl<R: Replica> Environment<R> {
                 DiskFault::Full => self.world.fill_disk(node, false),
                 DiskFault::FlippedBit => self.world.restore_disk(node),
             }
-            if defect.stops() && !self.world.is_up(node) && !self.world.is_dead(node) {
+            if defect.stops_node() && !self.world.is_up(node) && !self.world.is_dead(node) {
                 down.insert(node);
             }
         }
@@ -309,7 +310,7 @@ impl<R: Replica> Environment<R> {
         for node in active.down.clone() {
             self.world.start(node, 0);
         }
-        self.tell_started(id);
+        self.report_started(id);
     }
 
     /// A node is up again, or will never be.
@@ -325,11 +326,11 @@ impl<R: Replica> Environment<R> {
             }
         }
         for id in waiting {
-            self.tell_started(id);
+            self.report_started(id);
         }
     }
 
-    fn tell_started(&mut self, id: u32) {
+    fn report_started(&mut self, id: u32) {
         if let Some(active) = self.active.get(&id)
             && active.down.is_empty()
             && active.pending.is_empty()
@@ -344,7 +345,7 @@ impl<R: Replica> Environment<R> {
     }
 }
 
-fn bite(bit: bool, evidence: String) -> FaultEffect {
+fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
         links: Vec::new(),
@@ -367,7 +368,7 @@ fn disk_bite(hits: u64, defect: DiskFault) -> FaultEffect {
         DiskFault::Full => format!("{} stopped for want of space on disk", plural(hits, "node")),
         DiskFault::FlippedBit => format!("a bit flipped in {}", plural(hits, "log")),
     };
-    bite(hits > 0, evidence)
+    fault_effect(hits > 0, evidence)
 }
 
 fn kill_bite(active: &ActiveFault) -> FaultEffect {
@@ -379,7 +380,7 @@ fn kill_bite(active: &ActiveFault) -> FaultEffect {
         }
     );
     let bit = active.hits > 0 && (!has_to_lose || active.lost > 0);
-    bite(
+    fault_effect(
         bit,
         format!(
             "killed {}, which lost {}",

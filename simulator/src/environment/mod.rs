@@ -15,7 +15,7 @@ mod wake;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Action, Answer, FaultEffect, Input, Notice, Phase, Runner, View};
+use perjury_runner::{Action, Answer, ClusterView, FaultEffect, Input, Notice, Phase, Runner};
 use perjury_systems::api::{Command, Request, Response};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{NodeId, Replica};
@@ -23,14 +23,14 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::script::Script;
 use crate::setup::{Branch, Setup};
-use crate::world::{EventResult, Invariants, Note, Weather, World, draw_exponential};
-use admin::Admins;
+use crate::world::{EventResult, Invariants, Weather, World, WorldNotice, draw_exponential};
+use admin::PendingChanges;
 use clients::Clients;
 use faults::ActiveFault;
 use leadership::Leadership;
 use step_counts::StepCounts;
-use trial::{TRIAL_TICKET, Trial};
-use wake::{AlarmResult, Wake};
+use trial::{QuorumTrial, TRIAL_TICKET};
+use wake::{AlarmResult, RunnerWakeup};
 
 /// Whole logs are compared once in so many events.
 const EVENTS_BETWEEN_CHECKPOINTS: u64 = 1 << 14;
@@ -89,18 +89,18 @@ pub(crate) struct Environment<R: Replica> {
     active: BTreeMap<u32, ActiveFault>,
     /// Those that are members from the start.
     members: Vec<NodeId>,
-    admins: Admins,
+    admins: PendingChanges,
     /// The kinds of faults that the plan has.
     kinds: BTreeSet<&'static str>,
     pub(crate) has_trial: bool,
-    trial: Option<Trial>,
+    trial: Option<QuorumTrial>,
     /// A majority that did not serve.
     stalled: Option<Vec<Node>>,
-    wake: Wake,
+    wake: RunnerWakeup,
     booting: usize,
     phase: Phase,
     /// Kept for their room.
-    notes: Vec<Note>,
+    notes: Vec<WorldNotice>,
     inputs: VecDeque<Input>,
     actions: Vec<Action>,
     pub(crate) leadership: Leadership,
@@ -121,7 +121,7 @@ pub(crate) struct Environment<R: Replica> {
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum RunEnd {
     /// As it should.
     Finished,
     /// An invariant broke.
@@ -141,7 +141,7 @@ impl<R: Replica> Environment<R> {
         watch: Box<dyn Invariants<R>>,
         keeps_notices: bool,
     ) -> Self {
-        let noise = setup.noise();
+        let noise = setup.noise_seed();
         let mut world = World::new(setup.cluster(), setup.weather, noise, watch);
         world.set_scheduler(setup.scheduler);
         if let Some(script) = &setup.script {
@@ -159,12 +159,12 @@ impl<R: Replica> Environment<R> {
             triggers: setup.triggers.clone(),
             active: BTreeMap::new(),
             members: setup.cluster().members,
-            admins: Admins::default(),
+            admins: PendingChanges::default(),
             kinds: setup.plan.kinds(),
             has_trial: setup.quorum_trial,
             trial: None,
             stalled: None,
-            wake: Wake::NONE,
+            wake: RunnerWakeup::NONE,
             booting: usize::from(setup.options.nodes),
             phase: Phase::Start,
             notes: Vec::new(),
@@ -185,14 +185,14 @@ impl<R: Replica> Environment<R> {
 
     /// Runs until the test is over. `each` is called after every event with the world, and says whether the user has had
     /// enough: then the runner heals everything and comes to an end.
-    pub(crate) fn run(&mut self, max_events: u64, mut each: impl FnMut(&World<R, Alarm>) -> bool) -> End {
+    pub(crate) fn run(&mut self, max_events: u64, mut each: impl FnMut(&World<R, Alarm>) -> bool) -> RunEnd {
         for node in self.world.nodes() {
             self.world.start(node, 0);
         }
         self.begin_script();
         while !self.done {
             if self.world.events >= max_events {
-                return End::Runaway;
+                return RunEnd::Runaway;
             }
             if let Some(branch) = self.branch.take_if(|branch| self.world.events >= branch.event) {
                 self.noise = branch.noise;
@@ -201,7 +201,7 @@ impl<R: Replica> Environment<R> {
                 self.branched_ns = Some(self.world.now());
             }
             match self.world.next() {
-                None => return End::Stuck,
+                None => return RunEnd::Stuck,
                 Some(EventResult::Alarm(alarm)) => self.on_alarm(alarm),
                 Some(EventResult::Stepped(_)) => self.step_counts.add_all(&self.world.traces),
                 Some(EventResult::Nothing) => {}
@@ -221,16 +221,16 @@ impl<R: Replica> Environment<R> {
             }
         }
         if let Some(breach) = self.world.breach.take() {
-            return End::Broken(breach);
+            return RunEnd::Broken(breach);
         }
         if let Some(quorum) = self.stalled.take() {
-            return End::Stalled(quorum);
+            return RunEnd::Stalled(quorum);
         }
         self.wait_for_rest();
         self.world.check_everything();
         match self.world.breach.take() {
-            Some(breach) => End::Broken(breach),
-            None => End::Finished,
+            Some(breach) => RunEnd::Broken(breach),
+            None => RunEnd::Finished,
         }
     }
 
@@ -241,7 +241,7 @@ impl<R: Replica> Environment<R> {
                 let room = std::mem::take(&mut self.notes);
                 let mut notes = std::mem::replace(&mut self.world.notes, room);
                 for note in notes.drain(..) {
-                    self.note(note);
+                    self.handle_note(note);
                 }
                 self.notes = notes;
             }
@@ -255,7 +255,7 @@ impl<R: Replica> Environment<R> {
                 let claimants = self.world.claimants().len();
                 self.leadership
                     .observe(self.world.now(), leader.is_some(), claimants);
-                self.inputs.push_back(Input::View(View { leader, up }));
+                self.inputs.push_back(Input::View(ClusterView { leader, up }));
             }
             let Some(input) = self.inputs.pop_front() else {
                 if self.world.notes.is_empty() && !self.world.view_changed {
@@ -270,32 +270,32 @@ impl<R: Replica> Environment<R> {
             let mut actions = std::mem::take(&mut self.actions);
             self.runner.step(now, input, &mut actions);
             for action in actions.drain(..) {
-                self.act(action);
+                self.perform_action(action);
             }
             self.actions = actions;
         }
     }
 
-    fn note(&mut self, note: Note) {
+    fn handle_note(&mut self, note: WorldNotice) {
         match note {
-            Note::Reply { ticket, response } => self.on_replied(ticket, response),
-            Note::Reset { ticket } => self.lost(
+            WorldNotice::Reply { ticket, response } => self.on_replied(ticket, response),
+            WorldNotice::Reset { ticket } => self.lost(
                 ticket,
                 Answer::Unknown {
                     error: "connection-reset".into(),
                 },
             ),
-            Note::Refused { ticket } => {
+            WorldNotice::Refused { ticket } => {
                 let error = "connection-refused".into();
                 self.lost(ticket, Answer::Unavailable { error, leader: None });
             }
-            Note::Killed { node, lost } => self.on_killed(node, lost),
-            Note::Booted { node } => self.on_booted(node),
-            Note::Died { node, reason } => {
+            WorldNotice::Killed { node, lost } => self.on_killed(node, lost),
+            WorldNotice::Booted { node } => self.on_booted(node),
+            WorldNotice::Died { node, reason } => {
                 self.on_booted(node);
                 self.inputs.push_back(Input::NodeDied { node, reason });
             }
-            Note::Struck { trigger, node } => self.struck.push((trigger, node, self.world.now())),
+            WorldNotice::Struck { trigger, node } => self.struck.push((trigger, node, self.world.now())),
         }
     }
 
@@ -374,7 +374,7 @@ impl<R: Replica> Environment<R> {
         }
     }
 
-    fn act(&mut self, action: Action) {
+    fn perform_action(&mut self, action: Action) {
         match action {
             Action::Send(attempt) => self.send(attempt),
             Action::Inject { id, fault } => self.inject(id, fault),
@@ -384,12 +384,12 @@ impl<R: Replica> Environment<R> {
                     self.world.set_alarm(at, Alarm::Wake);
                 }
             }
-            Action::Notice(notice) => self.notice(notice),
+            Action::Notice(notice) => self.handle_notice(notice),
             Action::Finish => self.done = true,
         }
     }
 
-    fn notice(&mut self, notice: Notice) {
+    fn handle_notice(&mut self, notice: Notice) {
         match &notice {
             Notice::Event(event) => self.world.hash.mix_value(event),
             Notice::Phase { phase, .. } => {

@@ -10,7 +10,7 @@ use super::{Alarm, Environment};
 use crate::world::{EventResult, MILLISECOND};
 
 /// Between two looks.
-const PAUSE: u64 = 100 * MILLISECOND;
+const POLL_INTERVAL: u64 = 100 * MILLISECOND;
 
 /// More events than any cluster needs to come to rest.
 const MAX_EVENTS: u64 = 2_000_000;
@@ -23,13 +23,13 @@ impl<R: Replica> Environment<R> {
             return;
         };
         let (events, hash) = (self.world.events, self.world.hash);
-        let pause = self.weather.scale_time(PAUSE);
+        let pause = self.weather.scale_time(POLL_INTERVAL);
         let limit = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
         let until = self.world.now().saturating_add(self.weather.scale_time(limit));
         self.world.set_alarm(self.world.now(), Alarm::Rest);
         while self.world.breach.is_none() && self.world.events < events + MAX_EVENTS && self.all_up() {
             if let Some(EventResult::Alarm(Alarm::Rest)) = self.world.next() {
-                match self.world.at_rest() {
+                match self.world.is_at_rest() {
                     Ok(()) => break,
                     Err(breach) if self.world.now() >= until => self.world.breach = Some(breach),
                     Err(_) => self.world.set_alarm(self.world.now() + pause, Alarm::Rest),

@@ -20,7 +20,7 @@ pub(super) const TRIAL_TICKET: u64 = ADMIN_TICKETS + (1 << 62);
 const LIMIT_MS: u64 = 10_000;
 
 /// Between two requests.
-const PAUSE: u64 = 100 * MILLISECOND;
+const REQUEST_INTERVAL: u64 = 100 * MILLISECOND;
 
 /// Whether an answer shows that the majority serves: the write is done, or, where a register is written once, an earlier one
 /// of the trial is.
@@ -30,7 +30,7 @@ pub(super) fn is_served(result: &Result<Reply, Failure>) -> bool {
 
 /// A trial under way.
 #[derive(Debug)]
-pub(super) struct Trial {
+pub(super) struct QuorumTrial {
     quorum: Vec<Node>,
     outside: Vec<Node>,
     until: u64,
@@ -53,7 +53,7 @@ impl<R: Replica> Environment<R> {
             self.world.kill(*node, CrashSurvival::Prefix);
         }
         let until = self.world.now() + self.trial_limit_ms() * MILLISECOND;
-        self.trial = Some(Trial {
+        self.trial = Some(QuorumTrial {
             quorum,
             outside,
             until,
@@ -116,7 +116,7 @@ impl<R: Replica> Environment<R> {
         );
         self.ask_as_operator(now, node, TRIAL_TICKET, request);
         self.world
-            .set_alarm(now + self.weather.scale_time(PAUSE), Alarm::Trial);
+            .set_alarm(now + self.weather.scale_time(REQUEST_INTERVAL), Alarm::Trial);
     }
 
     /// The majority serves: the rest comes back.

@@ -5,7 +5,7 @@
 /// A call that is put off costs nothing at first: the alarm that comes too early is planned anew. So the world never
 /// holds more than one alarm that counts; those that an earlier call has overtaken are told by their time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wake {
+pub(super) struct RunnerWakeup {
     wanted: Option<u64>,
     planned: Option<u64>,
 }
@@ -21,8 +21,8 @@ pub(super) enum AlarmResult {
     Overtaken,
 }
 
-impl Wake {
-    pub(super) const NONE: Wake = Wake {
+impl RunnerWakeup {
+    pub(super) const NONE: RunnerWakeup = RunnerWakeup {
         wanted: None,
         planned: None,
     };
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_call_that_is_put_off_comes_at_its_new_time() {
-        let mut wake = Wake::NONE;
+        let mut wake = RunnerWakeup::NONE;
         assert_eq!(wake.request_at(100), Some(100));
         assert_eq!(wake.request_at(200), None, "the alarm at 100 is as good");
         assert_eq!(wake.on_alarm(100), AlarmResult::Early(200));
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_call_that_is_brought_forward_comes_once() {
-        let mut wake = Wake::NONE;
+        let mut wake = RunnerWakeup::NONE;
         assert_eq!(wake.request_at(200), Some(200));
         assert_eq!(wake.request_at(100), Some(100));
         assert_eq!(wake.on_alarm(100), AlarmResult::Due);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// When what a node writes is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Disk {
+pub enum DiskModel {
     /// At once: a write and its fsync are one step.
     Instant,
     /// After an fsync, which is a step of its own; it makes everything durable that was written before it.
@@ -66,11 +66,11 @@ pub struct Bounds {
     /// Requests that are sent again, to any node, while their outcome is not known.
     pub resends: u8,
     /// When writes are durable.
-    pub disk: Disk,
+    pub disk: DiskModel,
 }
 
 /// The largest total of each bound: they are counted in a few bits.
-const MOST: u8 = 7;
+const MAX_BOUND: u8 = 7;
 const MOST_NODES: u16 = 5;
 const MOST_OPERATIONS: usize = 4;
 
@@ -85,7 +85,7 @@ impl Default for Bounds {
             crashes: 0,
             duplicates: 0,
             resends: 0,
-            disk: Disk::Instant,
+            disk: DiskModel::Instant,
         }
     }
 }
@@ -115,16 +115,16 @@ impl Bounds {
             ("duplicates", self.duplicates),
             ("resends", self.resends),
         ] {
-            if value > MOST {
+            if value > MAX_BOUND {
                 return Err(ConfigError(format!(
-                    "{value} {name} cannot be explored; at most {MOST} can"
+                    "{value} {name} cannot be explored; at most {MAX_BOUND} can"
                 )));
             }
         }
         Ok(())
     }
 
-    pub(super) fn of(&self, spent: Resource) -> u8 {
+    pub(super) fn limit_of(&self, spent: Resource) -> u8 {
         match spent {
             Resource::Elections => self.elections,
             Resource::Heartbeats => self.heartbeats,
@@ -154,7 +154,7 @@ pub(super) struct Counters(pub(super) u32);
 
 impl Counters {
     pub(super) fn spent(self, what: Resource) -> u8 {
-        (self.0 >> (what as u32 * BITS)) as u8 & MOST
+        (self.0 >> (what as u32 * BITS)) as u8 & MAX_BOUND
     }
 
     pub(super) fn spend(self, what: Resource) -> Self {
@@ -186,15 +186,15 @@ mod tests {
         ];
         let mut counted = Counters::default().with_clients(1234);
         for (place, kind) in kinds.into_iter().enumerate() {
-            for _ in 0..MOST - place as u8 {
+            for _ in 0..MAX_BOUND - place as u8 {
                 counted = counted.spend(kind);
             }
         }
         for (place, kind) in kinds.into_iter().enumerate() {
-            assert_eq!(counted.spent(kind), MOST - place as u8);
+            assert_eq!(counted.spent(kind), MAX_BOUND - place as u8);
         }
         assert_eq!(counted.clients(), 1234);
-        assert_eq!(counted.with_clients(7).spent(Resource::Resends), MOST - 4);
+        assert_eq!(counted.with_clients(7).spent(Resource::Resends), MAX_BOUND - 4);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use perjury_workloads::Call;
 use rustc_hash::FxHashMap;
 
 use super::bounds::ClientOperation;
-use crate::calls::{build_request, conclude};
+use crate::calls::{build_request, interpret_response};
 
 /// The result that an answer gives a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,7 +49,7 @@ struct OperationState {
 
 /// One state of the clients.
 #[derive(Clone, Debug)]
-struct Clients {
+struct ClientsState {
     known: Vec<OperationState>,
     /// One order of events that leads here; any other gives the same history but for the order of overlapping
     /// operations.
@@ -60,16 +60,16 @@ struct Clients {
 
 /// Every state of the clients that was reached. State 0 is the one before anything was sent.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct ClientStates {
     calls: Vec<Call>,
-    states: Vec<Clients>,
+    states: Vec<ClientsState>,
     numbers: FxHashMap<Vec<OperationState>, u32>,
 }
 
 /// Requests of one attempt are this far from those of the next.
-const ATTEMPT: u64 = 16;
+const ATTEMPT_STRIDE: u64 = 16;
 
-impl Table {
+impl ClientStates {
     pub(super) fn new(operations: &[ClientOperation]) -> Self {
         let calls: Vec<Call> = operations
             .iter()
@@ -77,9 +77,9 @@ impl Table {
             .map(|(place, doing)| doing.to_call(place + 1))
             .collect();
         let known = vec![OperationState::default(); calls.len()];
-        Table {
+        ClientStates {
             numbers: FxHashMap::from_iter([(known.clone(), 0)]),
-            states: vec![Clients {
+            states: vec![ClientsState {
                 known,
                 events: Vec::new(),
                 lie: None,
@@ -109,7 +109,7 @@ impl Table {
 
     /// The request of an attempt, counted from 0. All attempts are one session's request, so that it is applied once.
     pub(super) fn build_request(&self, operation: usize, attempt: u8) -> (RequestId, Request) {
-        let id = RequestId(operation as u64 + 1 + u64::from(attempt) * ATTEMPT);
+        let id = RequestId(operation as u64 + 1 + u64::from(attempt) * ATTEMPT_STRIDE);
         let session = Some((operation as u64 + 1, 1));
         let request =
             build_request(&self.calls[operation], session, 0).expect("these are calls of the store");
@@ -118,13 +118,13 @@ impl Table {
 
     /// The operation that a request is an attempt of.
     pub(super) fn operation_of(&self, id: RequestId) -> usize {
-        ((id.0 - 1) % ATTEMPT) as usize
+        ((id.0 - 1) % ATTEMPT_STRIDE) as usize
     }
 
     /// The result in an answer; none if it tells nothing.
     pub(super) fn result_of(&self, id: RequestId, response: Response) -> Option<ClientEvent> {
         let operation = self.operation_of(id);
-        let told = match conclude(&self.calls[operation], response) {
+        let told = match interpret_response(&self.calls[operation], response) {
             Answer::Ok { value, .. } => ClientResult::Done(value),
             Answer::Failed {
                 observed: Some(observed),
@@ -140,7 +140,7 @@ impl Table {
     pub(super) fn step(&mut self, state: u32, seen: &[ClientEvent]) -> u32 {
         let mut clients = self.states[state as usize].clone();
         for one in seen {
-            clients.see(one.clone());
+            clients.record_event(one.clone());
         }
         let next = self.states.len() as u32;
         let number = *self.numbers.entry(clients.known.clone()).or_insert(next);
@@ -215,8 +215,8 @@ impl Table {
     }
 }
 
-impl Clients {
-    fn see(&mut self, seen: ClientEvent) {
+impl ClientsState {
+    fn record_event(&mut self, seen: ClientEvent) {
         let over = (0..self.known.len())
             .filter(|place| self.known[*place].told.is_some())
             .fold(0, |mask, place| mask | 1 << place);
@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_read_that_misses_a_completed_write_is_a_lie_and_an_overlapping_one_is_not() {
-        let mut table = Table::new(&[ClientOperation::Write, ClientOperation::Read]);
+        let mut table = ClientStates::new(&[ClientOperation::Write, ClientOperation::Read]);
         let written = table.step(0, &[ClientEvent::Sent(0), done(0, Value::Nil)]);
         let stale = table.step(written, &[ClientEvent::Sent(1), done(1, Value::Nil)]);
         assert!(table.find_violation(stale).is_some());
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn states_are_told_apart_by_real_time_and_not_by_the_order_of_overlapping_events() {
-        let mut table = Table::new(&[ClientOperation::Write, ClientOperation::Write]);
+        let mut table = ClientStates::new(&[ClientOperation::Write, ClientOperation::Write]);
         let one = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(1)]);
         let other = table.step(0, &[ClientEvent::Sent(1), ClientEvent::Sent(0)]);
         assert_eq!(one, other);
@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_request_that_was_sent_twice_has_failed_only_when_both_attempts_have() {
-        let mut table = Table::new(&[ClientOperation::Append]);
+        let mut table = ClientStates::new(&[ClientOperation::Append]);
         let refused = ClientEvent::Answered(0, ClientResult::Refused);
         let sent = table.step(0, &[ClientEvent::Sent(0), ClientEvent::Sent(0), refused.clone()]);
         assert_eq!(table.count_attempts(sent, 0), Some(2));

@@ -5,17 +5,17 @@ use std::rc::Rc;
 use perjury_systems::invariants::Breach;
 
 use super::event::NodeEvent;
-use super::machine::{Machine, ReplicaSnapshot};
+use super::machine::{ExploredNode, ReplicaSnapshot};
 use super::system::{Explored, ObservedStep};
-use super::tables::{Asymmetric, MOST_NODES, NONE, Tables, node_id, pair};
+use super::tables::{Asymmetric, MOST_NODES, NONE, TransitionTables, node_id, pair};
 
 /// The joint history of the nodes after a step; or the invariant that it broke, counted from 0.
 pub(super) type Judged = Result<u32, u32>;
 
 /// How many steps are kept to be judged again: a few kilobytes each.
-const MOST_RECENT: usize = 1 << 11;
+const MAX_RECENT_STEPS: usize = 1 << 11;
 
-impl<R: Explored> Tables<R> {
+impl<R: Explored> TransitionTables<R> {
     /// The nodes' joint history at the start.
     pub(super) fn shared_at_first(&mut self) -> Result<Judged, Asymmetric> {
         let count = self.symmetry.len();
@@ -23,7 +23,7 @@ impl<R: Explored> Tables<R> {
         for permutation in 0..count {
             let mut shared = R::shared(&self.world.cluster);
             for node in self.symmetry.images(permutation).to_vec() {
-                let boot = Machine::boot(&self.world, node_id(usize::from(node)));
+                let boot = ExploredNode::boot(&self.world, node_id(usize::from(node)));
                 if let Err(breach) = self.judge(&mut shared, &[], usize::from(node), &boot.glimpses) {
                     self.breaches.push(breach);
                     return Ok(Err(self.breaches.len() as u32 - 1));
@@ -104,7 +104,7 @@ impl<R: Explored> Tables<R> {
         }
         let glimpses: Rc<[ReplicaSnapshot<R>]> = self.step(local, what).glimpses.into();
         if self.memo {
-            if self.recent.len() == MOST_RECENT {
+            if self.recent.len() == MAX_RECENT_STEPS {
                 self.recent.clear();
             }
             self.recent.insert(key, Rc::clone(&glimpses));

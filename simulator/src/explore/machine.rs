@@ -11,15 +11,15 @@ use perjury_systems::{Request, Response};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::bounds::{Bounds, Disk};
-use super::system::{Explored, ObservedStep, Pace};
+use super::bounds::{Bounds, DiskModel};
+use super::system::{Explored, ObservedStep, TimerPurpose};
 
 /// Time stands still, at a moment that is not the beginning of time.
 const CLOCKS: Clocks = (Duration::from_secs(1000), Duration::from_secs(1000));
 
 /// The constants of all nodes and states.
 #[derive(Debug)]
-pub(super) struct World {
+pub(super) struct ExploreConfig {
     pub(super) cluster: Cluster,
     pub(super) bounds: Bounds,
 }
@@ -42,7 +42,7 @@ pub(super) enum MachineInput<R: Explored> {
 
 /// A node.
 #[derive(Clone, Debug)]
-pub(super) struct Machine<R: Explored> {
+pub(super) struct ExploredNode<R: Explored> {
     driver: Driver<R>,
     disk: Durable<R::Record>,
     tail: Vec<(Lsn, LogWrite<R>)>,
@@ -54,7 +54,7 @@ pub(super) struct Machine<R: Explored> {
 /// The result of a step.
 #[derive(Debug)]
 pub(super) struct StepResult<R: Explored> {
-    pub(super) machine: Machine<R>,
+    pub(super) machine: ExploredNode<R>,
     pub(super) sent: Vec<(NodeId, R::Message)>,
     pub(super) answers: Vec<(RequestId, Response)>,
     /// The replica each time it was called, with what it recorded, and how far its log was durable.
@@ -75,15 +75,15 @@ pub(super) struct ReplicaSnapshot<R: Explored> {
     pub(super) restarted: bool,
 }
 
-impl<R: Explored> Machine<R> {
+impl<R: Explored> ExploredNode<R> {
     /// A node that starts for the first time.
-    pub(super) fn boot(world: &World, me: NodeId) -> StepResult<R> {
+    pub(super) fn boot(world: &ExploreConfig, me: NodeId) -> StepResult<R> {
         let disk = Durable::default();
         Self::start(world, me, disk, R::own(), 0)
     }
 
     fn start(
-        world: &World,
+        world: &ExploreConfig,
         me: NodeId,
         disk: Durable<R::Record>,
         own: R::Own,
@@ -92,7 +92,7 @@ impl<R: Explored> Machine<R> {
         let rng = ChaCha8Rng::seed_from_u64(u64::from(incarnation));
         let mut out = Vec::new();
         let driver = Driver::recover(&world.cluster, me, disk.clone(), rng, CLOCKS, &mut out);
-        let machine = Machine {
+        let machine = ExploredNode {
             driver,
             disk,
             tail: Vec::new(),
@@ -106,7 +106,7 @@ impl<R: Explored> Machine<R> {
     }
 
     /// Lets something happen to a copy of this node.
-    pub(super) fn step(&self, world: &World, me: NodeId, happens: MachineInput<R>) -> StepResult<R> {
+    pub(super) fn step(&self, world: &ExploreConfig, me: NodeId, happens: MachineInput<R>) -> StepResult<R> {
         let mut machine = self.clone();
         let mut out = Vec::new();
         match happens {
@@ -129,7 +129,7 @@ impl<R: Explored> Machine<R> {
             }
             MachineInput::Crash(kept) => {
                 machine.persist(kept);
-                let Machine {
+                let ExploredNode {
                     mut disk,
                     mut own,
                     incarnation,
@@ -164,7 +164,7 @@ impl<R: Explored> Machine<R> {
     }
 
     /// The timers that run and may run out, in order.
-    pub(super) fn timers(&self) -> Vec<(R::Timer, Pace)> {
+    pub(super) fn timers(&self) -> Vec<(R::Timer, TimerPurpose)> {
         let armed = self.driver.armed_timers();
         let mut timers: Vec<_> = armed
             .filter_map(|timer| R::pace(timer).map(|pace| (timer, pace)))
@@ -211,7 +211,7 @@ fn renumber_log<Record>(disk: &mut Durable<Record>) {
 }
 
 impl<R: Explored> StepResult<R> {
-    fn nothing(machine: Machine<R>) -> Self {
+    fn nothing(machine: ExploredNode<R>) -> Self {
         StepResult {
             machine,
             sent: Vec::new(),
@@ -222,8 +222,8 @@ impl<R: Explored> StepResult<R> {
     }
 
     /// Where the disk is instant, what was written is durable before anything else happens.
-    fn sync_if_instant(&mut self, world: &World, me: NodeId) {
-        while world.bounds.disk == Disk::Instant && !self.machine.tail.is_empty() {
+    fn sync_if_instant(&mut self, world: &ExploreConfig, me: NodeId) {
+        while world.bounds.disk == DiskModel::Instant && !self.machine.tail.is_empty() {
             let all = self.machine.tail.len();
             self.machine.persist(all);
             let mut out = Vec::new();

@@ -38,11 +38,11 @@ use perjury_systems::raft::Raft;
 use perjury_systems::replica::{Cluster, ConfigError, Replica};
 use serde::{Deserialize, Serialize};
 
-pub use bounds::{Bounds, ClientOperation, Disk};
-pub use system::{Explored, ObservedStep, Pace};
+pub use bounds::{Bounds, ClientOperation, DiskModel};
+pub use system::{Explored, ObservedStep, TimerPurpose};
 
-use machine::World;
-use search::{End, Search};
+use machine::ExploreConfig;
+use search::{SearchEnd, StateSearch};
 use tables::{Asymmetric, node_id};
 
 /// The parameters of an exploration.
@@ -114,12 +114,12 @@ pub struct ExploreProgress {
     /// Bytes that are allocated for states and tables.
     pub bytes: u64,
     /// Distinct parts that the states are made of.
-    pub distinct: Distinct,
+    pub distinct: DistinctCounts,
 }
 
 /// How many distinct things of each kind there are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Distinct {
+pub struct DistinctCounts {
     /// States of one node.
     pub nodes: usize,
     /// Messages.
@@ -145,12 +145,12 @@ pub struct ExploreResult {
     /// The number of states if those that differ only in the names of nodes are counted apart.
     pub unfolded: u64,
     /// A violation with a path of as few steps as any, if there is one.
-    pub violation: Option<Violation>,
+    pub violation: Option<ViolationPath>,
 }
 
 /// A violation, and how it comes about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Violation {
+pub struct ViolationPath {
     /// The property: `R-I1`, or `linearizability`.
     pub property: String,
     /// The observation.
@@ -208,27 +208,27 @@ fn walk<R: Explored>(
             R::NAME
         )));
     }
-    let world = World {
+    let world = ExploreConfig {
         cluster,
         bounds: exploration.bounds.clone(),
     };
-    let mut search = Search::<R>::new(world, exploration);
+    let mut search = StateSearch::<R>::new(world, exploration);
     let end = search.walk(exploration.limits, &mut |search| !watch(&progress_of(search)))?;
     let violation = match end {
-        End::Broken(last) => Some(violation(&mut search, last)?),
-        End::Exhausted | End::Stopped => None,
+        SearchEnd::Broken(last) => Some(build_violation(&mut search, last)?),
+        SearchEnd::Exhausted | SearchEnd::Stopped => None,
     };
     let seen = progress_of(&search);
     let unfolded = (0..search.visited.len() as u32).map(|number| search.orbit_size(number) as u64);
     Ok(ExploreResult {
         seen,
-        exhausted: end == End::Exhausted,
+        exhausted: end == SearchEnd::Exhausted,
         unfolded: unfolded.sum(),
         violation,
     })
 }
 
-fn progress_of<R: Explored>(search: &Search<R>) -> ExploreProgress {
+fn progress_of<R: Explored>(search: &StateSearch<R>) -> ExploreProgress {
     ExploreProgress {
         states: search.visited.len() as u64,
         steps: search.steps,
@@ -238,7 +238,7 @@ fn progress_of<R: Explored>(search: &Search<R>) -> ExploreProgress {
     }
 }
 
-fn violation<R: Explored>(search: &mut Search<R>, last: u32) -> Result<Violation, Asymmetric> {
+fn build_violation<R: Explored>(search: &mut StateSearch<R>, last: u32) -> Result<ViolationPath, Asymmetric> {
     let path = search.path_to(last)?;
     let steps = path::describe_path(search, &path);
     let (property, what) = match path.last().and_then(|step| step.broken) {
@@ -257,7 +257,7 @@ fn violation<R: Explored>(search: &mut Search<R>, last: u32) -> Result<Violation
             ));
         }
     };
-    Ok(Violation {
+    Ok(ViolationPath {
         property,
         what,
         steps,

@@ -3,20 +3,20 @@
 use std::fmt::Write;
 
 use super::event::NodeEvent;
-use super::search::{Search, Transition};
+use super::search::{StateSearch, Transition};
 use super::system::Explored;
 use super::tables::node_id;
 use crate::datum::in_words;
 
 /// Every step of a path.
-pub(super) fn describe_path<R: Explored>(search: &Search<R>, path: &[Transition]) -> Vec<String> {
+pub(super) fn describe_path<R: Explored>(search: &StateSearch<R>, path: &[Transition]) -> Vec<String> {
     path.iter()
         .map(|step| describe_transition(search, step))
         .collect()
 }
 
 /// A transition in words: the event, and the node's steps, messages and answers.
-fn describe_transition<R: Explored>(search: &Search<R>, step: &Transition) -> String {
+fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) -> String {
     let tables = &search.tables;
     let me = node_id(step.node);
     let mut text = match step.what {

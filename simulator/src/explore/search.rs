@@ -2,26 +2,26 @@
 
 use perjury_systems::replica::ConfigError;
 
-use super::bounds::{Counters, Disk, Resource};
+use super::bounds::{Counters, DiskModel, Resource};
 use super::event::NodeEvent;
-use super::machine::World;
+use super::machine::ExploreConfig;
 use super::symmetry::Symmetry;
 use super::system::Explored;
-use super::tables::{Asymmetric, MOST_NODES, Tables};
+use super::tables::{Asymmetric, MOST_NODES, TransitionTables};
 use super::visited::VisitedStates;
 use super::{BrokenProperty, Exploration, Limits};
 
 /// The most words of a state.
-const MOST_WORDS: usize = 2 * MOST_NODES + 2;
+const MAX_STATE_WORDS: usize = 2 * MOST_NODES + 2;
 
 /// A state: each node, what is on its way to each node, what the nodes did together, and what was used up with the
 /// clients' state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct State {
-    words: [u32; MOST_WORDS],
+pub(super) struct GlobalState {
+    words: [u32; MAX_STATE_WORDS],
 }
 
-impl State {
+impl GlobalState {
     fn inbox(nodes: usize, node: usize) -> usize {
         nodes + node
     }
@@ -46,7 +46,7 @@ pub(super) struct Transition {
     pub(super) again: bool,
     pub(super) outcome: u32,
     /// The state that it leads to, before nodes are renamed.
-    pub(super) next: State,
+    pub(super) next: GlobalState,
     hash: u64,
     /// The broken property.
     pub(super) broken: Option<BrokenProperty>,
@@ -54,7 +54,7 @@ pub(super) struct Transition {
 
 /// Why the walk ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum SearchEnd {
     /// Everything within the bounds was seen.
     Exhausted,
     /// The limit of states or of memory was reached, or the walk was interrupted.
@@ -64,8 +64,8 @@ pub(super) enum End {
 }
 
 /// A walk.
-pub(super) struct Search<R: Explored> {
-    pub(super) tables: Tables<R>,
+pub(super) struct StateSearch<R: Explored> {
+    pub(super) tables: TransitionTables<R>,
     pub(super) visited: VisitedStates,
     /// Steps taken, to states seen before too.
     pub(super) steps: u64,
@@ -77,10 +77,10 @@ pub(super) struct Search<R: Explored> {
     found: Vec<Transition>,
 }
 
-impl<R: Explored> Search<R> {
-    pub(super) fn new(world: World, exploration: &Exploration) -> Self {
-        let tables = Tables::new(world, exploration.symmetry, exploration.memo);
-        Search {
+impl<R: Explored> StateSearch<R> {
+    pub(super) fn new(world: ExploreConfig, exploration: &Exploration) -> Self {
+        let tables = TransitionTables::new(world, exploration.symmetry, exploration.memo);
+        StateSearch {
             visited: VisitedStates::new(2 * tables.nodes + 2),
             tables,
             steps: 0,
@@ -95,10 +95,10 @@ impl<R: Explored> Search<R> {
     }
 
     /// The state in which all nodes have just started.
-    fn initial_state(&mut self) -> Result<Result<State, u32>, Asymmetric> {
+    fn initial_state(&mut self) -> Result<Result<GlobalState, u32>, Asymmetric> {
         let nodes = self.tables.nodes;
         let boots = self.tables.boot_all()?;
-        let mut words = [0; MOST_WORDS];
+        let mut words = [0; MAX_STATE_WORDS];
         for (node, boot) in boots.iter().enumerate() {
             let outcome = *self.tables.outcome(*boot);
             words[node] = outcome.next;
@@ -106,15 +106,15 @@ impl<R: Explored> Search<R> {
                 return Ok(Err(outcome.breach - 1));
             }
             for to in 0..nodes {
-                let inbox = &mut words[State::inbox(nodes, to)];
+                let inbox = &mut words[GlobalState::inbox(nodes, to)];
                 *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
             }
         }
         match self.tables.shared_at_first()? {
-            Ok(shared) => words[State::shared_index(nodes)] = shared,
+            Ok(shared) => words[GlobalState::shared_index(nodes)] = shared,
             Err(breach) => return Ok(Err(breach)),
         }
-        Ok(Ok(State { words }))
+        Ok(Ok(GlobalState { words }))
     }
 
     /// Walks until everything was seen, something is broken, or a limit is reached. `stop` is asked now and then.
@@ -122,7 +122,7 @@ impl<R: Explored> Search<R> {
         &mut self,
         limits: Limits,
         stop: &mut dyn FnMut(&Self) -> bool,
-    ) -> Result<End, Asymmetric> {
+    ) -> Result<SearchEnd, Asymmetric> {
         let first = match self.initial_state()? {
             Ok(first) => self.canonical_state(&first),
             Err(_) => {
@@ -146,14 +146,14 @@ impl<R: Explored> Search<R> {
                     || self.visited.len() as u64 >= limits.states
                     || self.bytes() as u64 >= limits.bytes)
             {
-                return Ok(End::Stopped);
+                return Ok(SearchEnd::Stopped);
             }
             if self.leave(number)? {
-                return Ok(End::Broken(number));
+                return Ok(SearchEnd::Broken(number));
             }
             number += 1;
         }
-        Ok(End::Exhausted)
+        Ok(SearchEnd::Exhausted)
     }
 
     /// Takes every step from a state; says whether one breaks something.
@@ -185,25 +185,25 @@ impl<R: Explored> Search<R> {
         Ok(broken)
     }
 
-    pub(super) fn state(&self, number: u32) -> State {
-        let mut words = [0; MOST_WORDS];
+    pub(super) fn state(&self, number: u32) -> GlobalState {
+        let mut words = [0; MAX_STATE_WORDS];
         let known = self.visited.state(number);
         words[..known.len()].copy_from_slice(known);
-        State { words }
+        GlobalState { words }
     }
 
     /// Every step from a state that changes anything.
     pub(super) fn steps_from(
         &mut self,
-        state: &State,
+        state: &GlobalState,
         found: &mut Vec<Transition>,
     ) -> Result<(), Asymmetric> {
         found.clear();
         let nodes = self.tables.nodes;
-        let counted = Counters(state.words[State::counters_index(nodes)]);
+        let counted = Counters(state.words[GlobalState::counters_index(nodes)]);
         for node in 0..nodes {
             let local = state.words[node];
-            let inbox = state.words[State::inbox(nodes, node)];
+            let inbox = state.words[GlobalState::inbox(nodes, node)];
             let mut last = None;
             for place in 0..self.tables.inboxes.get(inbox).len() {
                 let message = self.tables.inboxes.get(inbox)[place];
@@ -220,10 +220,10 @@ impl<R: Explored> Search<R> {
                 self.try_step(state, node, (NodeEvent::Timer(timer), inbox), Some(spent), found)?;
             }
             let unsynced = u32::from(self.tables.locals[local as usize].unsynced);
-            if unsynced > 0 && self.tables.world.bounds.disk == Disk::Later {
+            if unsynced > 0 && self.tables.world.bounds.disk == DiskModel::Later {
                 self.try_step(state, node, (NodeEvent::Sync, inbox), None, found)?;
             }
-            if self.left(counted, Resource::Crashes) {
+            if self.has_remaining(counted, Resource::Crashes) {
                 for kept in 0..=unsynced {
                     self.try_step(
                         state,
@@ -245,24 +245,24 @@ impl<R: Explored> Search<R> {
         Ok(())
     }
 
-    fn left(&self, counted: Counters, spent: Resource) -> bool {
-        counted.spent(spent) < self.tables.world.bounds.of(spent)
+    fn has_remaining(&self, counted: Counters, spent: Resource) -> bool {
+        counted.spent(spent) < self.tables.world.bounds.limit_of(spent)
     }
 
     /// Takes a step if the bounds allow it and it changes anything; `inbox` is what is left on the way to the node.
     #[inline]
     fn try_step(
         &mut self,
-        state: &State,
+        state: &GlobalState,
         node: usize,
         (what, inbox): (NodeEvent, u32),
         spent: Option<Resource>,
         found: &mut Vec<Transition>,
     ) -> Result<(), Asymmetric> {
         let nodes = self.tables.nodes;
-        let mut counted = Counters(state.words[State::counters_index(nodes)]);
+        let mut counted = Counters(state.words[GlobalState::counters_index(nodes)]);
         if let Some(spent) = spent {
-            if !self.left(counted, spent) {
+            if !self.has_remaining(counted, spent) {
                 return Ok(());
             }
             counted = counted.spend(spent);
@@ -275,15 +275,15 @@ impl<R: Explored> Search<R> {
         }
         let mut next = *state;
         next.words[node] = outcome.next;
-        next.words[State::inbox(nodes, node)] = inbox;
+        next.words[GlobalState::inbox(nodes, node)] = inbox;
         for to in 0..nodes {
-            let inbox = &mut next.words[State::inbox(nodes, to)];
+            let inbox = &mut next.words[GlobalState::inbox(nodes, to)];
             *inbox = self.tables.inbox_with(*inbox, outcome.sent[to]);
         }
         let breach = outcome.breach.checked_sub(1).filter(|_| !self.black_box);
         let mut broken = breach.map(BrokenProperty::Invariant);
         if outcome.shared && !self.black_box {
-            let shared = &mut next.words[State::shared_index(nodes)];
+            let shared = &mut next.words[GlobalState::shared_index(nodes)];
             match self.tables.shared_after(*shared, number, &state.words[..nodes])? {
                 Ok(after) => *shared = after,
                 Err(breach) => broken = broken.or(Some(BrokenProperty::Invariant(breach))),
@@ -296,7 +296,7 @@ impl<R: Explored> Search<R> {
             }
             counted = counted.with_clients(clients);
         }
-        next.words[State::counters_index(nodes)] = counted.0;
+        next.words[GlobalState::counters_index(nodes)] = counted.0;
         found.push(Transition {
             node,
             what,
@@ -312,7 +312,7 @@ impl<R: Explored> Search<R> {
     /// The state that stands for this one and all its images: the one whose nodes are in the order of their orbits;
     /// of several, the least.
     #[inline]
-    pub(super) fn canonical_state(&mut self, state: &State) -> State {
+    pub(super) fn canonical_state(&mut self, state: &GlobalState) -> GlobalState {
         let nodes = self.tables.nodes;
         if self.tables.symmetry.len() == 1 {
             return *state;
@@ -321,9 +321,9 @@ impl<R: Explored> Search<R> {
         for (orbit, word) in orbits[..nodes].iter_mut().zip(&state.words) {
             *orbit = self.tables.locals[*word as usize].orbit;
         }
-        let mut best: Option<State> = None;
+        let mut best: Option<GlobalState> = None;
         for permutation in 0..self.tables.symmetry.len() {
-            if !in_order(&self.tables.symmetry, permutation, &orbits[..nodes]) {
+            if !is_sorted_by(&self.tables.symmetry, permutation, &orbits[..nodes]) {
                 continue;
             }
             let image = self.image(state, permutation);
@@ -334,19 +334,19 @@ impl<R: Explored> Search<R> {
         best.unwrap_or(*state)
     }
 
-    fn image(&mut self, state: &State, permutation: usize) -> State {
+    fn image(&mut self, state: &GlobalState, permutation: usize) -> GlobalState {
         let nodes = self.tables.nodes;
         let mut image = *state;
         for node in 0..nodes {
             let to = self.tables.symmetry.image(permutation, node);
             image.words[to] = self.tables.local_image(state.words[node], permutation);
-            image.words[State::inbox(nodes, to)] = self
+            image.words[GlobalState::inbox(nodes, to)] = self
                 .tables
-                .inbox_image(state.words[State::inbox(nodes, node)], permutation);
+                .inbox_image(state.words[GlobalState::inbox(nodes, node)], permutation);
         }
-        image.words[State::shared_index(nodes)] = self
+        image.words[GlobalState::shared_index(nodes)] = self
             .tables
-            .shared_image(state.words[State::shared_index(nodes)], permutation);
+            .shared_image(state.words[GlobalState::shared_index(nodes)], permutation);
         image
     }
 
@@ -406,7 +406,7 @@ impl<R: Explored> Search<R> {
 
 /// Whether a permutation puts the nodes into the order of their orbits.
 #[inline]
-fn in_order(symmetry: &Symmetry, permutation: usize, orbits: &[u32]) -> bool {
+fn is_sorted_by(symmetry: &Symmetry, permutation: usize, orbits: &[u32]) -> bool {
     let mut placed = [0; MOST_NODES];
     for (image, orbit) in symmetry.images(permutation).iter().zip(orbits) {
         placed[usize::from(*image)] = *orbit;

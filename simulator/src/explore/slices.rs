@@ -8,7 +8,7 @@ const EMPTY: u32 = u32::MAX;
 
 /// Every distinct list that was asked for. List 0 is the empty one.
 #[derive(Debug)]
-pub(super) struct Slices {
+pub(super) struct SliceInterner {
     elements: Vec<u32>,
     /// The list without each of its elements, once that was asked for.
     shorter: Vec<u32>,
@@ -18,9 +18,9 @@ pub(super) struct Slices {
     slots: Vec<u32>,
 }
 
-impl Slices {
+impl SliceInterner {
     pub(super) fn new() -> Self {
-        let mut slices = Slices {
+        let mut slices = SliceInterner {
             elements: Vec::new(),
             shorter: Vec::new(),
             starts: vec![0],
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn equal_lists_have_one_number_and_different_ones_have_different_ones() {
-        let mut slices = Slices::new();
+        let mut slices = SliceInterner::new();
         assert_eq!(slices.intern(&[]), 0);
         let numbers: Vec<u32> = (0..5000)
             .map(|element| slices.intern(&[element, element / 2]))

@@ -13,7 +13,7 @@ use crate::systems::Simulated;
 
 /// The meaning of a timer where time stands still, and its expiry is a choice like any other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
+pub enum TimerPurpose {
     /// The node wants to lead: bounded by [`super::Bounds::elections`].
     Election,
     /// The node tells the others that it leads, and tries again: bounded by [`super::Bounds::heartbeats`].
@@ -48,7 +48,7 @@ pub trait Explored: Simulated {
     fn hold_still(settings: &mut BTreeMap<String, String>) -> Result<(), ConfigError>;
 
     /// The purpose of a timer; none for one that never runs out while time stands still.
-    fn pace(timer: Self::Timer) -> Option<Pace>;
+    fn pace(timer: Self::Timer) -> Option<TimerPurpose>;
 
     /// Writes everything that tells this node's state from others.
     ///
@@ -144,10 +144,10 @@ impl Explored for Raft {
         Ok(())
     }
 
-    fn pace(timer: Timer) -> Option<Pace> {
+    fn pace(timer: Timer) -> Option<TimerPurpose> {
         match timer {
-            Timer::Election => Some(Pace::Election),
-            Timer::Heartbeat | Timer::Quorum | Timer::Register => Some(Pace::Heartbeat),
+            Timer::Election => Some(TimerPurpose::Election),
+            Timer::Heartbeat | Timer::Quorum | Timer::Register => Some(TimerPurpose::Heartbeat),
             Timer::Transfer | Timer::Apply | Timer::Sweep => None,
         }
     }

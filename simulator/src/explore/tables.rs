@@ -16,14 +16,14 @@ use perjury_systems::replica::NodeId;
 use rustc_hash::FxHashMap;
 
 use super::bounds::Resource;
-use super::clients::{ClientEvent, ClientResult, Table};
+use super::clients::{ClientEvent, ClientResult, ClientStates};
 use super::event::NodeEvent;
 use super::interner::TextInterner;
 use super::judging::Judged;
-use super::machine::{Machine, MachineInput, ReplicaSnapshot, StepResult, World};
-use super::slices::Slices;
+use super::machine::{ExploreConfig, ExploredNode, MachineInput, ReplicaSnapshot, StepResult};
+use super::slices::SliceInterner;
 use super::symmetry::Symmetry;
-use super::system::{Explored, Pace};
+use super::system::{Explored, TimerPurpose};
 
 pub(super) const MOST_NODES: usize = 5;
 pub(super) const NONE: u32 = u32::MAX;
@@ -55,7 +55,7 @@ pub(super) struct SentMessage<M> {
 
 /// The outcome of an event at a node in a state.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Outcome {
+pub(super) struct NodeTransition {
     pub(super) local: u32,
     pub(super) what: u32,
     pub(super) next: u32,
@@ -74,16 +74,16 @@ pub(super) struct Outcome {
 }
 
 /// All tables.
-pub(super) struct Tables<R: Explored> {
-    pub(super) world: World,
+pub(super) struct TransitionTables<R: Explored> {
+    pub(super) world: ExploreConfig,
     pub(super) nodes: usize,
     pub(super) symmetry: Symmetry,
-    pub(super) clients: Table,
+    pub(super) clients: ClientStates,
     /// Whether what follows is remembered, or computed each time.
     pub(super) memo: bool,
 
     pub(super) locals: Vec<NodeSummary>,
-    pub(super) machines: Vec<Machine<R>>,
+    pub(super) machines: Vec<ExploredNode<R>>,
     local_numbers: TextInterner,
     local_images: Vec<u32>,
     seen_numbers: TextInterner,
@@ -94,11 +94,11 @@ pub(super) struct Tables<R: Explored> {
 
     timers: BTreeMap<R::Timer, u32>,
     timer_lists: Vec<Vec<(u32, Resource)>>,
-    pub(super) inboxes: Slices,
+    pub(super) inboxes: SliceInterner,
     inbox_images: Vec<u32>,
-    lists: Slices,
+    lists: SliceInterner,
 
-    pub(super) outcomes: Vec<Outcome>,
+    pub(super) outcomes: Vec<NodeTransition>,
     outcome_of: FxHashMap<u64, u32>,
     inbox_after: FxHashMap<u64, u32>,
     seen: Vec<Vec<ClientEvent>>,
@@ -123,13 +123,13 @@ pub(super) fn node_id(node: usize) -> NodeId {
     NodeId(node as u16 + 1)
 }
 
-impl<R: Explored> Tables<R> {
-    pub(super) fn new(world: World, symmetry: bool, memo: bool) -> Self {
+impl<R: Explored> TransitionTables<R> {
+    pub(super) fn new(world: ExploreConfig, symmetry: bool, memo: bool) -> Self {
         let nodes = usize::from(world.bounds.nodes);
         let symmetry = Symmetry::new(nodes, symmetry);
-        Tables {
+        TransitionTables {
             nodes,
-            clients: Table::new(&world.bounds.operations),
+            clients: ClientStates::new(&world.bounds.operations),
             memo,
             locals: Vec::new(),
             machines: Vec::new(),
@@ -141,9 +141,9 @@ impl<R: Explored> Tables<R> {
             message_images: Vec::new(),
             timers: BTreeMap::new(),
             timer_lists: Vec::new(),
-            inboxes: Slices::new(),
+            inboxes: SliceInterner::new(),
             inbox_images: vec![NONE; symmetry.len()],
-            lists: Slices::new(),
+            lists: SliceInterner::new(),
             outcomes: Vec::new(),
             outcome_of: FxHashMap::default(),
             inbox_after: FxHashMap::default(),
@@ -197,7 +197,7 @@ impl<R: Explored> Tables<R> {
 
     /// An outcome by its number.
     #[inline]
-    pub(super) fn outcome(&self, number: u32) -> &Outcome {
+    pub(super) fn outcome(&self, number: u32) -> &NodeTransition {
         &self.outcomes[number as usize]
     }
 
@@ -213,7 +213,7 @@ impl<R: Explored> Tables<R> {
                 .collect();
             let steps = images
                 .iter()
-                .map(|image| Machine::boot(&self.world, node_id(*image)))
+                .map(|image| ExploredNode::boot(&self.world, node_id(*image)))
                 .collect();
             let first = self.admit_step((NONE, NodeEvent::Sync), &images, steps)?;
             for (permutation, image) in images.into_iter().enumerate() {
@@ -256,7 +256,7 @@ impl<R: Explored> Tables<R> {
         }
     }
 
-    pub(super) fn happens(&self, what: NodeEvent) -> MachineInput<R> {
+    pub(super) fn to_input(&self, what: NodeEvent) -> MachineInput<R> {
         match what {
             NodeEvent::Message(message) => {
                 let sent = &self.messages[message as usize];
@@ -278,7 +278,7 @@ impl<R: Explored> Tables<R> {
     /// Computes what follows.
     pub(super) fn step(&self, local: u32, what: NodeEvent) -> StepResult<R> {
         let me = node_id(usize::from(self.locals[local as usize].node));
-        self.machines[local as usize].step(&self.world, me, self.happens(what))
+        self.machines[local as usize].step(&self.world, me, self.to_input(what))
     }
 
     /// Takes in a step with its images, and compares them; `nodes` are those that stepped. Says the number of the
@@ -333,7 +333,7 @@ impl<R: Explored> Tables<R> {
                 let number = self.outcomes.len() as u32;
                 self.outcome_of.insert(pair(local, what.number()), number);
             }
-            self.outcomes.push(Outcome {
+            self.outcomes.push(NodeTransition {
                 local,
                 what: what.number(),
                 next,
@@ -413,7 +413,7 @@ impl<R: Explored> Tables<R> {
         Ok(())
     }
 
-    fn local_number(&mut self, node: usize, machine: Machine<R>) -> u32 {
+    fn local_number(&mut self, node: usize, machine: ExploredNode<R>) -> u32 {
         let next = self.locals.len() as u32;
         let bounds = &self.world.bounds;
         let number = self
@@ -426,8 +426,8 @@ impl<R: Explored> Tables<R> {
         for (timer, pace) in machine.timers() {
             let fresh = self.timers.len() as u32;
             let spent = match pace {
-                Pace::Election => Resource::Elections,
-                Pace::Heartbeat => Resource::Heartbeats,
+                TimerPurpose::Election => Resource::Elections,
+                TimerPurpose::Heartbeat => Resource::Heartbeats,
             };
             timers.push((*self.timers.entry(timer).or_insert(fresh), spent));
         }
@@ -530,21 +530,21 @@ impl<R: Explored> Tables<R> {
 
     /// Computes an outcome again, to see what the node did.
     pub(super) fn recompute_step(&self, outcome: u32) -> StepResult<R> {
-        let Outcome { local, what, .. } = self.outcomes[outcome as usize];
+        let NodeTransition { local, what, .. } = self.outcomes[outcome as usize];
         self.step(local, NodeEvent::of(what))
     }
 
     /// A timer's name, in words.
     pub(super) fn timer_name(&self, what: NodeEvent) -> String {
-        match self.happens(what) {
+        match self.to_input(what) {
             MachineInput::Timer(timer) => format!("the {timer:?} timer runs out").replace("Timer::", ""),
             _ => String::new(),
         }
     }
 
     /// Distinct things of each kind.
-    pub(super) fn counts(&self) -> super::Distinct {
-        super::Distinct {
+    pub(super) fn counts(&self) -> super::DistinctCounts {
+        super::DistinctCounts {
             nodes: self.locals.len(),
             messages: self.messages.len(),
             inboxes: self.inboxes.len(),
@@ -568,10 +568,10 @@ impl<R: Explored> Tables<R> {
             + self.message_numbers.bytes()
             + self.shared_numbers.bytes()
             + self.locals.capacity() * size_of::<NodeSummary>()
-            + self.machines.capacity() * size_of::<Machine<R>>()
+            + self.machines.capacity() * size_of::<ExploredNode<R>>()
             + self.messages.capacity() * size_of::<SentMessage<R::Message>>()
             + self.shared.capacity() * size_of::<R::Shared>()
-            + self.outcomes.capacity() * size_of::<Outcome>()
+            + self.outcomes.capacity() * size_of::<NodeTransition>()
             + map(
                 self.outcome_of.capacity() + self.inbox_after.capacity() + self.clients_after.capacity(),
                 12,

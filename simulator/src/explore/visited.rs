@@ -1,7 +1,7 @@
 //! The states that were seen: exactly, not by a hash that may lie; packed, with the state that each came from.
 
 /// States in one block of memory, so that nothing is copied or left half empty when there are more.
-const BLOCK: usize = 1 << 15;
+const STATES_PER_BLOCK: usize = 1 << 15;
 
 const EMPTY: u32 = u32::MAX;
 
@@ -36,14 +36,20 @@ impl VisitedStates {
 
     /// A state.
     pub(super) fn state(&self, number: u32) -> &[u32] {
-        let (block, place) = (number as usize / BLOCK, number as usize % BLOCK);
+        let (block, place) = (
+            number as usize / STATES_PER_BLOCK,
+            number as usize % STATES_PER_BLOCK,
+        );
         let at = place * (self.words + 1);
         &self.blocks[block][at..at + self.words]
     }
 
     /// The state that it came from; itself for the first.
     pub(super) fn parent(&self, number: u32) -> u32 {
-        let (block, place) = (number as usize / BLOCK, number as usize % BLOCK);
+        let (block, place) = (
+            number as usize / STATES_PER_BLOCK,
+            number as usize % STATES_PER_BLOCK,
+        );
         self.blocks[block][place * (self.words + 1) + self.words]
     }
 
@@ -96,14 +102,15 @@ impl VisitedStates {
 
     /// Bytes that are allocated.
     pub(super) fn bytes(&self) -> usize {
-        self.blocks.len() * BLOCK * (self.words + 1) * 4 + self.slots.len() * 5
+        self.blocks.len() * STATES_PER_BLOCK * (self.words + 1) * 4 + self.slots.len() * 5
     }
 
     fn push(&mut self, state: &[u32], parent: u32) {
-        if self.len.is_multiple_of(BLOCK) {
-            self.blocks.push(vec![0; BLOCK * (self.words + 1)].into());
+        if self.len.is_multiple_of(STATES_PER_BLOCK) {
+            self.blocks
+                .push(vec![0; STATES_PER_BLOCK * (self.words + 1)].into());
         }
-        let at = (self.len % BLOCK) * (self.words + 1);
+        let at = (self.len % STATES_PER_BLOCK) * (self.words + 1);
         let block = self.blocks.last_mut().expect("there is room");
         block[at..at + self.words].copy_from_slice(state);
         block[at + self.words] = parent;

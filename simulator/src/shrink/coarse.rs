@@ -10,7 +10,7 @@ use super::ddmin::ddmin;
 use crate::setup::Setup;
 use crate::swarm::slowness;
 use crate::systems;
-use crate::world::{Strike, Trigger, Weather};
+use crate::world::{Trigger, TriggeredFault, Weather};
 
 /// With how many noises it is tried what a run's end does alone.
 const FRESH_NOISES: u64 = 20;
@@ -18,7 +18,7 @@ const FRESH_NOISES: u64 = 20;
 impl Shrinker<'_> {
     /// Everything that can be done without writing the run out.
     pub(super) fn shrink_coarsely(&mut self) {
-        self.change(slowness::speed_up);
+        self.try_change(slowness::speed_up);
         self.cut_short();
         self.forget_the_beginning();
         self.fair_weather();
@@ -30,7 +30,7 @@ impl Shrinker<'_> {
             self.simplify_weather();
             self.simplify_settings();
             self.shorten_run();
-            if self.setup == before || self.spent() {
+            if self.setup == before || self.is_spent() {
                 break;
             }
         }
@@ -46,11 +46,11 @@ impl Shrinker<'_> {
         if let Some((_, began)) = main {
             let lasted_ms = self.outcome.virtual_ns.saturating_sub(*began) / 1_000_000 + 1;
             if lasted_ms < self.setup.options.time_limit_ms {
-                self.change(|setup| set_time_limit(setup, lasted_ms));
+                self.try_change(|setup| set_time_limit(setup, lasted_ms));
             }
         }
         while self.setup.options.time_limit_ms > 100
-            && self.change(|setup| set_time_limit(setup, setup.options.time_limit_ms / 2))
+            && self.try_change(|setup| set_time_limit(setup, setup.options.time_limit_ms / 2))
         {}
     }
 
@@ -88,8 +88,8 @@ impl Shrinker<'_> {
     }
 
     fn fair_weather(&mut self) {
-        self.change(|setup| setup.quorum_trial = false);
-        self.change(|setup| setup.weather = Weather::FAIR);
+        self.try_change(|setup| setup.quorum_trial = false);
+        self.try_change(|setup| setup.weather = Weather::FAIR);
     }
 
     /// Removes subsets of the faults, from half of them down to single ones.
@@ -97,30 +97,31 @@ impl Shrinker<'_> {
         ddmin(count_faults(&self.setup), &mut |range| {
             let mut candidate = self.setup.clone();
             remove(&mut candidate, range.start, range.len());
-            (!self.spent() && self.accept(candidate)).then(|| count_faults(&self.setup))
+            (!self.is_spent() && self.accept(candidate)).then(|| count_faults(&self.setup))
         });
     }
 
     fn simplify_cluster(&mut self) {
         for nodes in [1, 2, 3, 4, 5] {
-            if nodes < self.setup.options.nodes && self.change(|setup| shrink_cluster(setup, nodes)) {
+            if nodes < self.setup.options.nodes && self.try_change(|setup| shrink_cluster(setup, nodes)) {
                 break;
             }
         }
     }
 
     fn simplify_work(&mut self) {
-        self.change(|setup| setup.workload.keys = Some(1));
-        while self.setup.options.concurrency > 1 && self.change(|setup| setup.options.concurrency /= 2) {}
-        while self.setup.options.concurrency > 1 && self.change(|setup| setup.options.concurrency -= 1) {}
+        self.try_change(|setup| setup.workload.keys = Some(1));
+        while self.setup.options.concurrency > 1 && self.try_change(|setup| setup.options.concurrency /= 2) {}
+        while self.setup.options.concurrency > 1 && self.try_change(|setup| setup.options.concurrency -= 1) {}
         while self.setup.options.rate > 2.0
-            && self.change(|setup| setup.options.rate = (setup.options.rate / 2.0).round().max(1.0))
-        {}
+            && self.try_change(|setup| setup.options.rate = (setup.options.rate / 2.0).round().max(1.0))
+        {
+        }
     }
 
     pub(super) fn simplify_weather(&mut self) {
         let fair = Weather::FAIR;
-        self.change(|setup| setup.weather = fair);
+        self.try_change(|setup| setup.weather = fair);
         let parts: [fn(&mut Weather, &Weather); 9] = [
             |weather, fair| (weather.latency_us, weather.jitter_us) = (fair.latency_us, fair.jitter_us),
             |weather, fair| weather.loss_ppm = fair.loss_ppm,
@@ -136,12 +137,12 @@ impl Shrinker<'_> {
             |weather, fair| weather.transfer_every_ms = fair.transfer_every_ms,
         ];
         for part in parts {
-            self.change(|setup| part(&mut setup.weather, &fair));
+            self.try_change(|setup| part(&mut setup.weather, &fair));
         }
     }
 
     pub(super) fn simplify_settings(&mut self) {
-        let wipes = |trigger: &Trigger| trigger.strike == Strike::Wipe;
+        let wipes = |trigger: &Trigger| trigger.strike == TriggeredFault::Wipe;
         let simpler = if self.setup.triggers.iter().any(wipes) {
             &[]
         } else {
@@ -152,10 +153,10 @@ impl Shrinker<'_> {
             if is_simple(&name, &value) {
                 continue;
             }
-            self.change(|setup| drop(setup.settings.remove(&name)));
+            self.try_change(|setup| drop(setup.settings.remove(&name)));
         }
         for (name, value) in simpler {
-            self.change(|setup| drop(setup.settings.insert(name.to_string(), value.to_string())));
+            self.try_change(|setup| drop(setup.settings.insert(name.to_string(), value.to_string())));
         }
     }
 
@@ -163,7 +164,7 @@ impl Shrinker<'_> {
     fn shorten_run(&mut self) {
         self.cut_short();
         for percent in [25, 50, 75] {
-            self.change(|setup| {
+            self.try_change(|setup| {
                 for step in &mut setup.plan.steps {
                     step.at_ms = step.at_ms * percent / 100;
                 }

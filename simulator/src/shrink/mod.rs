@@ -16,16 +16,16 @@ use crate::setup::Setup;
 
 /// How much may be spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Effort {
+pub struct ShrinkBudget {
     /// Events of all runs at most, before the run is written out, and afterwards again.
     pub events: u64,
     /// With how many other noises a rejected change is tried again.
     pub noises: u64,
 }
 
-impl Default for Effort {
+impl Default for ShrinkBudget {
     fn default() -> Self {
-        Effort {
+        ShrinkBudget {
             events: 3_000_000,
             noises: 3,
         }
@@ -34,7 +34,7 @@ impl Default for Effort {
 
 /// How small a run is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size {
+pub struct RunSize {
     /// Faults, timed and triggered, and the operator's requests. What heals a fault is not counted.
     pub actions: usize,
     /// Messages that reached a process until the run ended.
@@ -47,7 +47,7 @@ pub struct Size {
     pub virtual_ns: u64,
 }
 
-impl Size {
+impl RunSize {
     /// The size of a run.
     pub fn of(setup: &Setup, outcome: &Outcome) -> Self {
         let written = setup.script.as_ref().map_or(0, |script| {
@@ -57,7 +57,7 @@ impl Size {
                 .filter(|mishap| mishap.what == ScriptedFaultKind::Start);
             script.requests.len() + script.mishaps.len() - starts.count()
         });
-        Size {
+        RunSize {
             actions: coarse::count_faults(setup) + written,
             delivered: outcome.delivered,
             operations: outcome.summary.operations,
@@ -69,7 +69,7 @@ impl Size {
 
 /// A failing run, made small.
 #[derive(Debug)]
-pub struct Shrunk {
+pub struct ShrunkRun {
     /// The run.
     pub setup: Setup,
     /// The outcome.
@@ -77,9 +77,9 @@ pub struct Shrunk {
     /// The property that it breaks, as the one that it was made of.
     pub property: String,
     /// How small the run was that it was made of.
-    pub before: Size,
+    pub before: RunSize,
     /// How small it is.
-    pub size: Size,
+    pub size: RunSize,
     /// How many runs that took.
     pub runs: u64,
     /// How many events there were in them.
@@ -94,10 +94,10 @@ pub struct Shrunk {
 pub fn shrink(
     setup: &Setup,
     invariants: bool,
-    effort: Effort,
+    effort: ShrinkBudget,
     stop: &dyn Fn() -> bool,
-    progress: &mut dyn FnMut(u64, &Size),
-) -> Result<Option<Shrunk>, ConfigError> {
+    progress: &mut dyn FnMut(u64, &RunSize),
+) -> Result<Option<ShrunkRun>, ConfigError> {
     let wanted = RunOptions {
         invariants,
         ..RunOptions::default()
@@ -106,7 +106,7 @@ pub fn shrink(
     let Some(violation) = outcome.violations.first() else {
         return Ok(None);
     };
-    let before = Size::of(setup, &outcome);
+    let before = RunSize::of(setup, &outcome);
     let mut shrinker = Shrinker {
         property: violation.property(),
         setup: setup.clone(),
@@ -123,7 +123,7 @@ pub fn shrink(
         shrinker.shrink_coarsely();
     }
     shrinker.until = shrinker.events + effort.events;
-    shrinker.in_writing_often();
+    shrinker.shrink_scripted_repeatedly();
     let Shrinker {
         property,
         setup,
@@ -132,8 +132,8 @@ pub fn shrink(
         events,
         ..
     } = shrinker;
-    Ok(Some(Shrunk {
-        size: Size::of(&setup, &outcome),
+    Ok(Some(ShrunkRun {
+        size: RunSize::of(&setup, &outcome),
         setup,
         outcome,
         property,
@@ -148,35 +148,35 @@ struct Shrinker<'a> {
     setup: Setup,
     outcome: Outcome,
     wanted: RunOptions,
-    effort: Effort,
+    effort: ShrinkBudget,
     runs: u64,
     events: u64,
     /// How many events there may be.
     until: u64,
     stop: &'a dyn Fn() -> bool,
-    progress: &'a mut dyn FnMut(u64, &Size),
+    progress: &'a mut dyn FnMut(u64, &RunSize),
 }
 
 /// With how many other noises a run is drawn and written out again, in search of a smaller one.
 const RESTARTS: u64 = 8;
 
 /// A run with so few messages is small enough.
-const FEW: u64 = 10;
+const FEW_MESSAGES: u64 = 10;
 
 impl Shrinker<'_> {
     /// Writes the run out and makes it small; then the same with runs of other noise, which may be smaller. Where
     /// things are taken out one by one, there are many smallest runs.
-    fn in_writing_often(&mut self) {
+    fn shrink_scripted_repeatedly(&mut self) {
         let drawn = self.setup.clone();
-        self.in_writing();
+        self.shrink_scripted();
         if drawn.script.is_some() {
             return;
         }
-        let noise = drawn.noise();
+        let noise = drawn.noise_seed();
         for restart in 1..=RESTARTS {
-            let weight = |size: &Size| 5 * size.actions as u64 + size.delivered;
-            let before = Size::of(&self.setup, &self.outcome);
-            if self.setup.script.is_none() || before.delivered <= FEW || self.spent() {
+            let weight = |size: &RunSize| 5 * size.actions as u64 + size.delivered;
+            let before = RunSize::of(&self.setup, &self.outcome);
+            if self.setup.script.is_none() || before.delivered <= FEW_MESSAGES || self.is_spent() {
                 return;
             }
             let noise = Some(noise.wrapping_add(restart << 32));
@@ -189,22 +189,23 @@ impl Shrinker<'_> {
                 ..drawn.clone()
             });
             if taken {
-                self.in_writing();
+                self.shrink_scripted();
             }
-            if weight(&Size::of(&self.setup, &self.outcome)) >= weight(&before) || self.setup.script.is_none()
+            if weight(&RunSize::of(&self.setup, &self.outcome)) >= weight(&before)
+                || self.setup.script.is_none()
             {
                 (self.setup, self.outcome) = best;
             }
         }
     }
 
-    fn spent(&self) -> bool {
+    fn is_spent(&self) -> bool {
         self.events >= self.until || (self.stop)()
     }
 
     /// Takes the candidate if it breaks the same property.
     fn try_candidate(&mut self, candidate: Setup) -> bool {
-        if candidate == self.setup || self.spent() {
+        if candidate == self.setup || self.is_spent() {
             return false;
         }
         self.runs += 1;
@@ -218,7 +219,7 @@ impl Shrinker<'_> {
         if breaks {
             self.setup = candidate;
             self.outcome = outcome;
-            (self.progress)(self.runs, &Size::of(&self.setup, &self.outcome));
+            (self.progress)(self.runs, &RunSize::of(&self.setup, &self.outcome));
         }
         breaks
     }
@@ -229,7 +230,7 @@ impl Shrinker<'_> {
     }
 
     fn accept_with(&mut self, candidate: Setup, noises: u64) -> bool {
-        let noise = self.setup.noise();
+        let noise = self.setup.noise_seed();
         self.try_candidate(candidate.clone())
             || (candidate != self.setup
                 && (1..=noises).any(|extra| {
@@ -241,7 +242,7 @@ impl Shrinker<'_> {
                 }))
     }
 
-    fn change(&mut self, how: impl FnOnce(&mut Setup)) -> bool {
+    fn try_change(&mut self, how: impl FnOnce(&mut Setup)) -> bool {
         let mut candidate = self.setup.clone();
         how(&mut candidate);
         self.accept(candidate)

@@ -11,7 +11,7 @@ use super::ddmin::ddmin;
 use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::script::{Delivery, OperatorRequest, Script, ScriptedFault, TimerFiring};
 use crate::setup::Setup;
-use crate::world::{Strike, Weather};
+use crate::world::{TriggeredFault, Weather};
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -20,7 +20,7 @@ const GAPS: [u64; 3] = [10 * MILLISECOND, 2 * MILLISECOND, MILLISECOND];
 
 /// One thing that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Item {
+enum Removable {
     Timer(usize),
     Delivery(usize),
     Operation(usize),
@@ -33,7 +33,7 @@ enum Item {
 impl Shrinker<'_> {
     /// Writes the run out, and takes out of it what can be taken out. What needs a healed network to fail (a cluster
     /// that does not recover) stays as it is.
-    pub(super) fn in_writing(&mut self) {
+    pub(super) fn shrink_scripted(&mut self) {
         if self.setup.script.is_none() && !self.write_out() {
             return;
         }
@@ -46,7 +46,7 @@ impl Shrinker<'_> {
             self.fewer_clients();
             self.simplify_weather();
             self.simplify_settings();
-            if self.setup == before || self.spent() {
+            if self.setup == before || self.is_spent() {
                 break;
             }
         }
@@ -159,7 +159,7 @@ impl Shrinker<'_> {
     fn remove_items(&mut self) {
         ddmin(removable_items(&self.setup).len(), &mut |range| {
             // Making a candidate takes as long as the run is: trying all in vain would take its square.
-            if self.spent() {
+            if self.is_spent() {
                 return None;
             }
             let gone = removable_items(&self.setup)[range].iter().copied().collect();
@@ -182,7 +182,7 @@ impl Shrinker<'_> {
         let Some(script) = &self.setup.script else { return };
         let used: BTreeSet<usize> = script.operations.iter().map(|one| one.client).collect();
         let used: Vec<usize> = used.into_iter().collect();
-        self.change(|setup| {
+        self.try_change(|setup| {
             setup.options.concurrency = used.len().max(1);
             if let Some(script) = &mut setup.script {
                 for operation in &mut script.operations {
@@ -191,7 +191,7 @@ impl Shrinker<'_> {
             }
         });
         while self.setup.options.concurrency > 1
-            && self.change(|setup| {
+            && self.try_change(|setup| {
                 setup.options.concurrency -= 1;
                 let last = setup.options.concurrency;
                 if let Some(script) = &mut setup.script {
@@ -210,7 +210,7 @@ impl Shrinker<'_> {
             let moments = event_times(&self.setup).len();
             let mut pressed = vec![false; moments];
             ddmin(moments, &mut |range| {
-                if self.spent() {
+                if self.is_spent() {
                     return None;
                 }
                 let mut all = pressed.clone();
@@ -233,66 +233,71 @@ fn filter_by_index<T: Clone>(things: &[T], keep: impl Fn(usize) -> bool) -> Vec<
 }
 
 /// Everything that can be taken out, in the order of time.
-fn removable_items(setup: &Setup) -> Vec<Item> {
+fn removable_items(setup: &Setup) -> Vec<Removable> {
     let Some(script) = &setup.script else {
         return Vec::new();
     };
-    let mut items: Vec<(u64, Item)> = Vec::new();
+    let mut items: Vec<(u64, Removable)> = Vec::new();
     items.extend(
         (0..)
             .zip(&script.timers)
-            .map(|(place, one)| (one.at_ns, Item::Timer(place))),
+            .map(|(place, one)| (one.at_ns, Removable::Timer(place))),
     );
     items.extend(
         (0..)
             .zip(&script.deliveries)
-            .map(|(place, one)| (one.at_ns, Item::Delivery(place))),
+            .map(|(place, one)| (one.at_ns, Removable::Delivery(place))),
     );
     items.extend(
         (0..)
             .zip(&script.operations)
-            .map(|(place, one)| (one.at_ns, Item::Operation(place))),
+            .map(|(place, one)| (one.at_ns, Removable::Operation(place))),
     );
     items.extend(
         (0..)
             .zip(&script.mishaps)
-            .map(|(place, one)| (one.at_ns, Item::ScriptedFault(place))),
+            .map(|(place, one)| (one.at_ns, Removable::ScriptedFault(place))),
     );
     items.extend(
         (0..)
             .zip(&script.requests)
-            .map(|(place, one)| (one.at_ns, Item::Request(place))),
+            .map(|(place, one)| (one.at_ns, Removable::Request(place))),
     );
     items.extend(
         (0..)
             .zip(&setup.triggers)
-            .map(|(place, one)| (one.after_ms * MILLISECOND, Item::Trigger(place))),
+            .map(|(place, one)| (one.after_ms * MILLISECOND, Removable::Trigger(place))),
     );
     let faults = setup.plan.steps.iter().filter(|step| step.what != StepKind::Heal);
-    items.extend(faults.map(|step| (step.at_ms * MILLISECOND, Item::Fault(step.id))));
+    items.extend(faults.map(|step| (step.at_ms * MILLISECOND, Removable::Fault(step.id))));
     items.sort_unstable();
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-fn without(setup: &Setup, gone: &BTreeSet<Item>) -> Setup {
+fn without(setup: &Setup, gone: &BTreeSet<Removable>) -> Setup {
     let mut setup = setup.clone();
     if let Some(script) = &mut setup.script {
-        script.timers = filter_by_index(&script.timers, |place| !gone.contains(&Item::Timer(place)));
-        script.deliveries =
-            filter_by_index(&script.deliveries, |place| !gone.contains(&Item::Delivery(place)));
+        script.timers = filter_by_index(&script.timers, |place| !gone.contains(&Removable::Timer(place)));
+        script.deliveries = filter_by_index(&script.deliveries, |place| {
+            !gone.contains(&Removable::Delivery(place))
+        });
         script.operations = filter_by_index(&script.operations, |place| {
-            !gone.contains(&Item::Operation(place))
+            !gone.contains(&Removable::Operation(place))
         });
         script.mishaps = filter_by_index(&script.mishaps, |place| {
-            !gone.contains(&Item::ScriptedFault(place))
+            !gone.contains(&Removable::ScriptedFault(place))
         });
-        script.requests = filter_by_index(&script.requests, |place| !gone.contains(&Item::Request(place)));
+        script.requests = filter_by_index(&script.requests, |place| {
+            !gone.contains(&Removable::Request(place))
+        });
     }
-    setup.triggers = filter_by_index(&setup.triggers, |place| !gone.contains(&Item::Trigger(place)));
+    setup.triggers = filter_by_index(&setup.triggers, |place| {
+        !gone.contains(&Removable::Trigger(place))
+    });
     setup
         .plan
         .steps
-        .retain(|step| !gone.contains(&Item::Fault(step.id)));
+        .retain(|step| !gone.contains(&Removable::Fault(step.id)));
     setup
 }
 
@@ -460,9 +465,12 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
         }
     }
     // What is cut off is written out already.
-    written
-        .triggers
-        .retain(|trigger| !matches!(trigger.strike, Strike::CutOff | Strike::CutOffLeader));
+    written.triggers.retain(|trigger| {
+        !matches!(
+            trigger.strike,
+            TriggeredFault::CutOff | TriggeredFault::CutOffLeader
+        )
+    });
     Some(written)
 }
 

@@ -15,20 +15,20 @@ use perjury_systems::replica::ConfigError;
 use crate::datum::{in_words, spell_out};
 use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::setup::Setup;
-use crate::world::{Line, Topic};
-pub use proof::LOOKED_AT;
+use crate::world::{Topic, TranscriptLine};
+pub use proof::MAX_LOOKBACK;
 
 /// The most violations that are told where there is no room for all.
-const VIOLATIONS: usize = 5;
+const MAX_VIOLATIONS: usize = 5;
 
 /// The last faults, and the last milestones, that a short story has room for.
 const CONTEXT: usize = 4;
 
 /// The most steps that are told of one transaction.
-const TRANSACTION_STEPS: usize = 20;
+const MAX_TRANSACTION_STEPS: usize = 20;
 
 /// The most kinds of omitted lines that are counted apart.
-const KINDS: usize = 5;
+const MAX_KINDS: usize = 5;
 
 /// One sentence of a story.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +45,8 @@ impl fmt::Display for Sentence {
     }
 }
 
-impl From<&Line> for Sentence {
-    fn from(line: &Line) -> Self {
+impl From<&TranscriptLine> for Sentence {
+    fn from(line: &TranscriptLine) -> Self {
         let (at_ns, text) = (line.at_ns, line.describe());
         Sentence { at_ns, text }
     }
@@ -75,9 +75,9 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     let at_ns = outcome.virtual_ns;
     let violations = outcome.violations.iter().map(Violation::to_string);
     let mut story: Vec<Sentence> = violations.map(|text| Sentence { at_ns, text }).collect();
-    if story.len() > VIOLATIONS.max(most / 4) {
-        let text = format!("{} more violations", story.len() - VIOLATIONS);
-        story.splice(VIOLATIONS.., [Sentence { at_ns, text }]);
+    if story.len() > MAX_VIOLATIONS.max(most / 4) {
+        let text = format!("{} more violations", story.len() - MAX_VIOLATIONS);
+        story.splice(MAX_VIOLATIONS.., [Sentence { at_ns, text }]);
     }
     // One sentence says what is left out.
     let room = most.saturating_sub(story.len() + 1);
@@ -98,7 +98,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
 }
 
 /// The steps that prove a breach, of the lines of a run up to it.
-pub fn prove_breach(system: &str, lines: &[Line], breach: &Breach) -> Vec<Sentence> {
+pub fn prove_breach(system: &str, lines: &[TranscriptLine], breach: &Breach) -> Vec<Sentence> {
     let places = select_steps(system, lines, breach);
     places
         .iter()
@@ -110,7 +110,7 @@ fn milestones(system: &str) -> &'static [&'static str] {
     registry::find_system(system).map_or(&[], |system| system.milestones)
 }
 
-fn select_steps(system: &str, lines: &[Line], breach: &Breach) -> BTreeSet<usize> {
+fn select_steps(system: &str, lines: &[TranscriptLine], breach: &Breach) -> BTreeSet<usize> {
     match &breach.subject {
         Some(transaction) => select_transaction(lines, transaction),
         None => proof::select_proof(lines, milestones(system)),
@@ -121,7 +121,7 @@ fn select_steps(system: &str, lines: &[Line], breach: &Breach) -> BTreeSet<usize
 fn select_causes(
     setup: &Setup,
     outcome: &Outcome,
-    lines: &[Line],
+    lines: &[TranscriptLine],
     events: &mut Vec<Sentence>,
 ) -> BTreeSet<usize> {
     let breach = outcome.violations.iter().find_map(Violation::breach);
@@ -130,7 +130,7 @@ fn select_causes(
         _ => None,
     };
     let until = witness.and_then(last_completion).unwrap_or(outcome.virtual_ns);
-    let last = |count: usize, wanted: &dyn Fn(&Line) -> bool| -> BTreeSet<usize> {
+    let last = |count: usize, wanted: &dyn Fn(&TranscriptLine) -> bool| -> BTreeSet<usize> {
         let places = (0..lines.partition_point(|line| line.at_ns <= until)).rev();
         places
             .filter(|place| wanted(&lines[*place]))
@@ -151,7 +151,7 @@ fn select_causes(
     }
     // Of the faults only those of nodes that the story is about.
     let nodes: BTreeSet<_> = places.iter().map(|place| lines[*place].node).collect();
-    let is_start = |line: &Line| {
+    let is_start = |line: &TranscriptLine| {
         outcome
             .finished
             .history
@@ -178,10 +178,10 @@ fn last_completion(witness: &Witness) -> Option<u64> {
 }
 
 /// The steps of a transaction at all nodes, and the restarts that may have cost them one. Of too many the middle is left out.
-fn select_transaction(lines: &[Line], transaction: &str) -> BTreeSet<usize> {
+fn select_transaction(lines: &[TranscriptLine], transaction: &str) -> BTreeSet<usize> {
     // The nodes that took a step of it since they last started.
     let mut exposed = BTreeSet::new();
-    let mut belongs = |line: &Line| match line
+    let mut belongs = |line: &TranscriptLine| match line
         .narration
         .as_ref()
         .map(|narration| narration.subject.as_deref())
@@ -194,14 +194,14 @@ fn select_transaction(lines: &[Line], transaction: &str) -> BTreeSet<usize> {
         _ => false,
     };
     let mut places: Vec<usize> = (0..lines.len()).filter(|place| belongs(&lines[*place])).collect();
-    if places.len() > TRANSACTION_STEPS {
-        places.drain(TRANSACTION_STEPS / 2..places.len() - TRANSACTION_STEPS / 2);
+    if places.len() > MAX_TRANSACTION_STEPS {
+        places.drain(MAX_TRANSACTION_STEPS / 2..places.len() - MAX_TRANSACTION_STEPS / 2);
     }
     places.into_iter().collect()
 }
 
 /// `left out: 299 requested, 22 voted`.
-fn count_omitted(lines: &[Line], kept: &BTreeSet<usize>) -> Option<String> {
+fn count_omitted(lines: &[TranscriptLine], kept: &BTreeSet<usize>) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let omitted = (0..lines.len()).filter(|place| !kept.contains(place));
     for step in omitted.filter_map(|place| lines[place].step.as_ref()) {
@@ -209,7 +209,7 @@ fn count_omitted(lines: &[Line], kept: &BTreeSet<usize>) -> Option<String> {
     }
     let mut counts = Vec::from_iter(counts.into_iter().filter(|(kind, _)| !kind.is_empty()));
     counts.sort_by_key(|(_, count)| Reverse(*count));
-    counts.truncate(KINDS);
+    counts.truncate(MAX_KINDS);
     let others = lines.len() - kept.len() - counts.iter().map(|(_, count)| count).sum::<usize>();
     counts.extend((others > 0).then_some(("others", others)));
     let parts: Vec<String> = counts

@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::Node;
 
-use crate::datum::{Datum, Lie};
-use crate::world::Line;
+use crate::datum::{Datum, MessageDifference};
+use crate::world::TranscriptLine;
 
 /// The most steps of a proof.
-const STEPS: usize = 8;
+const MAX_STEPS: usize = 8;
 
 /// Of these, the most that are of the breaking event.
-const BREAKING: usize = 3;
+const MAX_BREACH_STEPS: usize = 3;
 
 /// The most steps before the breach that are looked at.
-pub const LOOKED_AT: usize = 100_000;
+pub const MAX_LOOKBACK: usize = 100_000;
 
 /// A value that more steps name says nothing of any one of them.
-const COMMON: usize = 100;
+const MAX_MENTIONS: usize = 100;
 
 /// A step that says so many times less than the best one is left out.
-const FAR: f64 = 4.5;
+const RELEVANCE_RATIO: f64 = 4.5;
 
 /// A recorded step, and the place of its line.
 struct Candidate<'a> {
@@ -30,27 +30,27 @@ struct Candidate<'a> {
 }
 
 /// The places of the lines that prove a breach in the last event. Room that is left goes to the last `milestones`.
-pub(super) fn select_proof(lines: &[Line], milestones: &[&str]) -> BTreeSet<usize> {
+pub(super) fn select_proof(lines: &[TranscriptLine], milestones: &[&str]) -> BTreeSet<usize> {
     let newest_first = lines.iter().enumerate().rev().filter_map(|(place, line)| {
         let (node, step) = (line.node, line.step.as_ref()?);
         Some(Candidate { place, node, step })
     });
-    let steps: Vec<_> = newest_first.take(LOOKED_AT).collect();
+    let steps: Vec<_> = newest_first.take(MAX_LOOKBACK).collect();
     let is_breaking = |one: &Candidate<'_>| lines[one.place].event == lines[steps[0].place].event;
     let (breaking, before) = steps.split_at(steps.partition_point(is_breaking));
     let context = before.iter().filter(|one| milestones.contains(&one.step.kind()));
-    let mut ranked = (breaking.iter().take(BREAKING))
+    let mut ranked = (breaking.iter().take(MAX_BREACH_STEPS))
         .chain(missed_acknowledgement(breaking, before).into_iter().flatten())
         .chain(likely_lies(breaking, before).into_iter().flatten())
-        .chain(predecessor(breaking, before))
+        .chain(find_predecessor(breaking, before))
         .chain(
             related_steps(breaking, before, milestones)
                 .into_iter()
-                .take(STEPS - BREAKING),
+                .take(MAX_STEPS - MAX_BREACH_STEPS),
         )
         .chain(context);
     let mut places = BTreeSet::new();
-    while places.len() < STEPS
+    while places.len() < MAX_STEPS
         && let Some(next) = ranked.next()
     {
         places.insert(next.place);
@@ -59,7 +59,10 @@ pub(super) fn select_proof(lines: &[Line], milestones: &[&str]) -> BTreeSet<usiz
 }
 
 /// The last step of the breaking one's kind at its node: many invariants are about two such steps.
-fn predecessor<'a>(breaking: &[Candidate<'_>], before: &'a [Candidate<'a>]) -> Option<&'a Candidate<'a>> {
+fn find_predecessor<'a>(
+    breaking: &[Candidate<'_>],
+    before: &'a [Candidate<'a>],
+) -> Option<&'a Candidate<'a>> {
     let last = breaking.first()?;
     before
         .iter()
@@ -72,10 +75,10 @@ fn likely_lies<'a>(
     before: &'a [Candidate<'a>],
 ) -> [Option<&'a Candidate<'a>>; 2] {
     let values: Vec<_> = breaking.iter().flat_map(|one| one.step.leaves()).collect();
-    let last = |fits: &dyn Fn(Lie<'_>) -> bool| {
+    let last = |fits: &dyn Fn(MessageDifference<'_>) -> bool| {
         before
             .iter()
-            .find(|one| Lie::from_step(one.step).is_some_and(fits))
+            .find(|one| MessageDifference::from_step(one.step).is_some_and(fits))
     };
     [
         last(&|lie| breaking.iter().any(|one| one.node.to_string() == lie.receiver)),
@@ -126,7 +129,7 @@ fn related_steps<'a>(
         }
     }
     let mut scores: BTreeMap<usize, f64> = BTreeMap::new();
-    for places in sharing.values().filter(|places| places.len() <= COMMON) {
+    for places in sharing.values().filter(|places| places.len() <= MAX_MENTIONS) {
         for place in places {
             *scores.entry(*place).or_default() += 1.0 / places.len() as f64;
         }
@@ -153,7 +156,7 @@ fn related_steps<'a>(
     let mut related: Vec<_> = scores.into_iter().filter_map(weigh).collect();
     related.sort_by(|(one, _), (other, _)| other.total_cmp(one));
     let best = related.first().map_or(0.0, |(score, _)| *score);
-    related.retain(|(score, _)| score * FAR >= best);
+    related.retain(|(score, _)| score * RELEVANCE_RATIO >= best);
     related.into_iter().map(|(_, one)| one).collect()
 }
 
@@ -166,9 +169,9 @@ mod tests {
 
     fn proof_of(steps: &[(u16, Trace)]) -> Vec<usize> {
         let line = |(event, (node, step)): (u64, &(u16, Trace))| {
-            Line::of_step(event, event, Node(*node), Datum::new(step), None)
+            TranscriptLine::from_step(event, event, Node(*node), Datum::new(step), None)
         };
-        let lines: Vec<Line> = (0..).zip(steps).map(line).collect();
+        let lines: Vec<TranscriptLine> = (0..).zip(steps).map(line).collect();
         Vec::from_iter(select_proof(&lines, &["Campaigned", "Voted", "BecameLeader"]))
     }
 

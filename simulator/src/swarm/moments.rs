@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::setup::Setup;
 use crate::systems::DrawTable;
 use crate::systems::drawing::{Event, Moment};
-use crate::world::{Strike, Trigger, TriggerOn, chance_percent, draw_below, draw_between, pick};
+use crate::world::{Trigger, TriggerOn, TriggeredFault, chance_percent, draw_below, draw_between, pick};
 
 fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<Trigger> {
     let heal_ms = pick(rng, moment.heal_ms);
@@ -38,8 +38,8 @@ fn again_and_again(moment: &Moment, setup: &Setup, rng: &mut ChaCha8Rng) -> Vec<
 }
 
 /// The nodes that a cut leaves on the struck node's side: mostly nobody, else a few, up to just about half of the cluster.
-fn draw_beside(nodes: u16, strike: Strike, rng: &mut ChaCha8Rng) -> Vec<Node> {
-    if !matches!(strike, Strike::CutOff | Strike::CutOffLeader) || chance_percent(rng, 50) {
+fn draw_beside(nodes: u16, strike: TriggeredFault, rng: &mut ChaCha8Rng) -> Vec<Node> {
+    if !matches!(strike, TriggeredFault::CutOff | TriggeredFault::CutOffLeader) || chance_percent(rng, 50) {
         return Vec::new();
     }
     let count = draw_between(rng, 1, u64::from(nodes / 2).max(1));
@@ -54,17 +54,17 @@ fn draw_beside(nodes: u16, strike: Strike, rng: &mut ChaCha8Rng) -> Vec<Node> {
 const MAX_TRIGGERS: usize = 40;
 
 /// What strikes at any events, those that do so more often more than once.
-const STRIKES: &[Strike] = &[
-    Strike::KillBefore,
-    Strike::KillAfter,
-    Strike::KillAfter,
-    Strike::Rot,
-    Strike::Wipe,
-    Strike::FailSync,
-    Strike::FillDisk,
-    Strike::Pause,
-    Strike::CutOff,
-    Strike::CutOffLeader,
+const STRIKES: &[TriggeredFault] = &[
+    TriggeredFault::KillBefore,
+    TriggeredFault::KillAfter,
+    TriggeredFault::KillAfter,
+    TriggeredFault::Rot,
+    TriggeredFault::Wipe,
+    TriggeredFault::FailSync,
+    TriggeredFault::FillDisk,
+    TriggeredFault::Pause,
+    TriggeredFault::CutOff,
+    TriggeredFault::CutOffLeader,
 ];
 
 /// Draws triggers, at moments of the named kind if there is one of that name.
@@ -118,9 +118,9 @@ pub(super) fn draw_triggers(
         .is_none_or(|system| !system.unsupported_faults.contains(&"wipe"));
     for trigger in triggers
         .iter_mut()
-        .filter(|trigger| trigger.strike == Strike::Wipe && !bears_wipes)
+        .filter(|trigger| trigger.strike == TriggeredFault::Wipe && !bears_wipes)
     {
-        trigger.strike = Strike::KillAfter;
+        trigger.strike = TriggeredFault::KillAfter;
     }
     triggers
 }

@@ -34,7 +34,7 @@ pub(super) fn is_timed(setup: &Setup) -> bool {
 pub(super) fn slow_down(setup: &mut Setup, times: u32) {
     setup.options.rate /= f64::from(times);
     let slowness = setup.weather.slowness * times;
-    stretch(setup, &|time| time * u64::from(times));
+    scale_times(setup, &|time| time * u64::from(times));
     setup.weather.slowness = slowness;
 }
 
@@ -42,11 +42,11 @@ pub(super) fn slow_down(setup: &mut Setup, times: u32) {
 pub(crate) fn speed_up(setup: &mut Setup) {
     let times = setup.weather.slowness.max(1);
     setup.options.rate *= f64::from(times);
-    stretch(setup, &|time| time / u64::from(times));
+    scale_times(setup, &|time| time / u64::from(times));
     setup.weather.slowness = 1;
 }
 
-fn stretch(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
+fn scale_times(setup: &mut Setup, long: &dyn Fn(u64) -> u64) {
     let options = &mut setup.options;
     for limit_ms in [
         &mut options.time_limit_ms,

@@ -23,7 +23,7 @@ impl Simulated for Commit {
     }
 
     fn invariants(_: &Cluster) -> Box<dyn Invariants<Self>> {
-        Box::new(invariants::Facts::default())
+        Box::new(invariants::TransactionHistories::default())
     }
 
     fn timer(name: &str) -> Option<Timer> {

@@ -1,6 +1,6 @@
 //! The terms in which a system says what campaigns draw of it, and what its operations may cost.
 
-use crate::world::Strike;
+use crate::world::TriggeredFault;
 
 /// The parts of a run that are drawn, besides the plan. What is not is as in the base.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub(crate) struct Moment {
     /// The name by which planted bugs ask for it.
     pub(crate) name: &'static str,
     /// When to strike, and how.
-    pub(crate) strikes: &'static [(Event, Strike)],
+    pub(crate) strikes: &'static [(Event, TriggeredFault)],
     /// How long it lasts: one of these.
     pub(crate) heal_ms: &'static [u64],
     /// The mean time from one strike to the next: one of these.
@@ -81,7 +81,7 @@ macro_rules! moments {
     )*) => {
         &[$(Moment {
             name: $name,
-            strikes: &[$((super::drawing::Event::$event($of), $crate::world::Strike::$strike)),+],
+            strikes: &[$((super::drawing::Event::$event($of), $crate::world::TriggeredFault::$strike)),+],
             heal_ms: &$heal,
             every_ms: &$every,
             nodes: &[$($($nodes),+)?],

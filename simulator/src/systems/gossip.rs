@@ -70,14 +70,14 @@ impl Drawn for Gossip {
         }
         if workload && pace {
             let seconds = setup.options.time_limit_ms as f64 / 1e3;
-            setup.options.rate = setup.options.rate.min((OPERATIONS / seconds).ceil());
+            setup.options.rate = setup.options.rate.min((MAX_OPERATIONS / seconds).ceil());
         }
         !quiet
     }
 }
 
 /// The most operations of a drawn run. Keys are independent, so more runs find more than longer ones.
-const OPERATIONS: f64 = 150.0;
+const MAX_OPERATIONS: f64 = 150.0;
 
 /// Leaves only the first fault, in fair weather and for longer than detection takes: only then is a detector without excuse.
 fn keep_one_long_fault(setup: &mut Setup) {

@@ -23,7 +23,7 @@ impl Simulated for Pbft {
     }
 
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>> {
-        Box::new(pbft::invariants::Watch::new(cluster))
+        Box::new(pbft::invariants::TraceJudge::new(cluster))
     }
 
     fn timer(name: &str) -> Option<Timer> {

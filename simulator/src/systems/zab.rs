@@ -18,7 +18,8 @@ impl Simulated for Zab {
 
     // An oracle names whomever it likes, also nodes that are gone.
     fn majority_serves(cluster: &Cluster) -> bool {
-        zab::Settings::parse(&cluster.settings).is_ok_and(|settings| settings.election == zab::Election::Fast)
+        zab::Settings::parse(&cluster.settings)
+            .is_ok_and(|settings| settings.election == zab::ElectionMethod::Fast)
     }
 
     fn timer(name: &str) -> Option<Self::Timer> {

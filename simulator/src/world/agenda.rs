@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// The number of next events that are kept in order; when there is no room for one more, the later half goes to the others.
-const NEAR: usize = 128;
+const SORTED_EVENTS: usize = 128;
 
 /// A place among them is looked for in steps of so many, and then one by one.
 const STRIDE: usize = 8;
@@ -14,7 +14,7 @@ const STRIDE: usize = 8;
 /// all but a handful of them: it finds its place from the end within a few steps and a short move, and the next thing
 /// is simply the last, where a heap would compare its way down at every one.
 #[derive(Debug)]
-pub(crate) struct Agenda<T> {
+pub(crate) struct EventQueue<T> {
     /// The next things, and when; the very next one last.
     near: Vec<(u64, T)>,
     /// Those after all of them, by when, and then in the order in which they were planned.
@@ -25,10 +25,10 @@ pub(crate) struct Agenda<T> {
     before: i64,
 }
 
-impl<T> Default for Agenda<T> {
+impl<T> Default for EventQueue<T> {
     fn default() -> Self {
-        Agenda {
-            near: Vec::with_capacity(NEAR),
+        EventQueue {
+            near: Vec::with_capacity(SORTED_EVENTS),
             far: BTreeMap::new(),
             after: 0,
             before: 0,
@@ -36,10 +36,10 @@ impl<T> Default for Agenda<T> {
     }
 }
 
-impl<T> Agenda<T> {
+impl<T> EventQueue<T> {
     /// Plans a thing for `at` (nanoseconds since the start).
     pub(crate) fn plan(&mut self, at: u64, thing: T) {
-        if self.near.len() == NEAR {
+        if self.near.len() == SORTED_EVENTS {
             self.make_room();
         }
         // What is planned comes after what was planned before for the same time.
@@ -80,7 +80,7 @@ impl<T> Agenda<T> {
 
     #[cold]
     fn make_room(&mut self) {
-        let next = self.near.split_off(NEAR / 2);
+        let next = self.near.split_off(SORTED_EVENTS / 2);
         for (at, thing) in std::mem::replace(&mut self.near, next) {
             self.before -= 1;
             self.far.insert((at, self.before), thing);
@@ -90,7 +90,7 @@ impl<T> Agenda<T> {
     /// The first of the others become the next.
     #[cold]
     fn refill_near(&mut self) {
-        while self.near.len() < NEAR / 2
+        while self.near.len() < SORTED_EVENTS / 2
             && let Some(((at, _), thing)) = self.far.pop_first()
         {
             self.near.push((at, thing));
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn what_is_planned_for_the_same_time_comes_in_the_order_of_planning() {
-        let mut agenda = Agenda::default();
+        let mut agenda = EventQueue::default();
         for (at, what) in [(5, 'c'), (3, 'a'), (5, 'd'), (3, 'b')] {
             agenda.plan(at, what);
         }
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn whatever_is_planned_comes_in_the_order_of_time_and_then_of_planning() {
-        let mut agenda = Agenda::default();
+        let mut agenda = EventQueue::default();
         let mut planned = BTreeSet::new();
         let mut drawn = 1_u64;
         let mut now = 0;
@@ -142,7 +142,7 @@ mod tests {
                 drawn = drawn.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             }
         }
-        assert!(planned.len() > NEAR);
+        assert!(planned.len() > SORTED_EVENTS);
         assert!(std::iter::from_fn(|| agenda.next()).eq(planned));
     }
 }

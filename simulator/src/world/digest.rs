@@ -47,25 +47,25 @@ impl RollingHash {
 
 /// A type refuses to be serialised.
 #[derive(Debug)]
-pub(crate) struct Refused;
+pub(crate) struct HashError;
 
-impl Display for Refused {
+impl Display for HashError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("cannot be serialised")
     }
 }
 
-impl std::error::Error for Refused {}
+impl std::error::Error for HashError {}
 
-impl ser::Error for Refused {
+impl ser::Error for HashError {
     fn custom<T: Display>(_: T) -> Self {
-        Refused
+        HashError
     }
 }
 
 macro_rules! words {
     ($($method:ident: $type:ty,)*) => {
-        $(fn $method(self, value: $type) -> Result<(), Refused> {
+        $(fn $method(self, value: $type) -> Result<(), HashError> {
             self.mix_word(value as u64);
             Ok(())
         })*
@@ -74,7 +74,7 @@ macro_rules! words {
 
 impl Serializer for &mut RollingHash {
     type Ok = ();
-    type Error = Refused;
+    type Error = HashError;
     type SerializeSeq = Self;
     type SerializeTuple = Self;
     type SerializeTupleStruct = Self;
@@ -89,45 +89,45 @@ impl Serializer for &mut RollingHash {
         serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64,
     }
 
-    fn serialize_f32(self, value: f32) -> Result<(), Refused> {
+    fn serialize_f32(self, value: f32) -> Result<(), HashError> {
         self.mix_word(u64::from(value.to_bits()));
         Ok(())
     }
 
-    fn serialize_f64(self, value: f64) -> Result<(), Refused> {
+    fn serialize_f64(self, value: f64) -> Result<(), HashError> {
         self.mix_word(value.to_bits());
         Ok(())
     }
 
-    fn serialize_str(self, value: &str) -> Result<(), Refused> {
+    fn serialize_str(self, value: &str) -> Result<(), HashError> {
         self.bytes(value.as_bytes());
         Ok(())
     }
 
-    fn serialize_bytes(self, value: &[u8]) -> Result<(), Refused> {
+    fn serialize_bytes(self, value: &[u8]) -> Result<(), HashError> {
         self.bytes(value);
         Ok(())
     }
 
-    fn serialize_none(self) -> Result<(), Refused> {
+    fn serialize_none(self) -> Result<(), HashError> {
         self.mix_word(0);
         Ok(())
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Refused> {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), HashError> {
         self.mix_word(1);
         value.serialize(self)
     }
 
-    fn serialize_unit(self) -> Result<(), Refused> {
+    fn serialize_unit(self) -> Result<(), HashError> {
         Ok(())
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Result<(), Refused> {
+    fn serialize_unit_struct(self, _: &'static str) -> Result<(), HashError> {
         Ok(())
     }
 
-    fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Result<(), Refused> {
+    fn serialize_unit_variant(self, _: &'static str, index: u32, _: &'static str) -> Result<(), HashError> {
         self.mix_word(u64::from(index));
         Ok(())
     }
@@ -136,7 +136,7 @@ impl Serializer for &mut RollingHash {
         self,
         _: &'static str,
         value: &T,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), HashError> {
         value.serialize(self)
     }
 
@@ -146,21 +146,21 @@ impl Serializer for &mut RollingHash {
         index: u32,
         _: &'static str,
         value: &T,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), HashError> {
         self.mix_word(u64::from(index));
         value.serialize(self)
     }
 
-    fn serialize_seq(self, length: Option<usize>) -> Result<Self, Refused> {
+    fn serialize_seq(self, length: Option<usize>) -> Result<Self, HashError> {
         self.mix_word(length.map_or(u64::MAX, |length| length as u64));
         Ok(self)
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Self, Refused> {
+    fn serialize_tuple(self, _: usize) -> Result<Self, HashError> {
         Ok(self)
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self, Refused> {
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self, HashError> {
         Ok(self)
     }
 
@@ -170,16 +170,16 @@ impl Serializer for &mut RollingHash {
         index: u32,
         _: &'static str,
         _: usize,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, HashError> {
         self.mix_word(u64::from(index));
         Ok(self)
     }
 
-    fn serialize_map(self, length: Option<usize>) -> Result<Self, Refused> {
+    fn serialize_map(self, length: Option<usize>) -> Result<Self, HashError> {
         self.serialize_seq(length)
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, Refused> {
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self, HashError> {
         Ok(self)
     }
 
@@ -189,7 +189,7 @@ impl Serializer for &mut RollingHash {
         index: u32,
         _: &'static str,
         _: usize,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, HashError> {
         self.mix_word(u64::from(index));
         Ok(self)
     }
@@ -203,13 +203,13 @@ macro_rules! elements {
     ($($trait:ident :: $method:ident),*) => {
         $(impl ser::$trait for &mut RollingHash {
             type Ok = ();
-            type Error = Refused;
+            type Error = HashError;
 
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), HashError> {
                 value.serialize(&mut **self)
             }
 
-            fn end(self) -> Result<(), Refused> {
+            fn end(self) -> Result<(), HashError> {
                 Ok(())
             }
         })*
@@ -225,13 +225,13 @@ macro_rules! fields {
     ($($trait:ident),*) => {
         $(impl ser::$trait for &mut RollingHash {
             type Ok = ();
-            type Error = Refused;
+            type Error = HashError;
 
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &'static str, value: &T) -> Result<(), Refused> {
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &'static str, value: &T) -> Result<(), HashError> {
                 value.serialize(&mut **self)
             }
 
-            fn end(self) -> Result<(), Refused> {
+            fn end(self) -> Result<(), HashError> {
                 Ok(())
             }
         })*
@@ -242,17 +242,17 @@ fields!(SerializeStruct, SerializeStructVariant);
 
 impl ser::SerializeMap for &mut RollingHash {
     type Ok = ();
-    type Error = Refused;
+    type Error = HashError;
 
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Refused> {
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), HashError> {
         key.serialize(&mut **self)
     }
 
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), HashError> {
         value.serialize(&mut **self)
     }
 
-    fn end(self) -> Result<(), Refused> {
+    fn end(self) -> Result<(), HashError> {
         Ok(())
     }
 }

@@ -90,10 +90,10 @@ impl<R: Replica> Disk<R> {
     /// The fsync that was to reach `lsn` did.
     pub(crate) fn end_sync(&mut self, lsn: Lsn) {
         self.syncing = None;
-        self.settle(lsn);
+        self.make_durable(lsn);
     }
 
-    fn settle(&mut self, lsn: Lsn) {
+    fn make_durable(&mut self, lsn: Lsn) {
         self.durable = lsn;
         let settled = self.new_snapshots.partition_point(|(at, _)| *at <= lsn);
         if let Some(newest) = self.new_snapshots.drain(..settled).next_back() {
@@ -109,7 +109,7 @@ impl<R: Replica> Disk<R> {
         self.torn = self.records.get(first_lost).map(|(_, record)| record.clone());
         self.records
             .truncate(self.records.partition_point(|(lsn, _)| *lsn <= end));
-        self.settle(end);
+        self.make_durable(end);
         self.new_snapshots.clear();
         self.written = end;
         self.syncing = None;

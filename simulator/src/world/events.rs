@@ -81,7 +81,7 @@ impl<A> PlannedEvent<A> {
 
 /// A note for the environment about an event.
 #[derive(Debug)]
-pub(crate) enum Note {
+pub(crate) enum WorldNotice {
     /// A node answered a request.
     Reply { ticket: u64, response: Response },
     /// A request's connection broke, with the node that held it.

@@ -9,12 +9,14 @@ use perjury_systems::replica::{NodeId, Replica};
 
 use super::chance::draw_below;
 use super::turns::LockstepEvent;
-use super::{CrashSurvival, EventResult, MILLISECOND, Note, PlannedEvent, Strike, Topic, World};
+use super::{
+    CrashSurvival, EventResult, MILLISECOND, PlannedEvent, Topic, TriggeredFault, World, WorldNotice,
+};
 use crate::script::ScriptedFaultKind;
 
 impl<R: Replica, A> World<R, A> {
     /// A disk is damaged while its node is down, within what the protocol claims to survive.
-    pub(super) fn damage_disk(&mut self, place: usize, damage: Strike) {
+    pub(super) fn damage_disk(&mut self, place: usize, damage: TriggeredFault) {
         let node = NodeId(place as u16 + 1);
         if !self.survives_a_lost_disk || !self.votes_without(Node(node.0)) {
             return;
@@ -26,17 +28,21 @@ impl<R: Replica, A> World<R, A> {
                 .filter(|(other, _)| *other != place)
         };
         match damage {
-            Strike::Rot if others().all(|(_, machine)| !machine.disk.is_rotten() && !machine.wiped) => {
-                self.rot(place);
+            TriggeredFault::Rot
+                if others().all(|(_, machine)| !machine.disk.is_rotten() && !machine.wiped) =>
+            {
+                self.corrupt_record(place);
             }
-            Strike::Wipe if self.machines.len() > 2 && self.machines.iter().all(|machine| !machine.wiped) => {
+            TriggeredFault::Wipe
+                if self.machines.len() > 2 && self.machines.iter().all(|machine| !machine.wiped) =>
+            {
                 if self.machines.iter().any(|machine| machine.disk.is_rotten()) {
                     return;
                 }
                 let machine = &mut self.machines[place];
                 machine.wiped = true;
                 machine.disk.wipe();
-                self.watch.wiped(node);
+                self.watch.on_wiped(node);
                 if let Some(turn_log) = &mut self.taps.turn_log {
                     turn_log
                         .events
@@ -154,7 +160,7 @@ impl<R: Replica, A> World<R, A> {
         self.machines[place].driver.as_ref()?;
         self.kill_at(place, keep);
         match self.notes.pop() {
-            Some(Note::Killed { lost, .. }) => Some(lost),
+            Some(WorldNotice::Killed { lost, .. }) => Some(lost),
             _ => None,
         }
     }
@@ -211,7 +217,7 @@ impl<R: Replica, A> World<R, A> {
         let machine = &mut self.machines[place];
         let lost = machine.disk.crash(kept);
         for ticket in machine.stop() {
-            self.notes.push(Note::Reset { ticket });
+            self.notes.push(WorldNotice::Reset { ticket });
         }
         machine.claim = None;
         if self.network.connected {
@@ -219,14 +225,14 @@ impl<R: Replica, A> World<R, A> {
                 self.disconnect(place, peer);
             }
         }
-        self.watch.stopped(NodeId(place as u16 + 1));
+        self.watch.on_stopped(NodeId(place as u16 + 1));
         for held in std::mem::take(&mut self.held[place]) {
             match held {
-                PlannedEvent::Ask { ticket, .. } => self.notes.push(Note::Reset { ticket }),
+                PlannedEvent::Ask { ticket, .. } => self.notes.push(WorldNotice::Reset { ticket }),
                 PlannedEvent::Boot { .. } | PlannedEvent::Disconnected { .. } => {
                     self.agenda.plan(self.now, held)
                 }
-                PlannedEvent::Deliver { letter, .. } => drop(self.letters.take(letter)),
+                PlannedEvent::Deliver { letter, .. } => drop(self.letters.remove(letter)),
                 _ => {}
             }
         }
@@ -235,7 +241,7 @@ impl<R: Replica, A> World<R, A> {
         self.describe(place, Topic::Fault, |_| {
             format!("is killed and loses {lost} writes")
         });
-        self.notes.push(Note::Killed { node, lost });
+        self.notes.push(WorldNotice::Killed { node, lost });
     }
 
     /// Kills a node in the middle of its next step: some of what the step wants done is done. Nothing that was not
@@ -285,14 +291,14 @@ impl<R: Replica, A> World<R, A> {
             // The fault is in the plan that goes with the script.
             recording.mishaps.pop();
         }
-        let rots = !self.machine(node).disk.is_rotten() && self.rot(usize::from(node.0) - 1);
+        let rots = !self.machine(node).disk.is_rotten() && self.corrupt_record(usize::from(node.0) - 1);
         if ran {
             self.start(node, 0);
         }
         rots
     }
 
-    fn rot(&mut self, place: usize) -> bool {
+    fn corrupt_record(&mut self, place: usize) -> bool {
         if let Some(turn_log) = &mut self.taps.turn_log {
             turn_log.obstacle = Some("a record of a log rots");
         }

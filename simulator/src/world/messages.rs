@@ -11,7 +11,7 @@ use super::network::Arrivals;
 use crate::datum::variant_name;
 
 /// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
-const MOST: usize = 2_000_000;
+const MAX_MESSAGES: usize = 2_000_000;
 
 /// Takes down every message. Whoever does not want them has none of this, and pays nothing.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct MessageLog {
 impl Default for MessageLog {
     fn default() -> Self {
         MessageLog {
-            messages: Messages::new(MOST),
+            messages: Messages::new(MAX_MESSAGES),
             syncs: Vec::new(),
             observations: Vec::new(),
             under_way: BTreeMap::new(),

@@ -35,7 +35,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::datum::{Datum, in_words, variant_name};
 use crate::script::Script;
-use agenda::Agenda;
+use agenda::EventQueue;
 pub(crate) use chance::{
     MILLION, chance_percent, chance_ppm, draw_below, draw_between, draw_exponential, exponential_of,
     hash_uniform, heavy_tailed, pick,
@@ -43,21 +43,21 @@ pub(crate) use chance::{
 use clock::Clock;
 pub(crate) use digest::RollingHash;
 use events::PlannedEvent;
-pub(crate) use events::{EventResult, Note};
+pub(crate) use events::{EventResult, WorldNotice};
 pub(crate) use messages::MessageLog;
 use network::Network;
 pub(crate) use network::usual_delay;
-use node::Machine;
-pub(crate) use play::Play;
+use node::SimulatedNode;
+pub(crate) use play::ScriptPlayer;
 pub use play::{Recording, ScriptEffects};
 pub use scheduler::Scheduler;
-use slots::Slots;
+use slots::Slab;
 pub(crate) use transcript::Transcript;
-pub use transcript::{Line, Topic};
+pub use transcript::{Topic, TranscriptLine};
 use triggers::Triggers;
-pub use triggers::{Strike, Trigger, TriggerOn};
+pub use triggers::{Trigger, TriggerOn, TriggeredFault};
 use turns::{TurnKind, TurnLog};
-pub use watch::{Invariants, Unwatched};
+pub use watch::{Invariants, NoInvariants};
 pub use weather::Weather;
 
 pub(crate) const MILLISECOND: u64 = 1_000_000;
@@ -72,14 +72,14 @@ pub(crate) enum CrashSurvival {
 
 /// Counts of packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Traffic {
+pub(crate) struct PacketCounts {
     pub(crate) sent: u64,
     pub(crate) lost: u64,
 }
 
 /// Optional records of a run. None of them changes what happens.
 #[derive(Debug, Default)]
-pub(crate) struct Taps {
+pub(crate) struct Recorders {
     /// The events to be described in full, and their descriptions.
     pub(crate) transcript: Option<Transcript>,
     /// The messages between nodes, if somebody wants them.
@@ -100,18 +100,18 @@ pub(crate) struct World<R: Replica, A> {
     /// The weather without faults.
     calmed: Weather,
     calm: bool,
-    agenda: Agenda<PlannedEvent<A>>,
-    machines: Vec<Machine<R>>,
+    agenda: EventQueue<PlannedEvent<A>>,
+    machines: Vec<SimulatedNode<R>>,
     /// The events that came for a node while it was frozen.
     held: Vec<Vec<PlannedEvent<A>>>,
     network: Network,
     /// The messages under way.
-    letters: Slots<R::Message>,
+    letters: Slab<R::Message>,
     rng: ChaCha8Rng,
     out: Vec<Output<R>>,
     pub(crate) triggers: Triggers,
     /// Since the world was last asked.
-    pub(crate) notes: Vec<Note>,
+    pub(crate) notes: Vec<WorldNotice>,
     /// The traces of the current event.
     pub(crate) traces: Vec<R::Trace>,
     watch: Box<dyn Invariants<R>>,
@@ -125,9 +125,9 @@ pub(crate) struct World<R: Replica, A> {
     pub(crate) hash: RollingHash,
     /// How many events there were.
     pub(crate) events: u64,
-    pub(crate) taps: Taps,
+    pub(crate) taps: Recorders,
     /// The script that says which messages arrive and whose timers go off, if there is one.
-    pub(crate) play: Option<Play>,
+    pub(crate) play: Option<ScriptPlayer>,
     /// How many messages reached a process.
     pub(crate) delivered: u64,
     /// How many fsyncs were begun.
@@ -149,7 +149,7 @@ impl<R: Replica, A> World<R, A> {
                 let ppm = off(&mut own, 8 * most).clamp(-i64::from(most), i64::from(most));
                 let ahead_ms = off(&mut own, weather.offset_ms);
                 let segment = 1 << draw_below(&mut own, 8);
-                Machine::new(Clock::new(ppm, ahead_ms), segment, own)
+                SimulatedNode::new(Clock::new(ppm, ahead_ms), segment, own)
             })
             .collect();
         World {
@@ -158,11 +158,11 @@ impl<R: Replica, A> World<R, A> {
             weather,
             calmed: weather.without_faults(),
             calm: true,
-            agenda: Agenda::default(),
+            agenda: EventQueue::default(),
             machines,
             held: (0..count).map(|_| Vec::new()).collect(),
             network: Network::new(count, weather, R::FIFO || weather.connections, seed),
-            letters: Slots::default(),
+            letters: Slab::default(),
             out: Vec::new(),
             triggers: Triggers::default(),
             notes: Vec::new(),
@@ -173,7 +173,7 @@ impl<R: Replica, A> World<R, A> {
             view_changed: false,
             hash: RollingHash::default(),
             events: 0,
-            taps: Taps::default(),
+            taps: Recorders::default(),
             play: None,
             delivered: 0,
             fsyncs: 0,
@@ -186,8 +186,8 @@ impl<R: Replica, A> World<R, A> {
         self.now
     }
 
-    pub(crate) fn traffic(&self) -> Traffic {
-        Traffic {
+    pub(crate) fn traffic(&self) -> PacketCounts {
+        PacketCounts {
             sent: self.network.sent,
             lost: self.network.lost,
         }
@@ -243,15 +243,15 @@ impl<R: Replica, A> World<R, A> {
 
     /// The marks that were reached, over all nodes and incarnations.
     pub(crate) fn marks(&self) -> Marks {
-        let reached = self.machines.iter().map(Machine::marks);
+        let reached = self.machines.iter().map(SimulatedNode::marks);
         reached.fold(Marks::default(), Marks::and)
     }
 
-    fn machine(&self, node: Node) -> &Machine<R> {
+    fn machine(&self, node: Node) -> &SimulatedNode<R> {
         &self.machines[usize::from(node.0) - 1]
     }
 
-    fn machine_mut(&mut self, node: Node) -> &mut Machine<R> {
+    fn machine_mut(&mut self, node: Node) -> &mut SimulatedNode<R> {
         &mut self.machines[usize::from(node.0) - 1]
     }
 
@@ -278,7 +278,7 @@ impl<R: Replica, A> World<R, A> {
         self.calm = false;
         self.network.calm = false;
         if self.weather.clog_every_ms > 0 {
-            self.clog();
+            self.clog_link();
         }
     }
 
@@ -309,7 +309,7 @@ impl<R: Replica, A> World<R, A> {
 
     /// Follows a script from now on.
     pub(crate) fn follow_script(&mut self, script: &Script) {
-        self.play = Some(Play::new(script, self.machines.len()));
+        self.play = Some(ScriptPlayer::new(script, self.machines.len()));
         for (timer, firing) in script.timers.iter().enumerate() {
             let node = firing.node.0 - 1;
             // A timer that is due goes off a nanosecond after it may.
@@ -362,11 +362,11 @@ impl<R: Replica, A> World<R, A> {
             } => self.on_request(usize::from(node), ticket, *request),
             PlannedEvent::Boot { node, incarnation } => self.boot(usize::from(node), incarnation),
             PlannedEvent::Clog => {
-                self.clog();
+                self.clog_link();
                 EventResult::Nothing
             }
             PlannedEvent::Unstrike { trigger, node } => {
-                self.unstrike(trigger, Node(node + 1));
+                self.heal_trigger(trigger, Node(node + 1));
                 EventResult::Nothing
             }
             PlannedEvent::Permit { timer, node } => {
@@ -383,7 +383,7 @@ impl<R: Replica, A> World<R, A> {
     }
 
     fn deliver(&mut self, (from, to): (u16, u16), (life, nth): (u32, u32), letter: u32) -> EventResult<A> {
-        let Some(message) = self.letters.take(letter) else {
+        let Some(message) = self.letters.remove(letter) else {
             return EventResult::Nothing;
         };
         let place = usize::from(to);
@@ -414,7 +414,7 @@ impl<R: Replica, A> World<R, A> {
         })
     }
 
-    fn clog(&mut self) {
+    fn clog_link(&mut self) {
         if self.calm {
             return;
         }
@@ -445,7 +445,7 @@ impl<R: Replica, A> World<R, A> {
     #[inline]
     fn describe(&mut self, place: usize, topic: Topic, text: impl FnOnce(&Self) -> String) {
         if self.taps.transcript.is_some() {
-            self.transcribe(|world| Line {
+            self.transcribe(|world| TranscriptLine {
                 event: world.events,
                 at_ns: world.now,
                 node: Node(place as u16 + 1),
@@ -463,7 +463,7 @@ impl<R: Replica, A> World<R, A> {
         if self.taps.transcript.is_some() {
             self.transcribe(|world| {
                 let (step, narration) = step();
-                Line::of_step(world.events, world.now, Node(place as u16 + 1), step, narration)
+                TranscriptLine::from_step(world.events, world.now, Node(place as u16 + 1), step, narration)
             });
         }
     }
@@ -471,7 +471,7 @@ impl<R: Replica, A> World<R, A> {
     /// Hardly anybody wants it, so that it is kept out of the way of what every event runs through.
     #[cold]
     #[inline(never)]
-    fn transcribe(&mut self, line: impl FnOnce(&Self) -> Line) {
+    fn transcribe(&mut self, line: impl FnOnce(&Self) -> TranscriptLine) {
         let wanted = |transcript: &Transcript| (transcript.from..transcript.to).contains(&self.events);
         let line = self
             .taps

@@ -4,7 +4,7 @@ use perjury_nemesis::{Packets, stream};
 use rand_chacha::ChaCha8Rng;
 
 use super::chance::{chance_ppm, draw_below, draw_between, draw_exponential, heavy_tailed};
-use super::scheduler::Order;
+use super::scheduler::SchedulerState;
 use super::weather::Weather;
 
 const MICROSECOND: u64 = 1_000;
@@ -14,7 +14,7 @@ const MILLISECOND: u64 = 1_000_000;
 const OVERTAKEN_AFTER: u64 = 5 * MILLISECOND;
 
 /// That a connection broke is noticed within this time.
-const NOTICED: u64 = 50 * MILLISECOND;
+const MAX_DISCONNECT_DELAY: u64 = 50 * MILLISECOND;
 
 /// One fault of one link, with how many packets it dropped or mistreated.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct ActiveLinkFault {
 }
 
 #[derive(Debug, Default)]
-struct Line {
+struct SimulatedLink {
     /// How many thousandths of the usual latency it has.
     slowness: u64,
     /// What its latency exceeds the least one by has a heavy tail.
@@ -41,13 +41,13 @@ struct Line {
     told_at: u64,
 }
 
-impl Line {
+impl SimulatedLink {
     fn draw(weather: &Weather, rng: &mut ChaCha8Rng) -> Self {
         let slowness = 1000 + draw_below(rng, 1000 * u64::from(weather.spread.max(1) - 1) + 1);
-        Line {
+        SimulatedLink {
             slowness,
             heavy: weather.heavy_percent > 0 && draw_below(rng, 100) < u64::from(weather.heavy_percent),
-            ..Line::default()
+            ..SimulatedLink::default()
         }
     }
 
@@ -72,7 +72,7 @@ impl Line {
 
 /// How long a packet takes on a link of some cluster, in nanoseconds, if nothing befalls it.
 pub(crate) fn usual_delay(weather: &Weather, rng: &mut ChaCha8Rng) -> u64 {
-    let line = Line::draw(weather, rng);
+    let line = SimulatedLink::draw(weather, rng);
     let (least, jitter) = line.latency(weather);
     least + line.extra_delay(rng, jitter)
 }
@@ -92,7 +92,7 @@ pub(crate) type Arrivals = [Option<u64>; 2];
 #[derive(Debug)]
 pub(crate) struct Network {
     nodes: usize,
-    lines: Vec<Line>,
+    lines: Vec<SimulatedLink>,
     weather: Weather,
     /// The weather without faults.
     calmed: Weather,
@@ -104,7 +104,7 @@ pub(crate) struct Network {
     pub(crate) calm: bool,
     rng: ChaCha8Rng,
     /// What else decides when packets arrive while it is not calm.
-    pub(crate) order: Order,
+    pub(crate) order: SchedulerState,
     /// Packets sent, and of these lost, over all links.
     pub(crate) sent: u64,
     pub(crate) lost: u64,
@@ -116,7 +116,7 @@ impl Network {
     pub(crate) fn new(nodes: usize, weather: Weather, connected: bool, seed: u64) -> Self {
         let mut rng = stream(seed, "network");
         let lines = (0..nodes * nodes)
-            .map(|_| Line::draw(&weather, &mut rng))
+            .map(|_| SimulatedLink::draw(&weather, &mut rng))
             .collect();
         Network {
             nodes,
@@ -127,7 +127,7 @@ impl Network {
             broken: Vec::new(),
             calm: true,
             rng,
-            order: Order::Timed,
+            order: SchedulerState::Timed,
             sent: 0,
             lost: 0,
             held_back: false,
@@ -147,13 +147,13 @@ impl Network {
         }
     }
 
-    fn line(&mut self, from: usize, to: usize) -> &mut Line {
+    fn link_mut(&mut self, from: usize, to: usize) -> &mut SimulatedLink {
         &mut self.lines[from * self.nodes + to]
     }
 
     /// Links from `from` to `to` (counted from 0) suffer from a fault: a cut, or mistreated packets.
     pub(crate) fn impair_link(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
-        self.line(from, to).afflictions.push(ActiveLinkFault {
+        self.link_mut(from, to).afflictions.push(ActiveLinkFault {
             fault,
             packets,
             hits: 0,
@@ -172,7 +172,9 @@ impl Network {
 
     /// A link does not suffer from a fault any more.
     pub(crate) fn restore_link(&mut self, fault: u32, from: usize, to: usize) {
-        self.line(from, to).afflictions.retain(|one| one.fault != fault);
+        self.link_mut(from, to)
+            .afflictions
+            .retain(|one| one.fault != fault);
     }
 
     /// Some links become slow for a while, each from its own moment on and for its own time.
@@ -191,17 +193,17 @@ impl Network {
     /// A connection breaks: each of both ends is told, after everything of that connection that still reaches it and
     /// before anything of the next one. What an end sends until then is lost.
     pub(crate) fn disconnect(&mut self, now: u64, one: usize, other: usize) {
-        let noticed = self.weather.scale_time(NOTICED);
+        let noticed = self.weather.scale_time(MAX_DISCONNECT_DELAY);
         for (node, peer) in [(one, other), (other, one)] {
-            let last_arrival = self.line(peer, node).last_arrival;
-            let line = self.line(node, peer);
+            let last_arrival = self.link_mut(peer, node).last_arrival;
+            let line = self.link_mut(node, peer);
             if line.broken && last_arrival <= line.told_at {
                 // Nothing of a later connection is under way to it.
                 continue;
             }
             let at = last_arrival.max(now) + draw_between(&mut self.rng, 1, noticed);
-            self.line(peer, node).last_arrival = at;
-            let line = self.line(node, peer);
+            self.link_mut(peer, node).last_arrival = at;
+            let line = self.link_mut(node, peer);
             (line.broken, line.told_at) = (true, at);
             self.broken.push(BrokenConnection { at, node, peer });
         }
@@ -210,7 +212,7 @@ impl Network {
     /// A node was told that its connection with another one broke: what it sends now goes through the next one, unless
     /// that broke meanwhile.
     pub(crate) fn note_disconnect_seen(&mut self, now: u64, node: usize, peer: usize) {
-        let line = self.line(node, peer);
+        let line = self.link_mut(node, peer);
         line.broken &= line.told_at > now;
     }
 
@@ -355,7 +357,7 @@ mod tests {
             ..Weather::FAIR
         };
         let mut network = network(weather, true);
-        let mut agenda = super::super::agenda::Agenda::default();
+        let mut agenda = super::super::agenda::EventQueue::default();
         for turn in 0..4_000 {
             agenda.plan(turn * MILLISECOND, (turn as usize % 2, Happens::Send));
         }

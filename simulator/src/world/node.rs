@@ -15,7 +15,7 @@ use super::disk::Disk;
 
 /// A node's process, or the lack of one.
 #[derive(Debug)]
-pub(crate) struct Machine<R: Replica> {
+pub(crate) struct SimulatedNode<R: Replica> {
     pub(crate) driver: Option<Driver<R>>,
     pub(crate) disk: Disk<R>,
     pub(crate) clock: Clock,
@@ -49,9 +49,9 @@ pub(crate) struct Machine<R: Replica> {
     marks: Marks,
 }
 
-impl<R: Replica> Machine<R> {
+impl<R: Replica> SimulatedNode<R> {
     pub(crate) fn new(clock: Clock, segment: usize, rng: ChaCha8Rng) -> Self {
-        Machine {
+        SimulatedNode {
             driver: None,
             disk: Disk::new(segment),
             clock,
@@ -86,12 +86,15 @@ impl<R: Replica> Machine<R> {
         let clocks = self.clock.read(now);
         self.steps_on_clock += 1;
         // Neither is looked at again after a panic: the driver is dropped, the outputs are cleared.
-        catch_unwind(AssertUnwindSafe(|| what(driver, clocks, out))).map_err(|panic| words(&*panic))
+        catch_unwind(AssertUnwindSafe(|| what(driver, clocks, out))).map_err(|panic| panic_message(&*panic))
     }
 
     /// Takes note of what the replica claims to be. Says whether that is news.
     pub(crate) fn update_claim(&mut self) -> bool {
-        let claim = self.driver.as_ref().and_then(|driver| driver.replica().leads());
+        let claim = self
+            .driver
+            .as_ref()
+            .and_then(|driver| driver.replica().led_term());
         std::mem::replace(&mut self.claim, claim) != claim
     }
 
@@ -131,7 +134,7 @@ impl<R: Replica> Machine<R> {
     }
 }
 
-fn words(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
     format!("panicked: {}", text.unwrap_or("without words"))

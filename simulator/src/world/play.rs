@@ -18,8 +18,8 @@ pub struct ScriptEffects {
 
 /// A script under way. Its times count from the start of the world.
 #[derive(Debug)]
-pub(crate) struct Play {
-    lanes: Vec<Lane>,
+pub(crate) struct ScriptPlayer {
+    lanes: Vec<MessageStream>,
     /// The timers that may go off, for each node.
     permits: Vec<Vec<usize>>,
     pub(crate) played: ScriptEffects,
@@ -27,7 +27,7 @@ pub(crate) struct Play {
 
 /// The messages of one name from one node to another.
 #[derive(Debug)]
-struct Lane {
+struct MessageStream {
     from: usize,
     to: usize,
     message: String,
@@ -38,21 +38,22 @@ struct Lane {
     under_way: Vec<(u64, usize)>,
 }
 
-fn place(node: Node) -> usize {
+fn node_index(node: Node) -> usize {
     usize::from(node.0) - 1
 }
 
-impl Play {
+impl ScriptPlayer {
     pub(crate) fn new(script: &Script, nodes: usize) -> Self {
-        let mut lanes: Vec<Lane> = Vec::new();
+        let mut lanes: Vec<MessageStream> = Vec::new();
         for (index, delivery) in script.deliveries.iter().enumerate() {
-            let (from, to) = (place(delivery.from), place(delivery.to));
+            let (from, to) = (node_index(delivery.from), node_index(delivery.to));
             let arrival = (delivery.nth, delivery.at_ns, index);
-            let same =
-                |lane: &&mut Lane| lane.from == from && lane.to == to && lane.message == delivery.message;
+            let same = |lane: &&mut MessageStream| {
+                lane.from == from && lane.to == to && lane.message == delivery.message
+            };
             match lanes.iter_mut().find(same) {
                 Some(lane) => lane.arrivals.push(arrival),
-                None => lanes.push(Lane {
+                None => lanes.push(MessageStream {
                     from,
                     to,
                     message: delivery.message.clone(),
@@ -65,7 +66,7 @@ impl Play {
         for lane in &mut lanes {
             lane.arrivals.sort_unstable();
         }
-        Play {
+        ScriptPlayer {
             lanes,
             permits: vec![Vec::new(); nodes],
             played: ScriptEffects {
@@ -75,7 +76,7 @@ impl Play {
         }
     }
 
-    fn lane(&mut self, from: usize, to: usize, message: &str) -> Option<&mut Lane> {
+    fn lane(&mut self, from: usize, to: usize, message: &str) -> Option<&mut MessageStream> {
         self.lanes
             .iter_mut()
             .find(|lane| lane.from == from && lane.to == to && lane.message == message)

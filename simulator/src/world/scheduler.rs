@@ -44,7 +44,7 @@ pub enum Scheduler {
 }
 
 /// Changes of priority, unless it is said how many.
-const CHANGES: u32 = 3;
+const DEFAULT_CHANGES: u32 = 3;
 
 impl FromStr for Scheduler {
     type Err = String;
@@ -53,7 +53,7 @@ impl FromStr for Scheduler {
         match name.split_once(':') {
             None if name == "timed" => Ok(Scheduler::Timed),
             None if name == "random" => Ok(Scheduler::Random),
-            None if name == "pct" => Ok(Scheduler::Pct(CHANGES)),
+            None if name == "pct" => Ok(Scheduler::Pct(DEFAULT_CHANGES)),
             Some(("pct", changes)) => changes
                 .parse()
                 .map(Scheduler::Pct)
@@ -83,13 +83,13 @@ impl Scheduler {
 impl<R: Replica, A> World<R, A> {
     /// Leaves the order of messages to this scheduler.
     pub(crate) fn set_scheduler(&mut self, scheduler: Scheduler) {
-        self.network.order = Order::new(scheduler, self.machines.len(), self.seed);
+        self.network.order = SchedulerState::new(scheduler, self.machines.len(), self.seed);
     }
 }
 
 /// A scheduler at work.
 #[derive(Debug)]
-pub(crate) enum Order {
+pub(crate) enum SchedulerState {
     Timed,
     Random { rng: ChaCha8Rng },
     Pct(Chains),
@@ -111,13 +111,13 @@ pub(crate) struct Chains {
     changes: BTreeSet<u64>,
 }
 
-impl Order {
+impl SchedulerState {
     pub(crate) fn new(scheduler: Scheduler, nodes: usize, seed: u64) -> Self {
         let mut rng = stream(seed, "scheduler");
         match scheduler {
-            Scheduler::Timed => Order::Timed,
-            Scheduler::Random => Order::Random { rng },
-            Scheduler::Pct(changes) => Order::Pct(Chains {
+            Scheduler::Timed => SchedulerState::Timed,
+            Scheduler::Random => SchedulerState::Random { rng },
+            Scheduler::Pct(changes) => SchedulerState::Pct(Chains {
                 changes: (0..changes).map(|_| draw_below(&mut rng, MESSAGES)).collect(),
                 rng,
                 waits: Vec::new(),
@@ -131,9 +131,9 @@ impl Order {
     /// When a message arrives that leaves now and that the link would deliver at `timed`, taking `mean` on average.
     pub(crate) fn draw_arrival(&mut self, now: u64, from: usize, to: usize, mean: u64, timed: u64) -> u64 {
         match self {
-            Order::Timed => timed,
-            Order::Random { rng } => now + 1 + draw_exponential(rng, mean),
-            Order::Pct(chains) => chains.arrival(now, from, to, timed),
+            SchedulerState::Timed => timed,
+            SchedulerState::Random { rng } => now + 1 + draw_exponential(rng, mean),
+            SchedulerState::Pct(chains) => chains.arrival(now, from, to, timed),
         }
     }
 }
@@ -170,13 +170,13 @@ mod tests {
         for scheduler in [Scheduler::Timed, Scheduler::Random, Scheduler::Pct(5)] {
             assert_eq!(scheduler.to_string().parse(), Ok(scheduler));
         }
-        assert_eq!("pct".parse(), Ok(Scheduler::Pct(CHANGES)));
+        assert_eq!("pct".parse(), Ok(Scheduler::Pct(DEFAULT_CHANGES)));
         assert!("pct:many".parse::<Scheduler>().is_err() && "fifo".parse::<Scheduler>().is_err());
     }
 
     #[test]
     fn the_answer_to_a_message_goes_on_its_chain() {
-        let mut order = Order::new(Scheduler::Pct(0), 2, 7);
+        let mut order = SchedulerState::new(Scheduler::Pct(0), 2, 7);
         let mut now = 0;
         let mut waits = Vec::new();
         for turn in 0..6 {
@@ -188,13 +188,15 @@ mod tests {
         // One more goes on it; a second message of the same node begins another.
         order.draw_arrival(now, 0, 1, 0, now);
         order.draw_arrival(now, 0, 1, 0, now);
-        let Order::Pct(chains) = &order else { panic!("pct") };
+        let SchedulerState::Pct(chains) = &order else {
+            panic!("pct")
+        };
         assert_eq!(chains.waits.len(), 2);
     }
 
     #[test]
     fn chance_lets_a_later_message_overtake_an_earlier_one_half_of_the_time() {
-        let mut order = Order::new(Scheduler::Random, 2, 7);
+        let mut order = SchedulerState::new(Scheduler::Random, 2, 7);
         let mut arrival = || order.draw_arrival(0, 0, 1, MILLISECOND, 0);
         let overtaken = (0..2_000).filter(|_| arrival() > arrival()).count();
         assert!((900..1_100).contains(&overtaken), "{overtaken}");

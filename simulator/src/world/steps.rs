@@ -13,9 +13,12 @@ use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 
 use super::chance::{MILLION, draw_below, hash_uniform, heavy_tailed_of};
 use super::network::BrokenConnection;
-use super::node::Machine;
+use super::node::SimulatedNode;
 use super::turns::{LockstepEvent, Turn, TurnKind, TurnLog, effect_hash};
-use super::{CrashSurvival, EventResult, MICROSECOND, MILLISECOND, Note, PlannedEvent, Strike, Topic, World};
+use super::{
+    CrashSurvival, EventResult, MICROSECOND, MILLISECOND, PlannedEvent, Topic, TriggeredFault, World,
+    WorldNotice,
+};
 use crate::datum::{Datum, in_words, variant_name};
 use crate::script::ScriptedFaultKind;
 
@@ -111,7 +114,7 @@ impl<R: Replica, A> World<R, A> {
     pub(super) fn on_request(&mut self, place: usize, ticket: u64, request: Request) -> EventResult<A> {
         let machine = &mut self.machines[place];
         if machine.driver.is_none() {
-            self.notes.push(Note::Refused { ticket });
+            self.notes.push(WorldNotice::Refused { ticket });
             return EventResult::Nothing;
         }
         let id = RequestId(machine.next_request);
@@ -181,7 +184,7 @@ impl<R: Replica, A> World<R, A> {
         match recovered {
             Ok(driver) => {
                 self.machines[place].driver = Some(driver);
-                self.notes.push(Note::Booted { node: Node(me.0) });
+                self.notes.push(WorldNotice::Booted { node: Node(me.0) });
                 self.after_step(place)
             }
             Err(_) => self.on_died(place, "panicked when it started".to_owned()),
@@ -211,7 +214,7 @@ impl<R: Replica, A> World<R, A> {
         }
         self.machines[place].dead = true;
         let node = Node(place as u16 + 1);
-        self.notes.push(Note::Died { node, reason });
+        self.notes.push(WorldNotice::Died { node, reason });
         EventResult::Nothing
     }
 
@@ -242,12 +245,16 @@ impl<R: Replica, A> World<R, A> {
             if doom == Some(carried_out) {
                 alive = false;
             }
-            let strike = if watched { self.strikes(node, output) } else { None };
-            if let Some((_, Strike::KillBefore)) = strike {
+            let strike = if watched {
+                self.fire_trigger(node, output)
+            } else {
+                None
+            };
+            if let Some((_, TriggeredFault::KillBefore)) = strike {
                 alive = false;
                 keep = CrashSurvival::Nothing;
             }
-            if let Some((trigger, Strike::CutOff | Strike::CutOffLeader)) = strike {
+            if let Some((trigger, TriggeredFault::CutOff | TriggeredFault::CutOffLeader)) = strike {
                 self.cut_off(trigger);
             }
             if matches!(output, Output::Write { .. }) && self.machines[place].disk.full {
@@ -260,18 +267,18 @@ impl<R: Replica, A> World<R, A> {
             self.carry_out(place, output);
             carried_out += 1;
             match strike {
-                Some((_, Strike::FailSync)) => self.machines[place].disk.fails_sync = true,
-                Some((_, Strike::FillDisk)) => self.machines[place].disk.full = true,
-                Some((_, Strike::KillAfter)) => {
+                Some((_, TriggeredFault::FailSync)) => self.machines[place].disk.fails_sync = true,
+                Some((_, TriggeredFault::FillDisk)) => self.machines[place].disk.full = true,
+                Some((_, TriggeredFault::KillAfter)) => {
                     alive = false;
                     break;
                 }
-                Some((_, Strike::Rot | Strike::Wipe)) => {
+                Some((_, TriggeredFault::Rot | TriggeredFault::Wipe)) => {
                     alive = false;
                     damage = strike.map(|(_, strike)| strike);
                     break;
                 }
-                Some((_, Strike::Pause)) => {
+                Some((_, TriggeredFault::Pause)) => {
                     self.machines[place].paused = true;
                     self.view_changed = true;
                 }
@@ -360,13 +367,13 @@ impl<R: Replica, A> World<R, A> {
     pub(crate) fn check_everything(&mut self) {
         let replicas = running_replicas(&self.machines);
         if self.breach.is_none() {
-            self.breach = self.watch.full(&replicas).err();
+            self.breach = self.watch.check_all(&replicas).err();
         }
     }
 
     /// A sentence about measurements that break nothing.
-    pub(crate) fn measured(&self) -> Option<String> {
-        self.watch.measured()
+    pub(crate) fn describe_measurements(&self) -> Option<String> {
+        self.watch.describe_measurements()
     }
 
     /// Within which time a cluster of which nothing is asked has to be at rest, if anything is promised of it then.
@@ -375,8 +382,8 @@ impl<R: Replica, A> World<R, A> {
     }
 
     /// Whether it is.
-    pub(crate) fn at_rest(&mut self) -> Result<(), Breach> {
-        self.watch.at_rest(&running_replicas(&self.machines))
+    pub(crate) fn is_at_rest(&mut self) -> Result<(), Breach> {
+        self.watch.check_at_rest(&running_replicas(&self.machines))
     }
 
     fn carry_out(&mut self, place: usize, output: &mut Output<R>) {
@@ -394,7 +401,7 @@ impl<R: Replica, A> World<R, A> {
                     format!("answers: {}", in_words(&response.result))
                 });
                 if let Some(ticket) = self.machines[place].waiting.remove(&id.0) {
-                    self.notes.push(Note::Reply { ticket, response });
+                    self.notes.push(WorldNotice::Reply { ticket, response });
                 }
             }
             Output::Trace(trace) => {
@@ -437,7 +444,7 @@ impl<R: Replica, A> World<R, A> {
         self.plan_disconnected();
         let life = self.machines[target].incarnation;
         let mut deliver = |at, message| {
-            let letter = self.letters.put(message);
+            let letter = self.letters.insert(message);
             let planned = PlannedEvent::Deliver {
                 from,
                 to,
@@ -525,7 +532,7 @@ impl<R: Replica, A> World<R, A> {
 }
 
 /// The nodes that run.
-fn running_replicas<R: Replica>(machines: &[Machine<R>]) -> BTreeMap<NodeId, &R> {
+fn running_replicas<R: Replica>(machines: &[SimulatedNode<R>]) -> BTreeMap<NodeId, &R> {
     let numbered = (1..).map(NodeId).zip(machines);
     numbered
         .filter_map(|(node, machine)| Some((node, machine.driver.as_ref()?.replica())))

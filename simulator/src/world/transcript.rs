@@ -13,12 +13,12 @@ pub(crate) struct Transcript {
     /// The events to be described, the last one not included.
     pub(crate) from: u64,
     pub(crate) to: u64,
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<TranscriptLine>,
 }
 
 /// One thing that happened at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct TranscriptLine {
     /// The event in which it happened, counted from 1.
     pub event: u64,
     /// When, in nanoseconds since the start.
@@ -54,10 +54,10 @@ pub enum Topic {
     Fault,
 }
 
-impl Line {
+impl TranscriptLine {
     /// The line of a step that a node recorded.
-    pub fn of_step(event: u64, at_ns: u64, node: Node, step: Datum, narration: Option<Narration>) -> Self {
-        Line {
+    pub fn from_step(event: u64, at_ns: u64, node: Node, step: Datum, narration: Option<Narration>) -> Self {
+        TranscriptLine {
             event,
             at_ns,
             node,
@@ -70,7 +70,7 @@ impl Line {
 
     /// The line as a sentence that begins with its node.
     pub fn describe(&self) -> String {
-        let Line { node, text, .. } = self;
+        let TranscriptLine { node, text, .. } = self;
         match (self.topic, &self.step, &self.narration) {
             (.., Some(narration)) => format!("{node} {}", narration.predicate),
             (_, Some(step), _) => format!("{node}: {step}"),
@@ -82,7 +82,7 @@ impl Line {
     }
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for TranscriptLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

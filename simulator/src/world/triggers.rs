@@ -7,7 +7,7 @@ use perjury_systems::context::{LogWrite, Output};
 use perjury_systems::replica::Replica;
 use serde::{Deserialize, Serialize};
 
-use super::{MILLISECOND, Note, PlannedEvent, Topic, World, links_around};
+use super::{MILLISECOND, PlannedEvent, Topic, World, WorldNotice, links_around};
 use crate::datum::variant_name;
 
 /// Faults of triggers have numbers of their own, above those of plans.
@@ -29,7 +29,7 @@ pub struct Trigger {
     #[serde(default)]
     pub after_ms: u64,
     /// The fault that follows.
-    pub strike: Strike,
+    pub strike: TriggeredFault,
     /// The nodes that a cut leaves on the struck node's side.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<Node>,
@@ -72,7 +72,7 @@ impl TriggerOn {
 /// The fault that a trigger injects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Strike {
+pub enum TriggeredFault {
     /// Kill it before it is done; what was written but not durable is lost.
     KillBefore,
     /// Kill it right after it is done; of what was written but not durable, a random prefix survives.
@@ -109,19 +109,19 @@ impl fmt::Display for Trigger {
             TriggerOn::Step(name) => format!("does `{name}`"),
         };
         let strike = match self.strike {
-            Strike::KillBefore => "kill it before that is done",
-            Strike::KillAfter => "kill it right after",
-            Strike::Rot => "kill it right after and damage its log",
-            Strike::Wipe => "kill it right after and empty its disk",
-            Strike::FailSync => "let its next fsync fail",
-            Strike::FillDisk => "let its disk be full",
-            Strike::Pause => "freeze it right after",
-            Strike::CutOff => "cut it off before that is done",
-            Strike::CutOffLeader => "cut off whoever leads",
+            TriggeredFault::KillBefore => "kill it before that is done",
+            TriggeredFault::KillAfter => "kill it right after",
+            TriggeredFault::Rot => "kill it right after and damage its log",
+            TriggeredFault::Wipe => "kill it right after and empty its disk",
+            TriggeredFault::FailSync => "let its next fsync fail",
+            TriggeredFault::FillDisk => "let its disk be full",
+            TriggeredFault::Pause => "freeze it right after",
+            TriggeredFault::CutOff => "cut it off before that is done",
+            TriggeredFault::CutOffLeader => "cut off whoever leads",
         };
         let beside: Vec<String> = self.beside.iter().map(Node::to_string).collect();
         let beside = match self.strike {
-            Strike::CutOff | Strike::CutOffLeader if !beside.is_empty() => {
+            TriggeredFault::CutOff | TriggeredFault::CutOffLeader if !beside.is_empty() => {
                 format!(" together with {}", beside.join(", "))
             }
             _ => String::new(),
@@ -149,7 +149,7 @@ enum NodeAction {
 }
 
 impl NodeAction {
-    fn of<R: Replica>(output: &Output<R>) -> Option<Self> {
+    fn from_output<R: Replica>(output: &Output<R>) -> Option<Self> {
         Some(match output {
             Output::Write { what, .. } => match what {
                 LogWrite::Record(_) => NodeAction::Append,
@@ -263,25 +263,25 @@ impl<R: Replica, A> World<R, A> {
         self.triggers.watching.clear();
         for trigger in 0..self.triggers.armed.len() {
             if let Some(node) = self.triggers.armed[trigger].struck_node {
-                self.unstrike(trigger, node);
+                self.heal_trigger(trigger, node);
             }
         }
     }
 
-    pub(super) fn strikes(&mut self, node: Node, output: &Output<R>) -> Option<(usize, Strike)> {
+    pub(super) fn fire_trigger(&mut self, node: Node, output: &Output<R>) -> Option<(usize, TriggeredFault)> {
         let now = self.now;
-        let doing = NodeAction::of(output)?;
+        let doing = NodeAction::from_output(output)?;
         let struck = self.triggers.take_striking(now, node, doing)?;
         let Trigger { strike, heal_ms, .. } = self.triggers.armed[struck].trigger;
         let node = match strike {
-            Strike::CutOffLeader => self.leader().map_or(node, |(leader, _)| leader),
+            TriggeredFault::CutOffLeader => self.leader().map_or(node, |(leader, _)| leader),
             _ => node,
         };
         self.triggers.armed[struck].struck_node = Some(node);
         self.describe(usize::from(node.0) - 1, Topic::Fault, |world| {
             format!("is struck: {}", world.triggers.armed[struck].trigger)
         });
-        self.notes.push(Note::Struck {
+        self.notes.push(WorldNotice::Struck {
             trigger: struck,
             node,
         });
@@ -317,23 +317,25 @@ impl<R: Replica, A> World<R, A> {
         }
     }
 
-    pub(super) fn unstrike(&mut self, trigger: usize, node: Node) {
+    pub(super) fn heal_trigger(&mut self, trigger: usize, node: Node) {
         if self.triggers.armed[trigger].struck_node.take().is_none() {
             return;
         }
         match self.triggers.armed[trigger].trigger.strike {
-            Strike::KillBefore | Strike::KillAfter | Strike::Wipe => self.start(node, 0),
-            Strike::FailSync | Strike::FillDisk => {
+            TriggeredFault::KillBefore | TriggeredFault::KillAfter | TriggeredFault::Wipe => {
+                self.start(node, 0)
+            }
+            TriggeredFault::FailSync | TriggeredFault::FillDisk => {
                 let disk = &mut self.machine_mut(node).disk;
                 (disk.fails_sync, disk.full) = (false, false);
                 self.start(node, 0);
             }
-            Strike::Rot => {
+            TriggeredFault::Rot => {
                 self.restore_disk(node);
                 self.start(node, 0);
             }
-            Strike::Pause => self.resume(node),
-            Strike::CutOff | Strike::CutOffLeader => {
+            TriggeredFault::Pause => self.resume(node),
+            TriggeredFault::CutOff | TriggeredFault::CutOffLeader => {
                 for link in self.links_cut_by(trigger, node) {
                     self.restore_link(TRIGGER_FAULTS + trigger as u32, link);
                 }

@@ -99,7 +99,7 @@ pub enum TurnKind {
 
 impl TurnLog {
     /// How many turns there are.
-    pub fn turns(&self) -> usize {
+    pub fn count_turns(&self) -> usize {
         let turns = self
             .events
             .iter()

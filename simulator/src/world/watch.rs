@@ -6,9 +6,9 @@ use perjury_systems::replica::{Lsn, NodeId, Replica};
 
 /// No invariants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unwatched;
+pub struct NoInvariants;
 
-impl<R: Replica> Invariants<R> for Unwatched {
+impl<R: Replica> Invariants<R> for NoInvariants {
     fn observe(&mut self, _: NodeId, _: &R, _: &[R::Trace], _: Lsn) -> Result<(), Breach> {
         Ok(())
     }

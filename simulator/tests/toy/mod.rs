@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use perjury_simulator::{Invariants, Simulated, Unwatched};
+use perjury_simulator::{Invariants, NoInvariants, Simulated};
 use perjury_systems::api::{Command, Failure, Reply, Request, Response, Value};
 use perjury_systems::context::Context;
 use perjury_systems::replica::{
@@ -237,7 +237,7 @@ impl Replica for Toy {
 
 impl Simulated for Toy {
     fn invariants(_: &Cluster) -> Box<dyn Invariants<Self>> {
-        Box::new(Unwatched)
+        Box::new(NoInvariants)
     }
 
     fn timer(_: &str) -> Option<Self::Timer> {

@@ -46,10 +46,10 @@ impl Commit {
             branches: branches.clone(),
         };
         self.write(record, cx);
-        self.keep_telling(tx, commit, branches, cx.now + self.settings.retry);
+        self.start_announcement(tx, commit, branches, cx.now + self.settings.retry);
     }
 
-    pub(super) fn keep_telling(&mut self, tx: Tx, commit: bool, branches: &Steps, at: Duration) {
+    pub(super) fn start_announcement(&mut self, tx: Tx, commit: bool, branches: &Steps, at: Duration) {
         let telling = Announcement {
             commit,
             participants: branches.len(),
@@ -61,7 +61,7 @@ impl Commit {
         self.retell_at.get_or_insert(at);
     }
 
-    pub(super) fn tell(&self, tx: Tx, commit: bool, branches: &Steps, gate: Gate, cx: &mut Cx) {
+    pub(super) fn send_decision(&self, tx: Tx, commit: bool, branches: &Steps, gate: Gate, cx: &mut Cx) {
         for (node, parts) in branches {
             match gate {
                 Gate::Durable => cx.send(*node, send_outcome(tx, commit, parts)),
@@ -90,7 +90,7 @@ impl Commit {
     }
 
     /// Tells those again that have not done as was decided.
-    pub(super) fn tell_again(&mut self, cx: &mut Cx) {
+    pub(super) fn resend_decisions(&mut self, cx: &mut Cx) {
         if self.retell_at.is_none_or(|at| at > cx.now) {
             return;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 
 use super::doubts::Doubt;
-use super::saga::Run;
+use super::saga::RunningSaga;
 use super::settings::Scheme;
 use super::types::{Message, Record, Saga, Steps, Trace, Tx};
 use super::{Commit, Cx};
@@ -44,7 +44,7 @@ impl Commit {
         let next: Vec<Tx> = self.state.sagas.keys().filter(first).copied().collect();
         for tx in next {
             if let Entry::Vacant(entry) = self.runs.entry(tx) {
-                entry.insert(Run::after_restart(cx.now));
+                entry.insert(RunningSaga::after_restart(cx.now));
                 self.ask_for_step(tx, cx);
             }
         }

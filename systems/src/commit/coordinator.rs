@@ -8,7 +8,7 @@ use rand::RngExt;
 
 use super::requests::unavailable;
 use super::settings::Scheme;
-use super::types::{Because, Message, Record, Refusal, Steps, Trace, Tx};
+use super::types::{DecisionReason, Message, Record, Refusal, Steps, Trace, Tx};
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::{NodeId, RequestId};
@@ -25,7 +25,7 @@ pub(super) struct TransactionRequest {
 
 /// A transaction that is not decided.
 #[derive(Clone, Debug)]
-pub(super) struct Undecided {
+pub(super) struct OpenTransaction {
     pub(super) asked: TransactionRequest,
     /// Each participant, with its vote if it has voted.
     votes: BTreeMap<NodeId, Option<Vote>>,
@@ -95,7 +95,7 @@ impl Commit {
             let branches = branches.clone();
             self.write(Record::Begun { tx, branches }, cx);
         }
-        let open = Undecided {
+        let open = OpenTransaction {
             asked,
             votes: participants.iter().map(|node| (*node, None)).collect(),
             branches,
@@ -181,7 +181,7 @@ impl Commit {
             return;
         };
         let refused = open.votes.iter().find_map(|(node, vote)| match vote {
-            Some(Vote::No(why)) => Some(Because::Refused(*node, *why)),
+            Some(Vote::No(why)) => Some(DecisionReason::Refused(*node, *why)),
             _ => None,
         });
         let count = |yes: bool| {
@@ -195,17 +195,18 @@ impl Commit {
             }
             // What was read is of one moment only if nobody took orders meanwhile.
             Some(true) if self.has_broker() && !self.books_hold(cx.now) => {
-                self.decide(tx, false, Because::Silence, cx);
+                self.decide(tx, false, DecisionReason::Silence, cx);
             }
-            Some(true) => self.decide(tx, true, Because::AllAgreed, cx),
-            Some(false) => self.decide(tx, false, refused.unwrap_or(Because::Silence), cx),
+            Some(true) => self.decide(tx, true, DecisionReason::AllAgreed, cx),
+            Some(false) => self.decide(tx, false, refused.unwrap_or(DecisionReason::Silence), cx),
             None => {}
         }
     }
 
     /// Decides where votes are late.
     pub(super) fn count_the_silent(&mut self, cx: &mut Cx) {
-        let late = |(tx, open): (&Tx, &Undecided)| open.due.is_some_and(|due| due <= cx.now).then_some(*tx);
+        let late =
+            |(tx, open): (&Tx, &OpenTransaction)| open.due.is_some_and(|due| due <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.open.iter().filter_map(late).collect();
         for tx in late {
             let timeout = self.settings.vote_timeout;
@@ -215,18 +216,18 @@ impl Commit {
             open.late += 1;
             open.due = Some(cx.now + timeout);
             if self.rules.silence_agrees() {
-                self.decide(tx, true, Because::Silence, cx);
+                self.decide(tx, true, DecisionReason::Silence, cx);
             } else if self.rules.timeout_decides(open.late) {
-                self.decide(tx, false, Because::Silence, cx);
+                self.decide(tx, false, DecisionReason::Silence, cx);
             } else {
                 let branches = open.branches.clone();
-                self.tell(tx, false, &branches, Gate::Open, cx);
+                self.send_decision(tx, false, &branches, Gate::Open, cx);
             }
         }
     }
 
     /// Nothing is said of a decision before it is durable. The one that everybody presumes needs no record.
-    pub(super) fn decide(&mut self, tx: Tx, commit: bool, because: Because, cx: &mut Cx) {
+    pub(super) fn decide(&mut self, tx: Tx, commit: bool, because: DecisionReason, cx: &mut Cx) {
         let open = self.open.remove(&tx);
         self.doubts.remove(&tx);
         let branches = match (&open, self.state.log.get(&tx)) {
@@ -242,7 +243,7 @@ impl Commit {
             // Nothing is written, but the name of the transaction has to be durable: the next life would use it again.
             Gate::Durable
         };
-        self.tell(tx, commit, &branches, gate, cx);
+        self.send_decision(tx, commit, &branches, gate, cx);
         if !commit {
             // Somebody's books were open again.
             self.open_books(cx);
@@ -258,9 +259,9 @@ impl Commit {
     /// The answer to the client; or that the transaction is worth another attempt.
     fn conclude_transaction(
         &self,
-        open: Undecided,
+        open: OpenTransaction,
         commit: bool,
-        because: Because,
+        because: DecisionReason,
     ) -> Result<(RequestId, Result<Reply, Failure>), TransactionRequest> {
         let id = open.asked.id;
         if commit {
@@ -274,7 +275,7 @@ impl Commit {
     }
 
     /// What the parts of a transaction read, in their order.
-    fn read(&self, open: Undecided) -> Reply {
+    fn read(&self, open: OpenTransaction) -> Reply {
         let mut read: BTreeMap<NodeId, _> = BTreeMap::new();
         for (node, vote) in open.votes {
             if let Some(Vote::Yes(values)) = vote {
@@ -316,13 +317,13 @@ impl Commit {
 }
 
 /// The answer to what no other attempt would change.
-pub(super) fn refusal(because: Because) -> Option<Failure> {
+pub(super) fn refusal(because: DecisionReason) -> Option<Failure> {
     match because {
-        Because::Refused(_, Refusal::Overdrawn) => Some(Failure::Precondition {
+        DecisionReason::Refused(_, Refusal::Overdrawn) => Some(Failure::Precondition {
             observed: Value::Nil,
             version: 0,
         }),
-        Because::Refused(_, Refusal::Invalid) => Some(Failure::Invalid {
+        DecisionReason::Refused(_, Refusal::Invalid) => Some(Failure::Invalid {
             reason: "a row cannot be changed like this".to_owned(),
         }),
         _ => None,
@@ -330,9 +331,9 @@ pub(super) fn refusal(because: Because) -> Option<Failure> {
 }
 
 /// The hindrance, in words.
-pub(super) fn describe_hindrance(because: Because) -> &'static str {
+pub(super) fn describe_hindrance(because: DecisionReason) -> &'static str {
     match because {
-        Because::Refused(..) => "another transaction has one of the rows in use",
+        DecisionReason::Refused(..) => "another transaction has one of the rows in use",
         _ => "a participant did not answer in time",
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::announcement::{back_off, send_outcome};
 use super::settings::{Scheme, Termination};
-use super::types::{Because, BranchStage, Message, Record, Trace, Tx};
+use super::types::{BranchStage, DecisionReason, Message, Record, Trace, Tx};
 use super::{Commit, Cx};
 use crate::replica::{Lsn, NodeId};
 
@@ -105,11 +105,11 @@ impl Commit {
             } else if self.settings.scheme == Scheme::ThreePhase {
                 self.decide_together(tx, true, cx);
             }
-            self.ask(tx, cx);
+            self.ask_for_outcome(tx, cx);
         }
     }
 
-    fn ask(&self, tx: Tx, cx: &mut Cx) {
+    fn ask_for_outcome(&self, tx: Tx, cx: &mut Cx) {
         let Some(doubt) = self.doubts.get(&tx) else {
             return;
         };
@@ -147,11 +147,11 @@ impl Commit {
                 self.bar_transaction(tx, cx);
                 cx.send(from, send_outcome(tx, false, &[]));
             }
-            Some(stage) => self.tell_stage(from, tx, stage, cx),
+            Some(stage) => self.send_stage(from, tx, stage, cx),
         }
     }
 
-    fn tell_stage(&self, to: NodeId, tx: Tx, stage: BranchStage, cx: &mut Cx) {
+    fn send_stage(&self, to: NodeId, tx: Tx, stage: BranchStage, cx: &mut Cx) {
         let message = match stage.is_over() {
             true => send_outcome(tx, stage == BranchStage::Committed, &[]),
             false => Message::Uncertain { tx, stage },
@@ -190,9 +190,9 @@ impl Commit {
             ..Doubt::new(cx.now, self.settings.retry)
         };
         self.doubts.insert(tx, doubt);
-        self.ask(tx, cx);
+        self.ask_for_outcome(tx, cx);
         if !self.rules.awaits_pre_commits() {
-            self.decide(tx, true, Because::AllAgreed, cx);
+            self.decide(tx, true, DecisionReason::AllAgreed, cx);
         }
     }
 
@@ -202,9 +202,9 @@ impl Commit {
         match self.own_stage(tx) {
             Some(BranchStage::Prepared) => {
                 self.move_to(tx, to, cx);
-                self.tell_stage(from, tx, to, cx);
+                self.send_stage(from, tx, to, cx);
             }
-            Some(stage) => self.tell_stage(from, tx, stage, cx),
+            Some(stage) => self.send_stage(from, tx, stage, cx),
             None => self.on_ask(from, tx, cx),
         }
     }
@@ -277,9 +277,9 @@ impl Commit {
     fn conclude_together(&mut self, tx: Tx, commit: bool, party: Vec<NodeId>, cx: &mut Cx) {
         if self.me == self.coordinator {
             let because = if commit {
-                Because::AllAgreed
+                DecisionReason::AllAgreed
             } else {
-                Because::Others
+                DecisionReason::Others
             };
             return self.decide(tx, commit, because, cx);
         }

@@ -1,12 +1,12 @@
 //! The invariants: no two participants settle a transaction differently, none goes back on what it did, and
-//! nothing is committed that somebody did not agree to. [`Facts`] judges it by traces alone.
+//! nothing is committed that somebody did not agree to. [`TransactionHistories`] judges it by traces alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::narration::list_nodes;
 use super::types::{Trace, Tx};
-use super::{Commit, State};
+use super::{Commit, DurableState};
 use crate::invariants::{self, Breach, Judge};
 use crate::replica::{Lsn, NodeId};
 
@@ -30,12 +30,12 @@ const NO_PHANTOM: (&str, &str) = ("C-I8", "no event without its order");
 const WHOLE: (&str, &str) = ("C-I9", "all or nothing");
 
 /// Within this time everything ends, once all is healed and nobody asks for anything.
-const SOON: Duration = Duration::from_secs(10);
+const TERMINATION_LIMIT: Duration = Duration::from_secs(10);
 
 /// The history of the transactions, as the nodes recorded it.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
-    transactions: BTreeMap<Tx, Fact>,
+pub struct TransactionHistories {
+    transactions: BTreeMap<Tx, TransactionHistory>,
     doubts: BTreeMap<Tx, DoubtRecord>,
     /// How often each node has started.
     lives: BTreeMap<NodeId, u32>,
@@ -49,7 +49,7 @@ struct DoubtRecord {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Fact {
+struct TransactionHistory {
     participants: Vec<NodeId>,
     agreed: BTreeSet<NodeId>,
     /// Who decided to commit it, if the coordinator did.
@@ -63,7 +63,7 @@ struct Fact {
     rolled_back: bool,
 }
 
-impl Fact {
+impl TransactionHistory {
     fn settle(&mut self, tx: Tx, node: NodeId, commit: bool) -> Result<(), Breach> {
         let did = |commit: bool| if commit { "committed" } else { "aborted" };
         if self.settled.get(&node).is_some_and(|known| *known != commit) {
@@ -142,16 +142,16 @@ impl Fact {
     }
 }
 
-impl Facts {
-    fn of(&mut self, tx: Tx) -> &mut Fact {
+impl TransactionHistories {
+    fn history_mut(&mut self, tx: Tx) -> &mut TransactionHistory {
         self.transactions.entry(tx).or_default()
     }
 
-    fn take(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+    fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         match trace {
-            Trace::Began { tx, participants } => self.of(*tx).participants.clone_from(participants),
+            Trace::Began { tx, participants } => self.history_mut(*tx).participants.clone_from(participants),
             Trace::Prepared { tx, .. } | Trace::Tried { tx, .. } | Trace::Executed { tx, .. } => {
-                self.of(*tx).agreed.insert(node);
+                self.history_mut(*tx).agreed.insert(node);
             }
             Trace::InDoubt { tx } => {
                 self.doubts.entry(*tx).or_default().by.insert(node);
@@ -160,29 +160,33 @@ impl Facts {
                 let doubted = self.doubts.entry(*tx).or_default();
                 doubted.held_ms = doubted.held_ms.max(*held_ms);
             }
-            Trace::Decided { tx, commit: true, .. } => self.of(*tx).committed_by = Some(node),
-            Trace::Committed { tx } | Trace::Confirmed { tx } => return self.of(*tx).settle(*tx, node, true),
-            Trace::Aborted { tx } | Trace::Cancelled { tx } => return self.of(*tx).settle(*tx, node, false),
+            Trace::Decided { tx, commit: true, .. } => self.history_mut(*tx).committed_by = Some(node),
+            Trace::Committed { tx } | Trace::Confirmed { tx } => {
+                return self.history_mut(*tx).settle(*tx, node, true);
+            }
+            Trace::Aborted { tx } | Trace::Cancelled { tx } => {
+                return self.history_mut(*tx).settle(*tx, node, false);
+            }
             _ => {}
         }
         Ok(())
     }
 
     /// Checks what needs every step of every node, in their true order: only a simulation has that.
-    fn in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
+    fn check_in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let life = self.lives.get(&node).copied().unwrap_or_default();
         match *trace {
             Trace::Recovered { .. } => *self.lives.entry(node).or_default() += 1,
             // A life that never became durable leaves its names to the next.
-            Trace::Ordered { tx } => self.of(tx).rolled_back = false,
+            Trace::Ordered { tx } => self.history_mut(tx).rolled_back = false,
             Trace::Decided { tx, commit: true, .. } => self.all_agreed(tx)?,
             Trace::Decided { tx, .. } if tx.node == node.0 => {
-                let fact = self.of(tx);
+                let fact = self.history_mut(tx);
                 fact.rolled_back = true;
                 fact.check_no_phantom(tx)?;
             }
             Trace::Executed { tx, .. } => {
-                let fact = self.of(tx);
+                let fact = self.history_mut(tx);
                 fact.apply_once(tx, node, life, "applied its step of")?;
                 if !fact.executed.contains(&node) {
                     fact.executed.push(node);
@@ -191,12 +195,12 @@ impl Facts {
             }
             // If it had executed the step, a crash undid that before anybody was told.
             Trace::Barred { tx } | Trace::Refused { tx, .. } => {
-                self.of(tx).executed.retain(|one| *one != node)
+                self.history_mut(tx).executed.retain(|one| *one != node)
             }
-            Trace::Committed { tx } => self.of(tx).apply_once(tx, node, life, "committed")?,
-            Trace::Confirmed { tx } => self.of(tx).apply_once(tx, node, life, "confirmed")?,
-            Trace::Cancelled { tx } => self.of(tx).undo(tx, node, life, "cancelled")?,
-            Trace::Compensated { tx } => self.of(tx).undo(tx, node, life, "compensated")?,
+            Trace::Committed { tx } => self.history_mut(tx).apply_once(tx, node, life, "committed")?,
+            Trace::Confirmed { tx } => self.history_mut(tx).apply_once(tx, node, life, "confirmed")?,
+            Trace::Cancelled { tx } => self.history_mut(tx).undo(tx, node, life, "cancelled")?,
+            Trace::Compensated { tx } => self.history_mut(tx).undo(tx, node, life, "compensated")?,
             _ => {}
         }
         Ok(())
@@ -232,38 +236,38 @@ impl Facts {
     }
 }
 
-impl Judge<Trace> for Facts {
+impl Judge<Trace> for TransactionHistories {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        self.take(node, trace)
+        self.check_trace(node, trace)
     }
 
     fn finish(&mut self) -> Result<(), Breach> {
         self.transactions.keys().try_for_each(|tx| self.all_agreed(*tx))
     }
 
-    fn measured(&self) -> Option<String> {
+    fn describe_measurements(&self) -> Option<String> {
         self.describe_blocking()
     }
 }
 
-impl invariants::Invariants<Commit> for Facts {
+impl invariants::Invariants<Commit> for TransactionHistories {
     fn observe(&mut self, node: NodeId, _: &Commit, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
         traces.iter().try_for_each(|trace| {
-            self.take(node, trace)?;
-            self.in_order(node, trace)
+            self.check_trace(node, trace)?;
+            self.check_in_order(node, trace)
         })
     }
 
-    fn measured(&self) -> Option<String> {
+    fn describe_measurements(&self) -> Option<String> {
         self.describe_blocking()
     }
 
     fn rests_within(&self) -> Option<Duration> {
-        Some(SOON)
+        Some(TERMINATION_LIMIT)
     }
 
-    fn at_rest(&mut self, nodes: &BTreeMap<NodeId, &Commit>) -> Result<(), Breach> {
-        let unfinished = |state: &State| {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Commit>) -> Result<(), Breach> {
+        let unfinished = |state: &DurableState| {
             let open = state.open_branches().next().map(|(tx, _)| tx);
             let events = state.outbox.keys().chain(state.halves.keys());
             let logged = state.log.keys().chain(state.sagas.keys()).chain(events).next();

@@ -49,17 +49,17 @@ pub mod types;
 mod work;
 
 pub use settings::{SCHEME, Scheme, Settings};
-pub use state::State;
+pub use state::DurableState;
 pub use types::{Message, Record, Timer, Trace, Tx};
 
 use announcement::Announcement;
 use books::{Books, ClosedBooks};
-use coordinator::{TransactionRequest, Undecided};
+use coordinator::{OpenTransaction, TransactionRequest};
 use doubts::Doubt;
-use orders::Order;
-use requests::Reader;
+use orders::LocalTransaction;
+use requests::BlockedRead;
 use rules::Rules;
-use saga::Run;
+use saga::RunningSaga;
 
 type Cx = Context<Commit>;
 
@@ -92,13 +92,13 @@ pub struct Commit {
     participants: Arc<[NodeId]>,
     settings: Arc<Settings>,
     rules: Rules,
-    state: State,
+    state: DurableState,
     /// Attempts at transactions that this coordinator has begun.
     number: u64,
     /// Those that are not decided.
-    open: BTreeMap<Tx, Undecided>,
+    open: BTreeMap<Tx, OpenTransaction>,
     /// Sagas under way.
-    runs: BTreeMap<Tx, Run>,
+    runs: BTreeMap<Tx, RunningSaga>,
     /// Those that are tried again, and when; each with the name of the attempt before.
     later: Vec<(Duration, Tx, TransactionRequest)>,
     /// Those that wait until others are over, each with until when it may.
@@ -110,7 +110,7 @@ pub struct Commit {
     /// Transactions whose outcome this node does not know, though it has to.
     doubts: BTreeMap<Tx, Doubt>,
     /// Local transactions under way.
-    orders: BTreeMap<Tx, Order>,
+    orders: BTreeMap<Tx, LocalTransaction>,
     /// The last row of the table that was published.
     relayed: u64,
     /// When the event is published again that is on its way to the broker.
@@ -120,7 +120,7 @@ pub struct Commit {
     /// This producer's are.
     closed: Option<ClosedBooks>,
     /// Clients that wait for a row.
-    readers: Vec<Reader>,
+    readers: Vec<BlockedRead>,
     /// When the timer runs out.
     planned: Option<Duration>,
     /// Records since the last snapshot.
@@ -148,7 +148,7 @@ impl Replica for Commit {
     }
 
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Facts::default()))
+        Some(Box::new(invariants::TransactionHistories::default()))
     }
 
     fn narrate(trace: &Trace) -> Option<Narration> {
@@ -242,7 +242,7 @@ impl Commit {
         self.count_the_silent(cx);
         self.go_on_with_sagas(cx);
         self.try_again(cx);
-        self.tell_again(cx);
+        self.resend_decisions(cx);
         self.ask_when_in_doubt(cx);
         self.expire_readers(cx);
         self.expire_queue(cx);
@@ -280,7 +280,7 @@ impl Commit {
     }
 
     /// The durable state.
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &DurableState {
         &self.state
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use super::types::{Because, Refusal, Trace};
+use super::types::{DecisionReason, Refusal, Trace};
 use crate::invariants::Narration;
 
 /// A step as a story tells it; none for bookkeeping.
@@ -72,13 +72,13 @@ fn explain_refusal(why: Refusal) -> &'static str {
     }
 }
 
-fn explain_decision(because: Because) -> String {
+fn explain_decision(because: DecisionReason) -> String {
     match because {
-        Because::AllAgreed => String::new(),
-        Because::Refused(node, why) => format!(": at {node} {}", explain_refusal(why)),
-        Because::Silence => " after a time-out".to_owned(),
-        Because::Restart => ", which was undecided when it restarted".to_owned(),
-        Because::Others => ", as the participants did without it".to_owned(),
+        DecisionReason::AllAgreed => String::new(),
+        DecisionReason::Refused(node, why) => format!(": at {node} {}", explain_refusal(why)),
+        DecisionReason::Silence => " after a time-out".to_owned(),
+        DecisionReason::Restart => ", which was undecided when it restarted".to_owned(),
+        DecisionReason::Others => ", as the participants did without it".to_owned(),
     }
 }
 

@@ -12,7 +12,7 @@ use rand::RngExt;
 
 use super::requests::unavailable;
 use super::settings::Scheme;
-use super::types::{Because, BranchStage, Event, Message, Record, Steps, Trace, Tx};
+use super::types::{BranchStage, DecisionReason, Event, Message, Record, Steps, Trace, Tx};
 use super::work::evaluate_parts;
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
@@ -20,7 +20,7 @@ use crate::replica::RequestId;
 
 /// A local transaction under way.
 #[derive(Clone, Debug)]
-pub(super) struct Order {
+pub(super) struct LocalTransaction {
     client: RequestId,
     /// What it does here.
     own: Vec<MicroOp>,
@@ -56,7 +56,7 @@ impl Commit {
             node: self.me.0,
         };
         let halves = (self.settings.scheme == Scheme::Mq && !steps.is_empty()).then_some(0);
-        let order = Order {
+        let order = LocalTransaction {
             client,
             own,
             steps,
@@ -106,7 +106,7 @@ impl Commit {
 
     /// Commits what is done, and sends half messages again.
     pub(super) fn go_on_with_orders(&mut self, cx: &mut Cx) {
-        let due = |(tx, order): (&Tx, &Order)| (order.due <= cx.now).then_some(*tx);
+        let due = |(tx, order): (&Tx, &LocalTransaction)| (order.due <= cx.now).then_some(*tx);
         let due: Vec<Tx> = self.orders.iter().filter_map(due).collect();
         for tx in due {
             if self.waits_for_its_turn(tx, cx) {
@@ -118,7 +118,7 @@ impl Commit {
                 Some(sent) if sent < self.settings.attempts => self.send_half(tx, cx),
                 Some(_) => {
                     let failure = unavailable(None, "the broker did not answer in time");
-                    self.give_up_order(tx, failure, Because::Silence, cx);
+                    self.give_up_order(tx, failure, DecisionReason::Silence, cx);
                 }
             }
         }
@@ -136,7 +136,7 @@ impl Commit {
         false
     }
 
-    fn give_up_order(&mut self, tx: Tx, failure: Failure, because: Because, cx: &mut Cx) {
+    fn give_up_order(&mut self, tx: Tx, failure: Failure, because: DecisionReason, cx: &mut Cx) {
         let Some(order) = self.orders.remove(&tx) else {
             return;
         };
@@ -164,7 +164,7 @@ impl Commit {
             return;
         };
         if let Err(why) = evaluate_parts(&order.own, |key| self.state.read_row(key)) {
-            let because = Because::Refused(self.me, why);
+            let because = DecisionReason::Refused(self.me, why);
             let failure = super::coordinator::refusal(because);
             let failure = failure.unwrap_or_else(|| unavailable(None, "a row is in use"));
             return self.give_up_order(tx, failure, because, cx);

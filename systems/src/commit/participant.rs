@@ -4,7 +4,9 @@ use rand::RngExt;
 
 use super::doubts::Doubt;
 use super::settings::Scheme;
-use super::types::{Because, Branch, BranchStage, Key, Kind, Message, Record, Refusal, Settling, Trace, Tx};
+use super::types::{
+    Branch, BranchKind, BranchStage, DecisionReason, Key, Message, OutcomeEffects, Record, Refusal, Trace, Tx,
+};
 use super::work::evaluate_parts;
 use super::{Commit, Cx};
 use crate::api::{MicroOp, Value};
@@ -13,14 +15,14 @@ use crate::skeleton::rules::Gate;
 
 impl Commit {
     /// The kind of branch that prepares these parts.
-    fn branch_kind(&self, parts: &[MicroOp]) -> Kind {
+    fn branch_kind(&self, parts: &[MicroOp]) -> BranchKind {
         let reads = parts.iter().all(|part| matches!(part, MicroOp::Read { .. }));
         match self.settings.scheme {
-            Scheme::Tcc if !reads && self.rules.freezes() => Kind::Reserve,
-            Scheme::Tcc if !reads => Kind::Check,
-            Scheme::Saga if !reads && self.rules.restores_old_value() => Kind::Restore,
-            Scheme::Saga | Scheme::Outbox | Scheme::Mq if !reads => Kind::Execute,
-            _ => Kind::Hold,
+            Scheme::Tcc if !reads && self.rules.freezes() => BranchKind::Reserve,
+            Scheme::Tcc if !reads => BranchKind::Check,
+            Scheme::Saga if !reads && self.rules.restores_old_value() => BranchKind::Restore,
+            Scheme::Saga | Scheme::Outbox | Scheme::Mq if !reads => BranchKind::Execute,
+            _ => BranchKind::Hold,
         }
     }
 
@@ -77,7 +79,7 @@ impl Commit {
     fn promise(&mut self, tx: Tx, floor: Tx, mut branch: Branch, cx: &mut Cx) {
         let mut rows: Vec<Key> = branch.reads.clone();
         rows.extend(branch.writes.iter().map(|(key, _)| key.clone()));
-        if !matches!(branch.kind, Kind::Hold | Kind::Restore) {
+        if !matches!(branch.kind, BranchKind::Hold | BranchKind::Restore) {
             // The parts say what to do; copies of whole rows would only fill the log and every snapshot.
             branch.writes = Vec::new();
         }
@@ -85,7 +87,7 @@ impl Commit {
         let kind = branch.kind;
         let parts = branch.parts.clone();
         let record = Record::Prepared { tx, floor, branch };
-        if kind == Kind::Execute && !self.rules.inbox_is_atomic() {
+        if kind == BranchKind::Execute && !self.rules.inbox_is_atomic() {
             let Record::Prepared { mut branch, .. } = record else {
                 return;
             };
@@ -98,9 +100,9 @@ impl Commit {
             self.state.apply(&record);
         }
         cx.trace(match kind {
-            Kind::Hold => Trace::Prepared { tx, rows },
-            Kind::Reserve | Kind::Check => Trace::Tried { tx, rows },
-            Kind::Execute | Kind::Restore => Trace::Executed { tx, rows },
+            BranchKind::Hold => Trace::Prepared { tx, rows },
+            BranchKind::Reserve | BranchKind::Check => Trace::Tried { tx, rows },
+            BranchKind::Execute | BranchKind::Restore => Trace::Executed { tx, rows },
         });
         if self.settings.isolates() {
             self.doubts
@@ -116,7 +118,7 @@ impl Commit {
     /// The results of the parts, if nobody is in the way.
     fn prepare(&self, parts: Vec<MicroOp>, participants: Vec<NodeId>) -> Result<Branch, Refusal> {
         let kind = self.branch_kind(&parts);
-        if kind == Kind::Hold && self.settings.isolates() {
+        if kind == BranchKind::Hold && self.settings.isolates() {
             for part in &parts {
                 let writes = !matches!(part, MicroOp::Read { .. });
                 let holder = self.state.lock_holder(part.key(), writes);
@@ -126,7 +128,7 @@ impl Commit {
             }
         }
         let worked = evaluate_parts(&parts, |key| match kind {
-            Kind::Reserve => self.state.unfrozen_value(key),
+            BranchKind::Reserve => self.state.unfrozen_value(key),
             _ => self.state.read_row(key),
         })?;
         let only_read = |key: &&Key| !worked.writes.iter().any(|(written, _)| written == *key);
@@ -137,7 +139,7 @@ impl Commit {
             .cloned()
             .collect();
         let writes: Vec<(Key, Value)> = match kind {
-            Kind::Restore => {
+            BranchKind::Restore => {
                 let before = |(key, _): &(Key, Value)| (key.clone(), self.state.read_row(key));
                 worked.writes.iter().map(before).collect()
             }
@@ -146,7 +148,11 @@ impl Commit {
         Ok(Branch {
             stage: BranchStage::Prepared,
             kind,
-            parts: if kind == Kind::Hold { Vec::new() } else { parts },
+            parts: if kind == BranchKind::Hold {
+                Vec::new()
+            } else {
+                parts
+            },
             reads,
             writes,
             read: worked.read,
@@ -160,7 +166,7 @@ impl Commit {
             if self.has_broker() {
                 return self.half_is_decided(tx, commit, cx);
             }
-            return self.decide(tx, commit, Because::Others, cx);
+            return self.decide(tx, commit, DecisionReason::Others, cx);
         }
         match self.state.branches.get(&tx).map(|branch| branch.stage) {
             Some(BranchStage::Aborted) if commit => {}
@@ -207,10 +213,10 @@ impl Commit {
 
     /// What becomes of the rows, and the fence against doing it twice, are one record.
     fn write_outcome(&mut self, tx: Tx, commit: bool, cx: &mut Cx) {
-        let pieces: &[Settling] = if self.rules.fence_is_atomic() {
-            &[Settling::Whole]
+        let pieces: &[OutcomeEffects] = if self.rules.fence_is_atomic() {
+            &[OutcomeEffects::Whole]
         } else {
-            &[Settling::Rows, Settling::Fence]
+            &[OutcomeEffects::Rows, OutcomeEffects::Fence]
         };
         for &what in pieces {
             self.write(Record::Settled { tx, commit, what }, cx);
@@ -223,14 +229,14 @@ impl Commit {
             .state
             .branches
             .get(&tx)
-            .map_or(Kind::Hold, |branch| branch.kind);
+            .map_or(BranchKind::Hold, |branch| branch.kind);
         self.write_outcome(tx, commit, cx);
         cx.trace(match (kind, commit) {
-            (Kind::Hold, true) => Trace::Committed { tx },
-            (Kind::Hold, false) => Trace::Aborted { tx },
-            (Kind::Reserve | Kind::Check, true) => Trace::Confirmed { tx },
-            (Kind::Reserve | Kind::Check, false) => Trace::Cancelled { tx },
-            (Kind::Execute | Kind::Restore, _) => Trace::Compensated { tx },
+            (BranchKind::Hold, true) => Trace::Committed { tx },
+            (BranchKind::Hold, false) => Trace::Aborted { tx },
+            (BranchKind::Reserve | BranchKind::Check, true) => Trace::Confirmed { tx },
+            (BranchKind::Reserve | BranchKind::Check, false) => Trace::Cancelled { tx },
+            (BranchKind::Execute | BranchKind::Restore, _) => Trace::Compensated { tx },
         });
         if let Some(held) = self
             .doubts

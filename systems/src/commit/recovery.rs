@@ -1,10 +1,10 @@
 //! Starting from what was durable, and keeping the log short.
 
 use super::doubts::Doubt;
-use super::saga::Run;
+use super::saga::RunningSaga;
 use super::settings::{Scheme, Settings};
-use super::types::{Because, Record, Trace, Tx};
-use super::{Commit, Cx, State, mutants};
+use super::types::{DecisionReason, Record, Trace, Tx};
+use super::{Commit, Cx, DurableState, mutants};
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
 
 impl Commit {
@@ -12,7 +12,7 @@ impl Commit {
         let settings = Settings::parse(&cluster.settings).expect("the settings were validated");
         let (state, halted) = match replay(durable) {
             Ok(state) => (state, None),
-            Err(reason) => (State::default(), Some(reason)),
+            Err(reason) => (DurableState::default(), Some(reason)),
         };
         let mut node = Commit {
             me,
@@ -77,7 +77,7 @@ impl Commit {
         let logged: Vec<(Tx, _)> = self.state.log.clone().into_iter().collect();
         for (tx, logged) in logged {
             match logged.commit {
-                Some(commit) => self.keep_telling(tx, commit, &logged.branches, cx.now),
+                Some(commit) => self.start_announcement(tx, commit, &logged.branches, cx.now),
                 None if self.settings.scheme == Scheme::ThreePhase => {
                     self.doubts.insert(tx, Doubt::after_restart(cx.now));
                 }
@@ -85,7 +85,7 @@ impl Commit {
                     cx.trace(Trace::Decided {
                         tx,
                         commit: false,
-                        because: Because::Restart,
+                        because: DecisionReason::Restart,
                     });
                     self.log_decision(tx, false, &logged.branches, cx);
                 }
@@ -97,7 +97,9 @@ impl Commit {
             return self.deliver(cx);
         }
         let sagas = self.state.sagas.keys();
-        self.runs = sagas.map(|tx| (*tx, Run::after_restart(cx.now))).collect();
+        self.runs = sagas
+            .map(|tx| (*tx, RunningSaga::after_restart(cx.now)))
+            .collect();
     }
 
     /// Changes what has to be remembered, and writes the change down.
@@ -122,13 +124,13 @@ impl Commit {
     }
 }
 
-fn replay(durable: Durable<Record>) -> Result<State, &'static str> {
+fn replay(durable: Durable<Record>) -> Result<DurableState, &'static str> {
     let (taken, mut state) = match durable.snapshot {
         Some((taken, bytes)) => {
             let state = postcard::from_bytes(&bytes).map_err(|_| "the snapshot cannot be read")?;
             (taken, state)
         }
-        None => (Lsn(0), State::default()),
+        None => (Lsn(0), DurableState::default()),
     };
     // Records that the snapshot holds may still be there, and are not to be applied twice.
     for (_, record) in durable.records.iter().filter(|(at, _)| *at > taken) {

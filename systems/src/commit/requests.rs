@@ -13,7 +13,7 @@ const MAX_WAITING: usize = 20_000;
 
 /// A client that waits until nobody holds a row.
 #[derive(Clone, Debug)]
-pub(super) struct Reader {
+pub(super) struct BlockedRead {
     id: RequestId,
     key: Key,
     pub(super) deadline: Duration,
@@ -76,7 +76,7 @@ impl Commit {
             return self.answer_now(id, Err(unavailable(None, "too many requests are waiting")), cx);
         }
         let deadline = cx.now + self.settings.request_timeout;
-        self.readers.push(Reader { id, key, deadline });
+        self.readers.push(BlockedRead { id, key, deadline });
         self.answer_readers(cx);
     }
 
@@ -116,15 +116,15 @@ impl Commit {
 
     /// Answers once everything written so far is durable.
     pub(super) fn answer_client(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
-        cx.reply(id, self.response(result));
+        cx.reply(id, self.build_response(result));
     }
 
     /// Answers with what depends on nothing durable.
     pub(super) fn answer_now(&self, id: RequestId, result: Result<Reply, Failure>, cx: &mut Cx) {
-        cx.reply_now(id, self.response(result));
+        cx.reply_now(id, self.build_response(result));
     }
 
-    fn response(&self, result: Result<Reply, Failure>) -> Response {
+    fn build_response(&self, result: Result<Reply, Failure>) -> Response {
         Response {
             node: self.me,
             term: u64::from(self.me == self.coordinator),

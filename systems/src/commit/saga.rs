@@ -10,14 +10,14 @@ use std::time::Duration;
 use super::announcement::back_off;
 use super::coordinator::{TransactionRequest, describe_hindrance, refusal};
 use super::requests::unavailable;
-use super::types::{Because, Message, Record, Refusal, Saga, Steps, Trace, Tx};
+use super::types::{DecisionReason, Message, Record, Refusal, Saga, Steps, Trace, Tx};
 use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::{NodeId, RequestId};
 
 /// A saga under way.
 #[derive(Clone, Debug)]
-pub(super) struct Run {
+pub(super) struct RunningSaga {
     /// The client that waits for an answer; none once answered.
     client: Option<RequestId>,
     parts: usize,
@@ -27,9 +27,9 @@ pub(super) struct Run {
     tries: u64,
 }
 
-impl Run {
+impl RunningSaga {
     pub(super) fn after_restart(now: Duration) -> Self {
-        Run {
+        RunningSaga {
             client: None,
             parts: 0,
             due: now,
@@ -64,7 +64,7 @@ impl Commit {
             return self.answer_now(asked.id, Err(Failure::Invalid { reason }), cx);
         }
         steps.sort_by_key(pays_in);
-        let run = Run {
+        let run = RunningSaga {
             client: Some(asked.id),
             parts: asked.parts.len(),
             due: cx.now,
@@ -187,12 +187,12 @@ impl Commit {
             // An event has happened, whatever a consumer makes of it.
             self.step_done(from, tx, cx);
         } else if self.is_at(from, tx, false) {
-            self.turn_back(tx, Because::Refused(from, why), cx);
+            self.turn_back(tx, DecisionReason::Refused(from, why), cx);
         }
     }
 
     /// Compensates what was done, last things first.
-    fn turn_back(&mut self, tx: Tx, because: Because, cx: &mut Cx) {
+    fn turn_back(&mut self, tx: Tx, because: DecisionReason, cx: &mut Cx) {
         let Some(mut saga) = self.state.sagas.get(&tx).cloned() else {
             return;
         };
@@ -213,7 +213,7 @@ impl Commit {
 
     /// Asks again where nobody answered, and turns back where that is of no use and still allowed.
     pub(super) fn go_on_with_sagas(&mut self, cx: &mut Cx) {
-        let late = |(tx, run): (&Tx, &Run)| (run.due <= cx.now).then_some(*tx);
+        let late = |(tx, run): (&Tx, &RunningSaga)| (run.due <= cx.now).then_some(*tx);
         let late: Vec<Tx> = self.runs.iter().filter_map(late).collect();
         for tx in late {
             let (Some(run), Some(saga)) = (self.runs.get_mut(&tx), self.state.sagas.get(&tx)) else {
@@ -235,7 +235,7 @@ impl Commit {
             } else if saga.is_over() {
                 self.finish(tx, cx);
             } else if in_vain && self.rules.may_turn_back(past_pivot) {
-                self.turn_back(tx, Because::Silence, cx);
+                self.turn_back(tx, DecisionReason::Silence, cx);
             } else {
                 self.ask_for_step(tx, cx);
             }

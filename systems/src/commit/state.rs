@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::types::{
-    Branch, BranchStage, Event, Key, Kind, LoggedDecision, Record, Saga, Settling, Steps, Tx,
+    Branch, BranchKind, BranchStage, Event, Key, LoggedDecision, OutcomeEffects, Record, Saga, Steps, Tx,
 };
 use super::work::{apply, compensate};
 use crate::api::{MicroOp, Value};
 
 /// A node's durable state. Every change is a record, applied here and written to the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub struct DurableState {
     /// How often the coordinator has started.
     pub life: u64,
     /// What the coordinator has to remember.
@@ -37,7 +37,7 @@ pub struct State {
     pub floor: Tx,
 }
 
-impl State {
+impl DurableState {
     /// Takes in a record.
     pub(super) fn apply(&mut self, record: &Record) {
         match record {
@@ -108,26 +108,26 @@ impl State {
     /// What preparing does at once.
     fn prepare(&mut self, branch: &Branch) {
         match branch.kind {
-            Kind::Hold | Kind::Check => {}
-            Kind::Reserve => {
+            BranchKind::Hold | BranchKind::Check => {}
+            BranchKind::Reserve => {
                 for (account, amount) in withdrawals(&branch.parts) {
                     self.freeze(account, amount);
                 }
             }
-            Kind::Execute | Kind::Restore => apply(&branch.parts, &mut self.rows),
+            BranchKind::Execute | BranchKind::Restore => apply(&branch.parts, &mut self.rows),
         }
     }
 
-    fn settle(&mut self, tx: Tx, commit: bool, what: Settling) {
+    fn settle(&mut self, tx: Tx, commit: bool, what: OutcomeEffects) {
         let mut branch = self.branches.remove(&tx).unwrap_or_default();
-        if what != Settling::Fence {
+        if what != OutcomeEffects::Fence {
             if commit {
                 self.commit(&branch);
             } else {
                 self.take_back(&branch);
             }
         }
-        if what != Settling::Rows {
+        if what != OutcomeEffects::Rows {
             branch.stage = if commit {
                 BranchStage::Committed
             } else {
@@ -141,8 +141,8 @@ impl State {
 
     fn commit(&mut self, branch: &Branch) {
         match branch.kind {
-            Kind::Hold => self.rows.extend(branch.writes.iter().cloned()),
-            Kind::Reserve => {
+            BranchKind::Hold => self.rows.extend(branch.writes.iter().cloned()),
+            BranchKind::Reserve => {
                 for (account, amount) in withdrawals(&branch.parts) {
                     self.unfreeze(account, amount);
                 }
@@ -150,22 +150,22 @@ impl State {
                 let rest: Vec<MicroOp> = branch.parts.iter().filter(spent).cloned().collect();
                 apply(&rest, &mut self.rows);
             }
-            Kind::Check => apply(&branch.parts, &mut self.rows),
-            Kind::Execute | Kind::Restore => {}
+            BranchKind::Check => apply(&branch.parts, &mut self.rows),
+            BranchKind::Execute | BranchKind::Restore => {}
         }
     }
 
     fn take_back(&mut self, branch: &Branch) {
         match branch.kind {
-            Kind::Hold | Kind::Check => {}
-            Kind::Reserve => {
+            BranchKind::Hold | BranchKind::Check => {}
+            BranchKind::Reserve => {
                 for (account, amount) in withdrawals(&branch.parts) {
                     self.unfreeze(account, amount);
                     self.pay(account, amount);
                 }
             }
-            Kind::Execute => compensate(&branch.parts, &mut self.rows),
-            Kind::Restore => self.rows.extend(branch.writes.iter().cloned()),
+            BranchKind::Execute => compensate(&branch.parts, &mut self.rows),
+            BranchKind::Restore => self.rows.extend(branch.writes.iter().cloned()),
         }
     }
 
@@ -200,7 +200,7 @@ impl State {
             branch.writes.iter().any(|(held, _)| held == key) || (writes && branch.reads.contains(key))
         };
         let mut open = self.open_branches();
-        open.find(|(_, branch)| branch.kind == Kind::Hold && holds(branch))
+        open.find(|(_, branch)| branch.kind == BranchKind::Hold && holds(branch))
             .map(|(tx, _)| tx)
     }
 

@@ -70,7 +70,7 @@ impl BranchStage {
 
 /// The meaning of preparing a branch, and of taking it back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Kind {
+pub enum BranchKind {
     /// The rows are held, and get their new values when it commits.
     #[default]
     Hold,
@@ -167,7 +167,7 @@ pub struct Branch {
     /// How far it is.
     pub stage: BranchStage,
     /// What it means to prepare it.
-    pub kind: Kind,
+    pub kind: BranchKind,
     /// What it is to do, where that is no matter of new values alone.
     pub parts: Vec<MicroOp>,
     /// The rows that it reads, and does not write.
@@ -183,7 +183,7 @@ pub struct Branch {
 impl Branch {
     /// Whether the participant waits for the outcome, and others for the participant.
     pub fn is_open(&self) -> bool {
-        let waits = !matches!(self.kind, Kind::Execute | Kind::Restore);
+        let waits = !matches!(self.kind, BranchKind::Execute | BranchKind::Restore);
         waits && !self.stage.is_over()
     }
 }
@@ -299,13 +299,13 @@ pub enum Record {
         /// Whether it commits.
         commit: bool,
         /// What of that this record does: what becomes of the rows, the fence against doing it twice, or both.
-        what: Settling,
+        what: OutcomeEffects,
     },
 }
 
 /// The effects of an outcome's record. Both belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Settling {
+pub enum OutcomeEffects {
     /// Both.
     Whole,
     /// What becomes of the rows.
@@ -324,7 +324,7 @@ pub enum Timer {
 
 /// Why the coordinator decided as it did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Because {
+pub enum DecisionReason {
     /// Every participant voted yes.
     AllAgreed,
     /// This one voted no.
@@ -370,7 +370,11 @@ pub enum Trace {
     /// The coordinator counted a vote of yes.
     VoteCounted { tx: Tx, participant: NodeId },
     /// The coordinator decided.
-    Decided { tx: Tx, commit: bool, because: Because },
+    Decided {
+        tx: Tx,
+        commit: bool,
+        because: DecisionReason,
+    },
     /// 3PC: a participant knows that all voted yes.
     PreCommitted { tx: Tx },
     /// 3PC: a participant will not help to commit any more.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::marks::Place;
 use super::settings::Exchange;
-use super::types::{Entry, Message, Span, Timer, Trace, Versions};
+use super::types::{Entry, KeyRange, Message, Timer, Trace, Versions};
 use super::{Cx, Gossip, StoredEntry};
 use crate::api::Tag;
 use crate::replica::NodeId;
@@ -31,7 +31,7 @@ impl Gossip {
         for peer in self.draw(self.settings.partners, cx) {
             if exchange == Exchange::Push {
                 let all = self
-                    .entries_within(&Span::default())
+                    .entries_within(&KeyRange::default())
                     .map(|(key, held)| (Arc::clone(key), held.entry.clone()));
                 self.send_entries(peer, all.collect(), cx);
                 continue;
@@ -48,16 +48,16 @@ impl Gossip {
     }
 
     /// The versions of all keys, in spans that fit into a message.
-    fn build_digest(&self) -> Vec<(Span, Versions)> {
+    fn build_digest(&self) -> Vec<(KeyRange, Versions)> {
         let all = self
-            .entries_within(&Span::default())
+            .entries_within(&KeyRange::default())
             .map(|(key, held)| (Arc::clone(key), held.entry.tag));
         let (mut all, mut digest, mut after) = (all.peekable(), Vec::new(), None);
         loop {
             let known: Versions = all.by_ref().take(self.settings.batch).collect();
             let until = all.peek().and(known.last()).map(|(key, _)| Arc::clone(key));
             digest.push((
-                Span {
+                KeyRange {
                     after,
                     until: until.clone(),
                 },
@@ -74,7 +74,7 @@ impl Gossip {
     /// What it holds of these keys, as far as it is compared.
     fn entries_within<'g>(
         &'g self,
-        span: &Span,
+        span: &KeyRange,
     ) -> impl Iterator<Item = (&'g Arc<str>, &'g StoredEntry)> + use<'g> {
         let after = span.after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let until = span.until.clone();
@@ -94,7 +94,7 @@ impl Gossip {
     pub(super) fn on_digest(
         &self,
         from: NodeId,
-        span: &Span,
+        span: &KeyRange,
         known: &[(Arc<str>, Tag)],
         pull: bool,
         cx: &mut Cx,

@@ -17,7 +17,7 @@ pub(super) const DOUBTED_PER_PERIOD: usize = 8;
 
 /// The evidence against a member. Healthy members have no such record, so a period's work does not grow with the cluster.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Doubt {
+pub(super) struct Suspicion {
     pub(super) health: Health,
     /// The period in which `health` was set.
     pub(super) since: u64,

@@ -14,7 +14,7 @@
 //! | C-CONV | in the end all nodes hold the same keys and roster, and nothing older than what was durable anywhere |
 //! | C-FD | suspicions and failures are passed on; in the end no running node is taken for dead |
 //!
-//! What traces alone decide ([`Facts`]) also judges runs of real processes.
+//! What traces alone decide ([`TraceJudge`]) also judges runs of real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,7 +46,7 @@ const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 
 /// The steps that nodes recorded so far.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub struct TraceJudge {
     settings: Settings,
     /// What each node's roster says of the members that changed since it started.
     listed: BTreeMap<NodeId, BTreeMap<NodeId, Admission>>,
@@ -57,17 +57,17 @@ pub struct Facts {
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
 
-impl Facts {
+impl TraceJudge {
     /// A cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        Facts {
+        TraceJudge {
             settings: Settings::parse(&cluster.settings).unwrap_or_default(),
-            ..Facts::default()
+            ..TraceJudge::default()
         }
     }
 }
 
-impl Judge<Trace> for Facts {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let broken = |name, what: String| Err(Breach::new(name, node, what));
         match trace {
@@ -225,7 +225,7 @@ pub struct Invariants {
     learned: BTreeMap<NodeId, u32>,
     /// The highest admission number that each node gave itself.
     admissions: BTreeMap<NodeId, u32>,
-    facts: Facts,
+    facts: TraceJudge,
     logs: BTreeMap<NodeId, LoggedVersions>,
     /// What clients wrote and is not known to be durable, in order.
     written: Unsynced<Written>,
@@ -242,7 +242,7 @@ impl Invariants {
             learned: BTreeMap::new(),
             admissions: BTreeMap::new(),
             nodes: cluster.nodes.len(),
-            facts: Facts::new(cluster),
+            facts: TraceJudge::new(cluster),
             logs: BTreeMap::new(),
             written: Unsynced::default(),
             durable: BTreeMap::new(),
@@ -381,17 +381,17 @@ impl invariants::Invariants<Gossip> for Invariants {
         Ok(())
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         self.written.forget(node);
     }
 
     // Others may not have heard of what it wrote.
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         self.logs.remove(&node);
         self.durable.retain(|_, (tag, _)| tag.node != node);
     }
 
-    fn full(&mut self, _: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+    fn check_all(&mut self, _: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
         self.facts.finish()
     }
 
@@ -400,7 +400,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         Some(self.facts.settings.agrees_within(self.nodes)? * 2 + Duration::from_secs(10))
     }
 
-    fn at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
         // A node that is no member neither learns nor passes on anything.
         if nodes
             .iter()

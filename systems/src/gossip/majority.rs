@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::detect::Doubt;
+use super::detect::Suspicion;
 use super::types::{Message, Trace};
 use super::{Cx, Gossip};
 use crate::observation::Health;
@@ -22,7 +22,7 @@ const VALID_FOR: u32 = 2;
 const UNDO_AFTER: u64 = 2;
 
 impl Gossip {
-    fn is_silent(&self, doubt: &Doubt) -> bool {
+    fn is_silent(&self, doubt: &Suspicion) -> bool {
         doubt
             .asked
             .is_some_and(|asked| self.period - asked >= self.timeout)

@@ -27,7 +27,7 @@ pub struct Admission {
 
 /// A claim to the cluster's one slot: an advisory ownership that moves when its holder fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Claim {
+pub struct SlotClaim {
     /// The configuration epoch.
     pub epoch: u64,
     /// The owner.
@@ -39,7 +39,7 @@ pub struct Claim {
 pub struct Roster {
     /// By node number; none for a stranger.
     pub(super) admissions: Vec<Option<Admission>>,
-    pub(super) owner: Claim,
+    pub(super) owner: SlotClaim,
 }
 
 impl Roster {
@@ -55,7 +55,7 @@ impl Roster {
         let node = cluster.members.first().copied().unwrap_or(me);
         Roster {
             admissions,
-            owner: Claim { epoch: 0, node },
+            owner: SlotClaim { epoch: 0, node },
         }
     }
 
@@ -88,7 +88,7 @@ impl Roster {
 
 /// A MEET whose operator waits.
 #[derive(Clone, Debug)]
-pub(super) struct Meeting {
+pub(super) struct PendingMeet {
     id: RequestId,
     node: NodeId,
     deadline: Duration,
@@ -107,12 +107,12 @@ impl Gossip {
             }
             Reconfigure::Join(node) => {
                 let deadline = cx.now + self.settings.node_timeout;
-                return self.meet(Meeting { id, node, deadline }, cx);
+                return self.meet(PendingMeet { id, node, deadline }, cx);
             }
             Reconfigure::Leave(node) => {
                 if let Some(known) = self.roster.get(node).filter(|known| !known.forgotten) {
                     self.rules.reach(Place::MemberForgotten as u8);
-                    self.list(
+                    self.add_to_roster(
                         node,
                         Admission {
                             forgotten: true,
@@ -128,10 +128,10 @@ impl Gossip {
                 invalid("gossip knows only join and leave")
             }
         };
-        cx.reply(id, self.response(result));
+        cx.reply(id, self.build_response(result));
     }
 
-    fn meet(&mut self, meeting: Meeting, cx: &mut Cx) {
+    fn meet(&mut self, meeting: PendingMeet, cx: &mut Cx) {
         let (nonce, roster) = (cx.rng.next_u64(), Box::new(self.roster.clone()));
         cx.send(meeting.node, Message::Meet { nonce, roster });
         self.meetings.insert(nonce, meeting);
@@ -145,7 +145,7 @@ impl Gossip {
             .unwrap_or_default()
             .number
             .saturating_add(1);
-        self.list(
+        self.add_to_roster(
             self.me,
             Admission {
                 number,
@@ -181,7 +181,7 @@ impl Gossip {
         };
         self.merge_roster(theirs, true, cx);
         if admitted {
-            cx.reply(meeting.id, self.response(Ok(Reply::default())));
+            cx.reply(meeting.id, self.build_response(Ok(Reply::default())));
         } else {
             self.meet(meeting, cx);
         }
@@ -211,7 +211,7 @@ impl Gossip {
         for (node, admission) in theirs.known() {
             let mine = self.roster.get(node);
             if mine != Some(admission) && self.rules.takes_admission(admission, mine, by_meet) {
-                self.list(node, admission, cx);
+                self.add_to_roster(node, admission, cx);
                 changed = true;
             }
         }
@@ -224,7 +224,7 @@ impl Gossip {
         }
     }
 
-    fn list(&mut self, peer: NodeId, admission: Admission, cx: &mut Cx) {
+    fn add_to_roster(&mut self, peer: NodeId, admission: Admission, cx: &mut Cx) {
         if let Some(listed) = self.roster.admissions.get_mut(usize::from(peer.0)) {
             *listed = Some(admission);
             cx.trace(Trace::Listed { peer, admission });
@@ -271,7 +271,7 @@ impl Gossip {
                 self.meetings.insert(nonce, meeting);
             } else {
                 let failure = Failure::unknown(&format!("{} did not answer", meeting.node));
-                cx.reply_now(meeting.id, self.response(Err(failure)));
+                cx.reply_now(meeting.id, self.build_response(Err(failure)));
             }
         }
         // Forgotten nodes get no heartbeats; without this, two nodes that forgot each other would never find out.
@@ -283,7 +283,7 @@ impl Gossip {
         let vacant = !self.roster.is_member(owner.node) || self.health_of(owner.node) == Health::Failed;
         if vacant && self.roster.is_member(self.me) {
             let epoch = owner.epoch.saturating_add(1);
-            self.roster.owner = Claim { epoch, node: self.me };
+            self.roster.owner = SlotClaim { epoch, node: self.me };
             cx.trace(Trace::Claimed { epoch });
             self.store_roster(cx);
         }

@@ -48,13 +48,13 @@ pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
 pub use types::{Entry, Message, Record, Timer, Trace};
 
-use detect::Doubt;
+use detect::Suspicion;
 use marks::Place;
-use members::{Meeting, Roster};
+use members::{PendingMeet, Roster};
 use rules::Rules;
 use rumours::Rumour;
 use swim::Swim;
-use types::{Span, Versions};
+use types::{KeyRange, Versions};
 
 type Cx = Context<Gossip>;
 
@@ -83,7 +83,7 @@ pub struct Gossip {
     /// The other members, sorted.
     others: Vec<NodeId>,
     /// By nonce.
-    meetings: BTreeMap<u64, Meeting>,
+    meetings: BTreeMap<u64, PendingMeet>,
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions of this incarnation from those of others.
@@ -96,13 +96,13 @@ pub struct Gossip {
     /// Members that have not had their turn to be told rumours.
     untold: Vec<NodeId>,
     /// The digest that was sent last; empty before the first.
-    digest: Vec<(Span, Versions)>,
+    digest: Vec<(KeyRange, Versions)>,
     digest_is_stale: bool,
     /// Periods of the failure detector since the start.
     period: u64,
     /// The node time-out, in periods.
     timeout: u64,
-    doubts: BTreeMap<NodeId, Doubt>,
+    doubts: BTreeMap<NodeId, Suspicion>,
     /// The doubted member that is pinged next.
     next_doubt: NodeId,
     /// The period of each node's last pong, by node number.
@@ -168,7 +168,7 @@ impl Replica for Gossip {
         }
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         None
     }
 
@@ -197,7 +197,7 @@ impl Replica for Gossip {
     }
 
     fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Facts::new(cluster)))
+        Some(Box::new(invariants::TraceJudge::new(cluster)))
     }
 
     fn marks(&self) -> Marks {
@@ -294,10 +294,10 @@ impl Gossip {
             Command::Txn(_) => invalid("a store that gossips has no transactions"),
             Command::Transfer { .. } => invalid("there is no leader"),
         };
-        cx.reply(id, self.response(result));
+        cx.reply(id, self.build_response(result));
     }
 
-    fn response(&self, result: Result<Reply, Failure>) -> Response {
+    fn build_response(&self, result: Result<Reply, Failure>) -> Response {
         Response {
             node: self.me,
             term: 0,

@@ -16,7 +16,7 @@ use crate::replica::{Cluster, Durable, NodeId};
 
 /// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
-struct Contents {
+struct SnapshotContents {
     clock: u64,
     roster: Roster,
     incarnation: u32,
@@ -74,7 +74,7 @@ impl Gossip {
     fn replay(&mut self, durable: Durable<Record>, now: Duration) {
         let mut covered = None;
         if let Some((lsn, bytes)) = durable.snapshot
-            && let Ok(contents) = postcard::from_bytes::<Contents>(&bytes)
+            && let Ok(contents) = postcard::from_bytes::<SnapshotContents>(&bytes)
         {
             covered = Some(lsn);
             self.clock = contents.clock;
@@ -110,7 +110,7 @@ impl Gossip {
 
     pub(super) fn take_snapshot(&mut self, cx: &mut Cx) {
         let entries = self.entries();
-        let contents = Contents {
+        let contents = SnapshotContents {
             clock: self.clock,
             roster: self.roster.clone(),
             incarnation: self.swim.incarnation,

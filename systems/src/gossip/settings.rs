@@ -8,7 +8,7 @@ use crate::replica::ConfigError;
 use crate::skeleton::settings::{setting, settings};
 
 /// Time that nodes have to agree beyond what their comparisons need.
-const AT_LEAST: Duration = Duration::from_secs(1);
+const CONVERGENCE_MARGIN: Duration = Duration::from_secs(1);
 
 /// Removals have to be remembered for longer than any node is away: here, than any test takes.
 const LONGEST_ABSENCE: Duration = Duration::from_secs(3600);
@@ -95,7 +95,8 @@ impl Settings {
         };
         let members = spread_rounds(nodes, 1) * self.ping;
         let keys = members + 2 * rounds * self.anti_entropy;
-        (self.retention >= LONGEST_ABSENCE).then(|| AT_LEAST + keys.max(self.detects_within(nodes, nodes)))
+        (self.retention >= LONGEST_ABSENCE)
+            .then(|| CONVERGENCE_MARGIN + keys.max(self.detects_within(nodes, nodes)))
     }
 
     /// How long all nodes may take to list a stopped member as failed, or to take back one that answers again: a time-out

@@ -15,7 +15,7 @@ use crate::observation::Health;
 use crate::replica::{Lsn, NodeId};
 
 /// The most recent updates that one message carries.
-const PIGGYBACKED: usize = 64;
+const MAX_PIGGYBACKED: usize = 64;
 
 /// An update is sent this many times the logarithm of the cluster's size.
 const RETRANSMISSIONS: u32 = 3;
@@ -156,7 +156,7 @@ impl Gossip {
         if self.health_of(to) == Health::Alive {
             let mut news: Vec<_> = self.swim.news.iter_mut().collect();
             news.sort_by_key(|(_, sent)| **sent);
-            for (node, sent) in news.into_iter().take(PIGGYBACKED) {
+            for (node, sent) in news.into_iter().take(MAX_PIGGYBACKED) {
                 *sent += 1;
                 nodes.push(*node);
             }

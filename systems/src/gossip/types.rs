@@ -41,7 +41,7 @@ impl Entry {
 
 /// A stretch of the keys, in their order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Span {
+pub struct KeyRange {
     /// After this one; from the first, if there is none.
     pub after: Option<Arc<str>>,
     /// Up to and with this one; to the last, if there is none.
@@ -79,7 +79,7 @@ pub enum Message {
     /// This is what I hold: what do you hold that is newer?
     Digest {
         /// Of which keys.
-        span: Span,
+        span: KeyRange,
         known: Versions,
         /// Tell me only what is newer at yours, and do not ask for what is newer at mine.
         pull: bool,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::coordinator::merged_elements;
-use super::settings::{ReadMode, Versions};
-use super::types::{Kind, Message, Ticket, Trace, Version, is_removed};
+use super::settings::{ReadMode, Versioning};
+use super::types::{Message, OperationKind, Ticket, Trace, Version, is_removed};
 use super::{Cx, Nwr};
 use crate::api::{Failure, Quorum, Reply, Response, Value};
 use crate::replica::{NodeId, RequestId};
@@ -19,7 +19,7 @@ impl Nwr {
         if operation.replied {
             return;
         }
-        let reads = operation.kind == Kind::Read;
+        let reads = operation.kind == OperationKind::Read;
         let (of, before) = self.write_replicas(&operation.key);
         let of = if reads {
             self.read_replicas(&operation.key)
@@ -40,7 +40,7 @@ impl Nwr {
         } else {
             Vec::new()
         };
-        let ordered = self.settings.versions != Versions::Vector;
+        let ordered = self.settings.versions != Versioning::Vector;
         let quorum = Quorum {
             epoch,
             of,
@@ -94,7 +94,7 @@ impl Nwr {
         };
         let epoch = self.view.epoch;
         let (of, _) = self.write_replicas(&operation.key);
-        if operation.kind == Kind::Read {
+        if operation.kind == OperationKind::Read {
             let all = of.iter().all(|node| operation.has_answered(*node, epoch));
             if all || self.settings.reads == ReadMode::Abd {
                 self.operations.remove(&ticket);

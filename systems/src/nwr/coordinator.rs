@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use super::marks::Place;
 use super::operations::{CountedReplica, Operation, OperationStage};
-use super::rules::quorums::{Heard, Met, PartialWriteAnswer};
-use super::settings::{ReadMode, Versions};
-use super::types::{Cell, Clock, Epoch, Kind, Message, Ticket, Trace, Version, View, newest_tag};
+use super::rules::quorums::{PartialWriteAnswer, ReplicaReply, Respondents};
+use super::settings::{ReadMode, Versioning};
+use super::types::{
+    Cell, Clock, Epoch, Message, OperationKind, RingView, Ticket, Trace, Version, newest_tag,
+};
 use super::{Cx, Nwr};
 use crate::api::{Command, Failure, MicroOp, Request, RequestOptions, Tag, Value};
 use crate::replica::{NodeId, RequestId};
@@ -18,11 +20,13 @@ const MAX_OPERATIONS: usize = 20_000;
 impl Nwr {
     pub(super) fn request(&mut self, id: RequestId, request: Request, cx: &mut Cx) {
         let (key, kind, value) = match request.command {
-            Command::Read { key } => (key, Kind::Read, Value::Nil),
-            Command::Write { key, value } => (key, Kind::Write, value),
-            Command::Delete { key } => (key, Kind::Write, Value::Nil),
+            Command::Read { key } => (key, OperationKind::Read, Value::Nil),
+            Command::Write { key, value } => (key, OperationKind::Write, value),
+            Command::Delete { key } => (key, OperationKind::Write, Value::Nil),
             Command::Txn(parts) => match as_single_append(parts) {
-                Some((key, value)) if self.settings.versions == Versions::Vector => (key, Kind::Add, value),
+                Some((key, value)) if self.settings.versions == Versioning::Vector => {
+                    (key, OperationKind::Add, value)
+                }
                 Some(_) => return self.refuse_request(id, "additions to a set need versions=vector", cx),
                 None => return self.refuse_request(id, "a store of quorums has no transactions", cx),
             },
@@ -67,11 +71,11 @@ impl Nwr {
             deadline: cx.now + self.settings.request_timeout,
         };
         self.operations.insert(ticket, operation);
-        let blind = kind == Kind::Write
+        let blind = kind == OperationKind::Write
             && match self.settings.versions {
-                Versions::Counter => !self.rules.asks_before_writing(),
-                Versions::Clock => true,
-                Versions::Vector => false,
+                Versioning::Counter => !self.rules.asks_before_writing(),
+                Versioning::Clock => true,
+                Versioning::Vector => false,
             };
         if blind {
             self.write(ticket, cx);
@@ -189,7 +193,7 @@ impl Nwr {
             Some(operation) if operation.stage == OperationStage::Asking => {
                 operation.has_answered(from, epoch)
             }
-            Some(operation) if operation.replied && operation.kind == Kind::Read => {
+            Some(operation) if operation.replied && operation.kind == OperationKind::Read => {
                 return self.answered_late(from, ticket, epoch, cell, cx);
             }
             _ => return,
@@ -236,7 +240,7 @@ impl Nwr {
             counted.iter().filter(counts).count()
         };
         let in_new = among(&of);
-        self.rules.is_met(Met {
+        self.rules.is_met(Respondents {
             of: in_new,
             before: if before.is_empty() { in_new } else { among(&before) },
             anybody: counted.len(),
@@ -247,8 +251,8 @@ impl Nwr {
     /// Enough replicas said what they hold.
     fn on_read_quorum(&mut self, ticket: Ticket, cx: &mut Cx) {
         match self.operations.get(&ticket).map(|operation| operation.kind) {
-            Some(Kind::Read) => self.read(ticket, cx),
-            Some(Kind::Write | Kind::Add) => self.write(ticket, cx),
+            Some(OperationKind::Read) => self.read(ticket, cx),
+            Some(OperationKind::Write | OperationKind::Add) => self.write(ticket, cx),
             None => {}
         }
     }
@@ -266,7 +270,7 @@ impl Nwr {
         let newest_at = tags()
             .find(|(_, tag)| *tag == greatest)
             .map_or(0, |(place, _)| place);
-        let cell = if self.settings.versions == Versions::Vector {
+        let cell = if self.settings.versions == Versioning::Vector {
             self.merge_cells(&cells)
         } else {
             let place = self.rules.selects(newest_at, cells.len());
@@ -338,8 +342,8 @@ impl Nwr {
         let wall_us = u64::try_from(cx.wall.as_micros()).unwrap_or(u64::MAX);
         let given = self.given.get(&key).copied().unwrap_or(0);
         let counter = match self.settings.versions {
-            Versions::Clock => wall_us,
-            Versions::Counter | Versions::Vector => self.rules.counter(floor, wall_us),
+            Versioning::Clock => wall_us,
+            Versioning::Counter | Versioning::Vector => self.rules.counter(floor, wall_us),
         };
         let counter = counter.max(given + 1);
         self.given.insert(Arc::clone(&key), counter);
@@ -350,7 +354,7 @@ impl Nwr {
         };
         let (mut clock, mut replaces) = (Clock::new(), Vec::new());
         let mut value = value;
-        if self.settings.versions == Versions::Vector {
+        if self.settings.versions == Versioning::Vector {
             let mut cells = cells;
             cells.push(self.own.get(&key).cloned().into_iter().collect());
             let merged = self.merge_cells(&cells);
@@ -361,7 +365,7 @@ impl Nwr {
                 }
             }
             replaces = merged.iter().map(|version| version.tag).collect();
-            if kind == Kind::Add {
+            if kind == OperationKind::Add {
                 value = elements_with(&merged, Some(&value)).into();
             }
             // Each node counts its own writes, all keys together, from the beginning of its life.
@@ -374,7 +378,7 @@ impl Nwr {
             value,
             clock: Arc::new(clock),
         };
-        if self.settings.versions == Versions::Vector {
+        if self.settings.versions == Versioning::Vector {
             self.own.insert(Arc::clone(&key), version.clone());
         }
         cx.trace(Trace::Tagged {
@@ -428,7 +432,7 @@ impl Nwr {
             cell: Vec::new(),
             tag,
         });
-        let stored_itself = hint_for.is_none() && operation.kind != Kind::Read && !operation.replied;
+        let stored_itself = hint_for.is_none() && operation.kind != OperationKind::Read && !operation.replied;
         if let Some(written) = operation.tag().filter(|_| stored_itself) {
             cx.trace(Trace::Counted {
                 id: operation.id,
@@ -444,21 +448,21 @@ impl Nwr {
         self.end_if_over(ticket, cx);
     }
 
-    pub(super) fn on_refused(&mut self, from: NodeId, ticket: Ticket, view: View, cx: &mut Cx) {
+    pub(super) fn on_refused(&mut self, from: NodeId, ticket: Ticket, view: RingView, cx: &mut Cx) {
         if view.epoch < self.view.epoch {
             let mine = self.view.clone();
             self.send(from, Message::View(mine), cx);
         } else if view.epoch > self.view.epoch {
             self.on_view(view, cx);
         }
-        self.heard_nothing(ticket, from, Heard::Refusal, cx);
+        self.heard_nothing(ticket, from, ReplicaReply::Refusal, cx);
     }
 
-    fn heard_nothing(&mut self, ticket: Ticket, from: NodeId, heard: Heard, cx: &mut Cx) {
+    fn heard_nothing(&mut self, ticket: Ticket, from: NodeId, heard: ReplicaReply, cx: &mut Cx) {
         let epoch = self.view.epoch;
         let asks = |operation: &Operation| {
             operation.stage == OperationStage::Asking
-                && operation.kind == Kind::Read
+                && operation.kind == OperationKind::Read
                 && !operation.has_answered(from, epoch)
         };
         if self.operations.get(&ticket).is_some_and(asks) && self.rules.counts_as_answer(heard) {
@@ -479,10 +483,10 @@ impl Nwr {
             } else if stage == OperationStage::Asking {
                 let key = Arc::clone(&operation.key);
                 for node in self.read_replicas(&key) {
-                    self.heard_nothing(ticket, node, Heard::Silence, cx);
+                    self.heard_nothing(ticket, node, ReplicaReply::Silence, cx);
                 }
                 self.ask_silent_replicas(ticket, cx);
-            } else if operation.kind != Kind::Read || !replied {
+            } else if operation.kind != OperationKind::Read || !replied {
                 self.store(ticket, cx);
                 self.keep_for_the_silent(ticket, cx);
             }
@@ -497,7 +501,7 @@ impl Nwr {
             return;
         }
         let id = operation.id;
-        if operation.kind == Kind::Read {
+        if operation.kind == OperationKind::Read {
             cx.trace(Trace::GaveUp { id, stored: None });
             return self.reply_unavailable(id, "too few replicas answered in time", cx);
         }
@@ -530,7 +534,7 @@ impl Nwr {
         for operation in self
             .operations
             .values_mut()
-            .filter(|operation| operation.kind == Kind::Read)
+            .filter(|operation| operation.kind == OperationKind::Read)
         {
             operation.stage = OperationStage::Asking;
         }

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use super::marks::Place;
-use super::types::{Disk, Message, Record, Trace, View};
+use super::types::{Disk, Message, Record, RingView, Trace};
 use super::{Cx, Nwr};
 use crate::replica::NodeId;
 use crate::skeleton::identity::registration_quorum;
@@ -54,7 +54,7 @@ impl Nwr {
         self.send(from, Message::Known { disk, first, view }, cx);
     }
 
-    pub(super) fn on_known(&mut self, from: NodeId, disk: Disk, first: bool, view: View, cx: &mut Cx) {
+    pub(super) fn on_known(&mut self, from: NodeId, disk: Disk, first: bool, view: RingView, cx: &mut Cx) {
         if disk != self.identity.disk {
             return;
         }
@@ -71,19 +71,19 @@ impl Nwr {
     }
 
     /// How many others have to know a disk of it: any two such sets have a node in common.
-    fn enough(&self) -> usize {
+    fn required_witnesses(&self) -> usize {
         registration_quorum(self.others().count())
     }
 
     /// Whether so many others know a disk of it, this one or one that it lost, that it is not taken for new when it loses
     /// this one. Only then may others rely on what it holds.
     pub(super) fn is_known(&self) -> bool {
-        self.identity.ready || self.registration.heard.len() >= self.enough()
+        self.identity.ready || self.registration.heard.len() >= self.required_witnesses()
     }
 
     fn become_known(&mut self, cx: &mut Cx) {
         let accepted = self.registration.accepted.len();
-        if !self.identity.ready && !self.registration.amnesiac && accepted >= self.enough() {
+        if !self.identity.ready && !self.registration.amnesiac && accepted >= self.required_witnesses() {
             self.be_ready(cx);
         }
     }

@@ -47,15 +47,15 @@ mod views;
 pub use marks::MARKS;
 pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
-pub use types::{Message, Record, Timer, Trace, View};
+pub use types::{Message, Record, RingView, Timer, Trace};
 
 use identity::Registration;
 use operations::Operation;
-use removals::Doubt;
+use removals::UntrustedVersion;
 use repair::Hint;
 use replicas::StoredCell;
 use rules::Rules;
-use settings::{ReadMode, Versions};
+use settings::{ReadMode, Versioning};
 use transfer::Pulls;
 use types::{Epoch, Identity, Ticket, newest_tag};
 use views::Steward;
@@ -74,7 +74,7 @@ pub struct Nwr {
 
     // What is durable.
     identity: Identity,
-    view: View,
+    view: RingView,
     /// The newest view of which the node holds all that it has to.
     synced: Epoch,
     cells: BTreeMap<Arc<str>, StoredCell>,
@@ -97,7 +97,7 @@ pub struct Nwr {
     /// How often it forgot a removal, counted on from a number drawn for this incarnation.
     forgets: u64,
     /// Keys of which it was told to hold what may be older than a removal that it forgot.
-    doubts: BTreeMap<Arc<str>, Doubt>,
+    doubts: BTreeMap<Arc<str>, UntrustedVersion>,
     steward: Steward,
     loopback: Loopback<Message>,
     /// How many writes this incarnation counted in version vectors, and the last version of each key among them: the next
@@ -192,7 +192,7 @@ impl Replica for Nwr {
         }
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         None
     }
 
@@ -201,8 +201,8 @@ impl Replica for Nwr {
         let rules = mutants::rules(cluster.mutant.as_deref());
         let meets = rules.intersect(settings.w, settings.r, settings.n) && !settings.sloppy;
         match settings.versions {
-            Versions::Counter if meets && settings.reads == ReadMode::Abd => Promise::Linearizable,
-            Versions::Counter | Versions::Vector if meets => Promise::Regular,
+            Versioning::Counter if meets && settings.reads == ReadMode::Abd => Promise::Linearizable,
+            Versioning::Counter | Versioning::Vector if meets => Promise::Regular,
             _ => Promise::Eventual,
         }
     }
@@ -342,7 +342,7 @@ impl Nwr {
     }
 
     /// Its view of the ring.
-    pub fn view(&self) -> &View {
+    pub fn view(&self) -> &RingView {
         &self.view
     }
 
@@ -362,7 +362,7 @@ impl Nwr {
     }
 
     /// How many hints it keeps for others.
-    pub fn hints(&self) -> usize {
+    pub fn count_hints(&self) -> usize {
         self.hints.len()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::types::{Cell, Epoch, Forgotten, Kind, newest_tag};
+use super::types::{Cell, Epoch, ForgottenRemovals, OperationKind, newest_tag};
 use crate::api::{Tag, Value};
 use crate::replica::{NodeId, RequestId};
 
@@ -50,7 +50,7 @@ impl CountedReplica {
 pub(super) struct Operation {
     pub(super) id: RequestId,
     pub(super) key: Arc<str>,
-    pub(super) kind: Kind,
+    pub(super) kind: OperationKind,
     /// What is to be written or added.
     pub(super) value: Value,
     /// How many have to answer, and to store.
@@ -60,9 +60,9 @@ pub(super) struct Operation {
     /// The replicas that answered, in the order of counting.
     pub(super) answers: Vec<CountedReplica>,
     /// What each has forgotten that answered.
-    pub(super) forgotten: BTreeMap<NodeId, Forgotten>,
+    pub(super) forgotten: BTreeMap<NodeId, ForgottenRemovals>,
     /// That, before those were asked whose answers count.
-    pub(super) forgotten_before: BTreeMap<NodeId, Forgotten>,
+    pub(super) forgotten_before: BTreeMap<NodeId, ForgottenRemovals>,
     /// The newest removal among their answers that all replicas hold, or have forgotten since.
     pub(super) known_to_all: Option<Tag>,
     /// The replicas that stored, in the order of counting.
@@ -89,7 +89,7 @@ impl Operation {
 
     /// Whether a replica may have forgotten a removal of what this was the newest answer to, after somebody else answered.
     pub(super) fn may_be_outdated(&self, newest: Option<Tag>) -> bool {
-        let since = |(node, forgotten): (&NodeId, &Forgotten)| {
+        let since = |(node, forgotten): (&NodeId, &ForgottenRemovals)| {
             newest.is_some_and(|tag| tag.counter <= forgotten.greatest)
                 && self.forgotten_before.get(node).map(|before| before.times) != Some(forgotten.times)
         };

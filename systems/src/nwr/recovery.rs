@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::repair::Hint;
 use super::settings::Settings;
-use super::types::{Cell, Epoch, Identity, Record, Trace, View};
+use super::types::{Cell, Epoch, Identity, Record, RingView, Trace};
 use super::{Cx, Nwr, mutants};
 use crate::digest::digest;
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
@@ -17,9 +17,9 @@ use crate::skeleton::Loopback;
 
 /// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
-struct Contents {
+struct SnapshotContents {
     identity: Identity,
-    view: View,
+    view: RingView,
     synced: Epoch,
     cells: Vec<(Arc<str>, Cell)>,
     hints: Vec<(NodeId, Arc<str>, Cell)>,
@@ -42,7 +42,7 @@ impl Nwr {
             rules,
             life,
             identity: Identity::default(),
-            view: View {
+            view: RingView {
                 epoch: 0,
                 members,
                 before: None,
@@ -116,7 +116,7 @@ impl Nwr {
         let mut cells = BTreeMap::new();
         let mut covered = None;
         if let Some((lsn, bytes)) = durable.snapshot
-            && let Ok(contents) = postcard::from_bytes::<Contents>(&bytes)
+            && let Ok(contents) = postcard::from_bytes::<SnapshotContents>(&bytes)
         {
             covered = Some(lsn);
             self.identity = contents.identity;
@@ -158,7 +158,7 @@ impl Nwr {
     }
 
     /// Lets go of what the node let go of when it took over this view.
-    fn keep_under(&self, view: &View, cells: &mut BTreeMap<Arc<str>, Cell>) {
+    fn keep_under(&self, view: &RingView, cells: &mut BTreeMap<Arc<str>, Cell>) {
         if view.settled {
             return;
         }
@@ -180,7 +180,7 @@ impl Nwr {
             .hints
             .values()
             .map(|hint| (hint.node, Arc::clone(&hint.key), hint.cell.clone()));
-        let contents = Contents {
+        let contents = SnapshotContents {
             identity: self.identity.clone(),
             view: self.view.clone(),
             synced: self.synced,

@@ -22,14 +22,16 @@ use std::sync::Arc;
 use super::marks::Place;
 use super::operations::CountedReplica;
 use super::replicas::StoredCell;
-use super::types::{Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, is_removed, newest_tag};
+use super::types::{
+    Cell, Epoch, ForgottenRemovals, Message, Record, Ticket, Trace, Version, is_removed, newest_tag,
+};
 use super::{Cx, Nwr};
 use crate::api::Tag;
 use crate::replica::NodeId;
 
 /// A version that a node was sent and does not trust.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Doubt {
+pub(super) struct UntrustedVersion {
     /// The newest version that it was told of.
     told: Option<Tag>,
     /// Who held nothing as new.
@@ -89,7 +91,7 @@ impl Nwr {
         from: NodeId,
         ticket: Ticket,
         known_to_all: Option<Tag>,
-        forgotten: Forgotten,
+        forgotten: ForgottenRemovals,
     ) {
         if let Some(operation) = self.operations.get_mut(&ticket) {
             operation.known_to_all = operation.known_to_all.max(known_to_all);
@@ -130,7 +132,7 @@ impl Nwr {
         self.rules.reach(Place::Doubted as u8);
         let doubt = self.doubts.entry(Arc::clone(key)).or_default();
         if doubt.told < newest_tag(cell) {
-            *doubt = Doubt {
+            *doubt = UntrustedVersion {
                 told: newest_tag(cell),
                 denied: BTreeSet::new(),
             };
@@ -157,7 +159,7 @@ impl Nwr {
             .doubts
             .get(key)
             .filter(|doubt| doubt.told >= newest_tag(cell));
-        let denies = |doubt: &Doubt| {
+        let denies = |doubt: &UntrustedVersion| {
             self.other_replicas(key)
                 .iter()
                 .all(|node| doubt.denied.contains(node))
@@ -170,7 +172,7 @@ impl Nwr {
             return;
         }
         let known = self.is_known_to_all(&key);
-        let cell = if known { Vec::new() } else { self.held(&key) };
+        let cell = if known { Vec::new() } else { self.stored_cell(&key) };
         let sure = Message::Sure {
             epoch,
             key,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use super::marks::Place;
 use super::operations::CountedReplica;
-use super::settings::Versions;
+use super::settings::Versioning;
 use super::types::{Cell, Epoch, Message, Record, Ticket, Trace, Version, newest_tag};
 use super::{Cx, Nwr};
 use crate::api::Tag;
@@ -62,8 +62,8 @@ impl Nwr {
         };
         let (read, mine) = (operation.tag(), newest_tag(held));
         let behind = match self.settings.versions {
-            Versions::Vector => operation.cell != held && !operation.cell.is_empty(),
-            Versions::Counter | Versions::Clock => read > mine,
+            Versioning::Vector => operation.cell != held && !operation.cell.is_empty(),
+            Versioning::Counter | Versioning::Clock => read > mine,
         };
         let repairs = self.settings.read_repair && self.view.before.is_none();
         if !repairs || !self.rules.is_repaired(behind) {
@@ -361,12 +361,12 @@ impl Nwr {
             if !self.replicas(&key).contains(&self.me) {
                 continue;
             }
-            if self.settings.versions == Versions::Vector {
+            if self.settings.versions == Versioning::Vector {
                 self.apply(&key, cell, cx);
             } else if self.is_doubtful(&key, &cell, epoch) {
                 self.ask_whether(&key, &cell, cx);
             } else if let Some(theirs) = newest_tag(&cell) {
-                let mine = newest_tag(&self.held(&key));
+                let mine = newest_tag(&self.stored_cell(&key));
                 if mine != Some(theirs) && self.rules.takes_from_peer(theirs, mine) {
                     self.write_cell(&key, cell, cx);
                 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::marks::Place;
-use super::rules::quorums::Gate;
-use super::rules::versions::Order;
-use super::settings::Versions;
+use super::rules::quorums::AckGate;
+use super::rules::versions::CausalOrder;
+use super::settings::Versioning;
 use super::types::{
-    Cell, Epoch, Forgotten, Message, Record, Ticket, Trace, Version, cell_digest, is_removed, newest_tag,
+    Cell, Epoch, ForgottenRemovals, Message, Record, Ticket, Trace, Version, cell_digest, is_removed,
+    newest_tag,
 };
 use super::{Cx, Nwr};
 use crate::digest::digest;
@@ -38,8 +39,8 @@ impl Nwr {
             let view = self.view.clone();
             return self.send(from, Message::Refused { ticket, view }, cx);
         }
-        let cell = self.held(&key);
-        let forgotten = Forgotten {
+        let cell = self.stored_cell(&key);
+        let forgotten = ForgottenRemovals {
             greatest: if is_removed(&cell) { self.forgotten } else { 0 },
             times: self.forgets,
         };
@@ -72,7 +73,7 @@ impl Nwr {
         serves
     }
 
-    pub(super) fn held(&self, key: &str) -> Cell {
+    pub(super) fn stored_cell(&self, key: &str) -> Cell {
         self.cells
             .get(key)
             .map(|held| held.cell.clone())
@@ -104,7 +105,7 @@ impl Nwr {
             if ticket == 0 && cx.written() > written {
                 self.rules.reach(Place::RepairTaken as u8);
             }
-            newest_tag(&self.held(&key))
+            newest_tag(&self.stored_cell(&key))
         };
         if ticket == 0 {
             return;
@@ -121,14 +122,14 @@ impl Nwr {
             hint_for,
         };
         match self.rules.ack_gate() {
-            Gate::Durable => self.send(from, message, cx),
-            Gate::AtOnce => self.send_now(from, message, cx),
+            AckGate::Durable => self.send(from, message, cx),
+            AckGate::AtOnce => self.send_now(from, message, cx),
         }
     }
 
     /// Takes in versions that are newer than those held.
     pub(super) fn apply(&mut self, key: &Arc<str>, cell: Cell, cx: &mut Cx) {
-        let held = self.held(key);
+        let held = self.stored_cell(key);
         let mut next = held.clone();
         for version in cell {
             self.take_in(&mut next, version);
@@ -139,7 +140,7 @@ impl Nwr {
     }
 
     fn take_in(&self, cell: &mut Cell, version: Version) {
-        if self.settings.versions != Versions::Vector {
+        if self.settings.versions != Versioning::Vector {
             match cell.first().map(|held| held.tag) {
                 None => cell.push(version),
                 Some(held) if held == version.tag => {}
@@ -151,12 +152,12 @@ impl Nwr {
         let (mut keeps, mut included) = (Vec::with_capacity(cell.len() + 1), false);
         for held in cell.drain(..) {
             match self.rules.order(&held.clock, &version.clock) {
-                Order::Before => {}
-                Order::Same | Order::After => {
+                CausalOrder::Before => {}
+                CausalOrder::Same | CausalOrder::After => {
                     included = true;
                     keeps.push(held);
                 }
-                Order::Concurrent => {
+                CausalOrder::Concurrent => {
                     self.rules.reach(Place::SiblingKept as u8);
                     if self.rules.keeps_sibling(held.tag > version.tag) {
                         keeps.push(held);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::replica::ConfigError;
-use crate::ring::Shape;
+use crate::ring::RingParameters;
 use crate::skeleton::settings::{Setting, TypedSetting, parse_number, setting, settings};
 
 /// How versions are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Versions {
+pub enum Versioning {
     /// By a counter greater than any that a read quorum knows, then by node.
     Counter,
     /// By the coordinator's wall clock, then by node: the last writer wins, as far as clocks agree.
@@ -31,8 +31,8 @@ settings! { "nwr":
     n: usize = setting!("n", 3, parse_number(1, 64, "at most the nodes"), "Replicas of each key.");
     w: usize = quorum("w", "How many replicas have to store a write.");
     r: usize = quorum("r", "How many replicas have to answer a read.");
-    versions: Versions = setting!("versions", "counter",
-        words("counter" = Versions::Counter, "clock" = Versions::Clock, "vector" = Versions::Vector),
+    versions: Versioning = setting!("versions", "counter",
+        words("counter" = Versioning::Counter, "clock" = Versioning::Clock, "vector" = Versioning::Vector),
         "What orders versions: a counter above those of a read quorum; the coordinator's wall clock; or nothing but \
          version vectors, with concurrent versions side by side (for the workload set).");
     reads: ReadMode = setting!("reads", "regular", words("regular" = ReadMode::Regular, "abd" = ReadMode::Abd),
@@ -77,7 +77,7 @@ const fn quorum(name: &'static str, help: &'static str) -> TypedSetting<usize> {
 impl Settings {
     /// Whether every read of a set has every element that was acknowledged or read before.
     pub fn keeps_sets(&self) -> bool {
-        self.versions == Versions::Vector && self.reads == ReadMode::Abd && self.is_strict()
+        self.versions == Versioning::Vector && self.reads == ReadMode::Abd && self.is_strict()
     }
 
     /// Reads options; those that are not given have their defaults.
@@ -95,8 +95,8 @@ impl Settings {
     }
 
     /// The parameters of the ring.
-    pub fn shape(&self) -> Shape {
-        Shape {
+    pub fn shape(&self) -> RingParameters {
+        RingParameters {
             virtual_nodes: self.virtual_nodes,
             bits: self.token_bits,
         }
@@ -104,7 +104,7 @@ impl Settings {
 
     /// Whether removals are ever forgotten.
     pub fn forgets_removals(&self) -> bool {
-        self.versions == Versions::Counter && !self.sloppy
+        self.versions == Versioning::Counter && !self.sloppy
     }
 
     /// Whether any read quorum meets any write quorum.

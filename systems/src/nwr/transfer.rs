@@ -14,18 +14,18 @@ use super::{Cx, Nwr};
 use crate::replica::NodeId;
 
 /// How many keys one part holds.
-const KEYS: usize = 64;
+const KEYS_PER_PART: usize = 64;
 
 /// Fetching what a view demands.
 #[derive(Clone, Debug)]
 pub(super) struct Pulls {
     epoch: Epoch,
     /// From whom, with the last key that was received; done if there is none to come.
-    from: BTreeMap<NodeId, Progress>,
+    from: BTreeMap<NodeId, PullProgress>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Progress {
+struct PullProgress {
     after: Option<Arc<str>>,
     done: bool,
 }
@@ -41,7 +41,7 @@ impl Nwr {
         }
         let sources = self.view.readers().iter().filter(|node| **node != self.me);
         let from = sources.map(|node| {
-            let progress = Progress {
+            let progress = PullProgress {
                 after: None,
                 done: false,
             };
@@ -93,7 +93,7 @@ impl Nwr {
             .filter(|(_, held)| held.replicas.contains(&from));
         let cells: Vec<_> = wanted
             .by_ref()
-            .take(KEYS)
+            .take(KEYS_PER_PART)
             .map(|(key, held)| (Arc::clone(key), held.cell.clone()))
             .collect();
         let last = wanted.next().is_none();

@@ -52,7 +52,7 @@ pub fn cell_digest(key: &str, cell: &[Version]) -> u64 {
 
 /// The removals that a replica has forgotten when it answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Forgotten {
+pub struct ForgottenRemovals {
     /// If it holds no value: the greatest counter of a removal among it.
     pub greatest: u64,
     /// How often it forgot anything, counted on from a number drawn for its incarnation.
@@ -61,7 +61,7 @@ pub struct Forgotten {
 
 /// The members of the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct View {
+pub struct RingView {
     /// Rises with every change.
     pub epoch: Epoch,
     /// The members, in order.
@@ -75,7 +75,7 @@ pub struct View {
     pub renewed: Vec<NodeId>,
 }
 
-impl View {
+impl RingView {
     /// Where reads are served: by those who were members before, until all members hold what they have to.
     pub fn readers(&self) -> &[NodeId] {
         match &self.before {
@@ -113,7 +113,7 @@ pub enum Message {
         /// Whether it is a removal that all replicas hold, or have forgotten since.
         known_to_all: bool,
         /// What the sender has forgotten.
-        forgotten: Forgotten,
+        forgotten: ForgottenRemovals,
     },
     /// Store this, unless what you hold is newer.
     Store {
@@ -143,7 +143,7 @@ pub enum Message {
     Refused {
         /// Names the operation.
         ticket: Ticket,
-        view: View,
+        view: RingView,
     },
     /// What was kept for you.
     Hint {
@@ -178,7 +178,7 @@ pub enum Message {
         cell: Cell,
     },
     /// Who the members are, as the sender knows.
-    View(View),
+    View(RingView),
     /// Change the members.
     Change {
         /// Names the request.
@@ -229,7 +229,7 @@ pub enum Message {
         /// Whether no other one is known.
         first: bool,
         /// The view of the members.
-        view: View,
+        view: RingView,
     },
     /// Hashes of what both of us have to hold, at this place of the tree (0: the branches; i + 1: the leaves of branch i).
     Tree {
@@ -257,7 +257,7 @@ pub enum Record {
     /// This disk.
     Identity(Identity),
     /// The view of the members.
-    View(View),
+    View(RingView),
     /// What is held of a key.
     Cell {
         key: Arc<str>,
@@ -308,7 +308,7 @@ pub enum Timer {
 
 /// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
+pub enum OperationKind {
     /// A read.
     Read,
     /// A write or a removal.
@@ -334,7 +334,7 @@ pub enum Trace {
         id: RequestId,
         key: Arc<str>,
         /// The kind of operation.
-        kind: Kind,
+        kind: OperationKind,
     },
     /// It chose a version for a write.
     Tagged {
@@ -364,7 +364,7 @@ pub enum Trace {
         id: RequestId,
         key: Arc<str>,
         /// The kind of operation.
-        kind: Kind,
+        kind: OperationKind,
         epoch: Epoch,
         of: Vec<NodeId>,
         /// Those that it had before, while the ring changes.
@@ -408,7 +408,7 @@ pub enum Trace {
     Forgot { key: Arc<str>, tag: Tag },
     /// It knows of another view, with where it places some keys under it.
     Adopted {
-        view: View,
+        view: RingView,
         /// The replicas of some keys under it, by the node's own ring.
         sample: Vec<Vec<NodeId>>,
     },

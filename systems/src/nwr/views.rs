@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::identity::Registration;
 use super::marks::Place;
-use super::types::{Disk, Epoch, Message, Record, Ticket, Trace, View};
+use super::types::{Disk, Epoch, Message, Record, RingView, Ticket, Trace};
 use super::{Cx, Nwr};
 use crate::api::{Failure, Reconfigure, Reply, Response};
 use crate::replica::{NodeId, RequestId};
@@ -46,7 +46,7 @@ impl Nwr {
         self.is_to_renew(&self.view)
     }
 
-    pub(super) fn is_to_renew(&self, view: &View) -> bool {
+    pub(super) fn is_to_renew(&self, view: &RingView) -> bool {
         let named = view.renewed.contains(&self.me);
         self.rules.is_renewed(named, self.identity.ready)
     }
@@ -158,7 +158,7 @@ impl Nwr {
         } else {
             0
         };
-        let view = View {
+        let view = RingView {
             epoch: self.view.epoch + forgotten + 1,
             before: Some(self.view.members.clone()),
             settled: false,
@@ -200,7 +200,7 @@ impl Nwr {
         if !may {
             return;
         }
-        let view = View {
+        let view = RingView {
             epoch: self.view.epoch + 1,
             members: self.view.members.clone(),
             before: (!settled).then(|| before.clone()),
@@ -225,7 +225,7 @@ impl Nwr {
     }
 
     /// Takes over a newer view.
-    pub(super) fn on_view(&mut self, view: View, cx: &mut Cx) {
+    pub(super) fn on_view(&mut self, view: RingView, cx: &mut Cx) {
         if view.epoch <= self.view.epoch {
             return;
         }

@@ -13,29 +13,29 @@ use super::marks::Place as Mark;
 use super::settings::WINDOW_CHECKPOINTS;
 use super::types::{Checkpoint, Message, Record, Seq, Trace};
 use super::{Cx, Pbft};
-use crate::machine::{Machine, MachineSnapshot};
+use crate::machine::{MachineSnapshot, StateMachine};
 use crate::replica::NodeId;
 use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
 /// A checkpoint with its encoded state.
 #[derive(Clone, Debug)]
-pub(super) struct Image {
+pub(super) struct CheckpointImage {
     pub(super) checkpoint: Checkpoint,
     pub(super) state: Arc<[u8]>,
 }
 
-impl Image {
+impl CheckpointImage {
     pub(super) fn new(seq: Seq, state: Arc<[u8]>) -> Self {
         let (digest, bytes) = (Digest::of_bytes(&state), state.len() as u64);
-        Image {
+        CheckpointImage {
             checkpoint: Checkpoint { seq, digest, bytes },
             state,
         }
     }
 
-    pub(super) fn encode(seq: Seq, machine: &Machine, replies: &ReplyCache) -> Self {
+    pub(super) fn encode(seq: Seq, machine: &StateMachine, replies: &ReplyCache) -> Self {
         let contents = (seq, machine.applied(), machine.to_snapshot(true), replies);
-        Image::new(
+        CheckpointImage::new(
             seq,
             postcard::to_allocvec(&contents)
                 .expect("states can be encoded")
@@ -43,7 +43,7 @@ impl Image {
         )
     }
 
-    pub(super) fn decode(state: &[u8]) -> Option<(Seq, Machine, ReplyCache)> {
+    pub(super) fn decode(state: &[u8]) -> Option<(Seq, StateMachine, ReplyCache)> {
         let (seq, applied, stored, replies): (Seq, u64, MachineSnapshot, ReplyCache) =
             postcard::from_bytes(state).ok()?;
         Some((seq, stored.restore(applied), replies))
@@ -52,7 +52,7 @@ impl Image {
 
 /// A state transfer in progress.
 #[derive(Clone, Debug)]
-pub(super) struct Transfer {
+pub(super) struct StateTransfer {
     checkpoint: Checkpoint,
     source: NodeId,
     incoming: Option<IncomingSnapshot<Seq>>,
@@ -60,7 +60,7 @@ pub(super) struct Transfer {
     advanced_at: u64,
 }
 
-impl Transfer {
+impl StateTransfer {
     fn offset(&self) -> u64 {
         self.incoming.as_ref().map_or(0, IncomingSnapshot::next_offset)
     }
@@ -73,11 +73,14 @@ impl Transfer {
 
 impl Pbft {
     pub(super) fn take_checkpoint(&mut self, cx: &mut Cx) {
-        self.store_checkpoint(Image::encode(self.executed, &self.machine, &self.replies), cx);
+        self.store_checkpoint(
+            CheckpointImage::encode(self.executed, &self.machine, &self.replies),
+            cx,
+        );
     }
 
     /// Makes a checkpoint durable, then announces it.
-    fn store_checkpoint(&mut self, image: Image, cx: &mut Cx) {
+    fn store_checkpoint(&mut self, image: CheckpointImage, cx: &mut Cx) {
         let (checkpoint, seq) = (image.checkpoint, image.checkpoint.seq);
         cx.append(Record::Checkpoint(seq, image.state.clone()));
         cx.trace(Trace::Checkpointed { seq });
@@ -179,7 +182,7 @@ impl Pbft {
         if sources.len() > 1 {
             sources.retain(|source| Some(*source) != failed);
         }
-        let transfer = Transfer {
+        let transfer = StateTransfer {
             checkpoint,
             source: sources[cx.rng.random_range(0..sources.len())],
             incoming: None,
@@ -219,7 +222,7 @@ impl Pbft {
             return transfer.request_chunk(cx);
         };
         self.transfer = None;
-        let image = Image::new(seq, state.into());
+        let image = CheckpointImage::new(seq, state.into());
         if !self.rules.accepts_state(image.checkpoint == wanted) {
             self.rules.reach(Mark::StateRefused as u8);
         } else if seq > self.stable && !self.images.contains_key(&seq) {
@@ -227,10 +230,10 @@ impl Pbft {
         }
     }
 
-    fn install(&mut self, image: Image, cx: &mut Cx) {
+    fn install(&mut self, image: CheckpointImage, cx: &mut Cx) {
         let seq = image.checkpoint.seq;
         if seq > self.executed {
-            let Some((_, machine, replies)) = Image::decode(&image.state) else {
+            let Some((_, machine, replies)) = CheckpointImage::decode(&image.state) else {
                 return;
             };
             (self.executed, self.machine, self.replies) = (seq, machine, replies);

@@ -23,7 +23,7 @@ pub(super) const RESEND_TICKS: u64 = 2;
 
 /// A request that waits for replies.
 #[derive(Clone, Debug)]
-pub(super) struct Call {
+pub(super) struct PendingCall {
     id: RequestId,
     request: Authenticated,
     sent_at: u64,
@@ -49,7 +49,7 @@ impl Pbft {
             .map(|node| mac(self.me, *node, operation.digest()))
             .collect();
         let request = Authenticated { operation, macs };
-        let call = Call {
+        let call = PendingCall {
             id,
             request: request.clone(),
             sent_at: self.ticks,

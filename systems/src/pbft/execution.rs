@@ -23,17 +23,17 @@ struct Replies {
 impl ReplyCache {
     /// Whether an operation was executed, or abandoned by its client.
     pub(super) fn covers(&self, operation: &Operation) -> bool {
-        self.of(operation.client)
+        self.replies_of(operation.client)
             .is_some_and(|replies| operation.timestamp < replies.oldest_open)
             || self.outcome(operation).is_some()
     }
 
-    fn of(&self, client: NodeId) -> Option<&Replies> {
+    fn replies_of(&self, client: NodeId) -> Option<&Replies> {
         self.0.iter().find(|replies| replies.client == client)
     }
 
     fn outcome(&self, operation: &Operation) -> Option<&Outcome> {
-        let mut outcomes = self.of(operation.client)?.outcomes.iter();
+        let mut outcomes = self.replies_of(operation.client)?.outcomes.iter();
         outcomes
             .find(|(timestamp, _)| *timestamp == operation.timestamp)
             .map(|(_, outcome)| outcome)

@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use super::checkpoints::Image;
+use super::checkpoints::CheckpointImage;
 use super::crypto::Digested;
 use super::types::{Message, NULL_BATCH, ViewChange, Vote};
 use crate::api::Reply;
 
 /// The forged counterpart of a message; none if it says nothing about batches or states.
 pub(super) fn forge(message: &Message) -> Option<Message> {
-    let empty_state = |seq| Image::encode(seq, &Default::default(), &Default::default());
+    let empty_state = |seq| CheckpointImage::encode(seq, &Default::default(), &Default::default());
     let mut forged = message.clone();
     match &mut forged {
         Message::Reply { outcome, .. } => *outcome = Ok(Reply::default()),

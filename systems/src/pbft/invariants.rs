@@ -22,7 +22,7 @@ const STABLE: Name = ("B-I7", "a quorum holds a stable checkpoint");
 
 /// The steps of correct replicas at one sequence number.
 #[derive(Clone, Debug, Default)]
-struct Facts {
+struct SequenceHistory {
     prepared: Vec<(Vote, NodeMap<()>)>,
     executed: Option<(NodeId, Digest)>,
     state: Option<(NodeId, u64)>,
@@ -30,7 +30,7 @@ struct Facts {
     stable_at: Option<NodeId>,
 }
 
-impl Facts {
+impl SequenceHistory {
     /// The votes for the executed batch that enough correct replicas prepared.
     fn certificates(&self, needed: usize) -> impl Iterator<Item = &Vote> {
         let executed = self.executed.map(|(_, digest)| digest);
@@ -43,17 +43,17 @@ impl Facts {
 
 /// The observer of a cluster's traces.
 #[derive(Clone, Debug, Default)]
-pub struct Watch {
+pub struct TraceJudge {
     traitors: Vec<NodeId>,
     /// The correct replicas that any quorum contains.
     needed: usize,
-    facts: BTreeMap<Seq, Facts>,
+    facts: BTreeMap<Seq, SequenceHistory>,
     applied: BTreeMap<(NodeId, Timestamp), Seq>,
     /// Sequence numbers whose quorums are still to be counted; that needs the traces of all nodes up to then.
     uncounted: Vec<Seq>,
 }
 
-impl Watch {
+impl TraceJudge {
     /// Watches a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
@@ -61,19 +61,19 @@ impl Watch {
         let quorum = (1..nodes)
             .find(|size| 2 * size > nodes + (nodes - 1) / 3)
             .unwrap_or(nodes);
-        Watch {
+        TraceJudge {
             traitors: cluster.traitors.keys().copied().collect(),
             needed: quorum.saturating_sub(cluster.traitors.len()),
-            ..Watch::default()
+            ..TraceJudge::default()
         }
     }
 
-    fn at(&mut self, seq: Seq) -> &mut Facts {
+    fn history_mut(&mut self, seq: Seq) -> &mut SequenceHistory {
         self.facts.entry(seq).or_default()
     }
 
     fn check_state(&mut self, node: NodeId, seq: Seq, hash: u64) -> Result<(), (Name, String)> {
-        match *self.at(seq).state.get_or_insert((node, hash)) {
+        match *self.history_mut(seq).state.get_or_insert((node, hash)) {
             (_, known) if known == hash => Ok(()),
             (other, _) => Err((
                 SAME_STATE,
@@ -90,7 +90,7 @@ impl Watch {
             }
             Trace::PrePrepared(Vote { view, seq, digest }) => {
                 if let Some(old) = self
-                    .at(seq)
+                    .history_mut(seq)
                     .certificates(needed)
                     .find(|old| old.view < view && old.digest != digest)
                 {
@@ -102,7 +102,7 @@ impl Watch {
                 }
             }
             Trace::Prepared(vote @ Vote { view, seq, digest }) => {
-                let prepared = &mut self.at(seq).prepared;
+                let prepared = &mut self.history_mut(seq).prepared;
                 match prepared.iter_mut().find(|(known, _)| known.view == view) {
                     None => prepared.push((vote, [(node, ())].into_iter().collect())),
                     Some((known, nodes)) if *known == vote => {
@@ -117,7 +117,7 @@ impl Watch {
                 }
             }
             Trace::Executed { seq, digest, hash } => {
-                let (first, known) = *self.at(seq).executed.get_or_insert((node, digest));
+                let (first, known) = *self.history_mut(seq).executed.get_or_insert((node, digest));
                 if known != digest {
                     let what = format!(
                         "it executed digest {digest:?} at seq {seq}, and {first} executed digest {known:?}"
@@ -141,10 +141,10 @@ impl Watch {
                 }
             }
             Trace::Checkpointed { seq } => {
-                self.at(seq).holders.insert(node, ());
+                self.history_mut(seq).holders.insert(node, ());
             }
             Trace::Stable { seq } => {
-                self.at(seq).stable_at = Some(node);
+                self.history_mut(seq).stable_at = Some(node);
                 self.uncounted.push(seq);
             }
             Trace::LeftView { .. } | Trace::EnteredView { .. } => {}
@@ -153,7 +153,7 @@ impl Watch {
     }
 }
 
-impl Judge<Trace> for Watch {
+impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         if self.traitors.contains(&node) {
             return Ok(());
@@ -165,7 +165,7 @@ impl Judge<Trace> for Watch {
     fn finish(&mut self) -> Result<(), Breach> {
         let needed = self.needed;
         while let Some(seq) = self.uncounted.pop() {
-            let facts = self.at(seq);
+            let facts = self.history_mut(seq);
             if let Some((node, digest)) = facts.executed
                 && needed > 0
                 && facts.certificates(needed).next().is_none()
@@ -186,7 +186,7 @@ impl Judge<Trace> for Watch {
     }
 }
 
-impl Invariants<Pbft> for Watch {
+impl Invariants<Pbft> for TraceJudge {
     fn observe(&mut self, node: NodeId, _: &Pbft, traces: &[Trace], _: Lsn) -> Result<(), Breach> {
         for trace in traces {
             Judge::observe(self, node, trace)?;

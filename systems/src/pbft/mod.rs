@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use crate::context::Context;
 use crate::invariants::Judge;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::node_map::NodeMap;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
@@ -47,11 +47,11 @@ pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
 pub use types::{Message, Record, Seq, Timer, Trace, View};
 
-use checkpoints::{Image, Transfer};
-use client::Call;
+use checkpoints::{CheckpointImage, StateTransfer};
+use client::PendingCall;
 use decision::Decision;
 use execution::ReplyCache;
-use ordering::{PendingRequest, Phase};
+use ordering::{PendingRequest, VoteKind};
 use rules::Rules;
 use slot::Slot;
 use status::Peer;
@@ -98,7 +98,7 @@ pub struct Pbft {
     /// The log above `stable`.
     slots: BTreeMap<Seq, Slot>,
     /// This replica's votes that are not durable yet, and so do not count yet.
-    unsynced: VecDeque<(Lsn, Phase, Vote)>,
+    unsynced: VecDeque<(Lsn, VoteKind, Vote)>,
     /// The highest sequence number that is taken in this view.
     assigned: Seq,
     /// Requests that are not executed, in order of arrival.
@@ -106,20 +106,20 @@ pub struct Pbft {
 
     executed: Seq,
     executed_at_tick: Seq,
-    machine: Machine,
+    machine: StateMachine,
     replies: ReplyCache,
 
     /// The low water mark: the last checkpoint that a quorum is known to hold.
     stable: Seq,
     /// This replica's checkpoints from `stable` on.
-    images: BTreeMap<Seq, Image>,
-    transfer: Option<Transfer>,
+    images: BTreeMap<Seq, CheckpointImage>,
+    transfer: Option<StateTransfer>,
 
     /// The timestamp of the client's last request.
     timestamp: Timestamp,
     /// Whether this start is on disk, so that no later one reuses its timestamps.
     start_is_durable: bool,
-    calls: BTreeMap<Timestamp, Call>,
+    calls: BTreeMap<Timestamp, PendingCall>,
 }
 
 impl Replica for Pbft {
@@ -144,7 +144,7 @@ impl Replica for Pbft {
     }
 
     fn judge(cluster: &Cluster) -> Option<Box<dyn Judge<Trace>>> {
-        Some(Box::new(invariants::Watch::new(cluster)))
+        Some(Box::new(invariants::TraceJudge::new(cluster)))
     }
 
     fn recover(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
@@ -187,7 +187,7 @@ impl Replica for Pbft {
         }
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         self.is_primary().then_some(self.view)
     }
 

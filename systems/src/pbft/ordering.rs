@@ -24,7 +24,7 @@ pub(super) struct PendingRequest {
 
 /// The kind of a vote.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Phase {
+pub(super) enum VoteKind {
     Prepare,
     Commit,
 }
@@ -133,7 +133,7 @@ impl Pbft {
     /// Logs a proposal of this view as pre-prepared.
     pub(super) fn accept(&mut self, vote: Vote, batch: Option<Batch>, cx: &mut Cx) {
         let lsn = cx.append(Record::PrePrepared(vote, batch.clone()));
-        self.unsynced.push_back((lsn, Phase::Prepare, vote));
+        self.unsynced.push_back((lsn, VoteKind::Prepare, vote));
         cx.trace(Trace::PrePrepared(vote));
         let slot = self.slots.entry(vote.seq).or_default();
         slot.accept(vote, batch);
@@ -147,8 +147,8 @@ impl Pbft {
         {
             self.unsynced.pop_front();
             match phase {
-                Phase::Prepare => self.on_prepare(self.me, vote, cx),
-                Phase::Commit => {
+                VoteKind::Prepare => self.on_prepare(self.me, vote, cx),
+                VoteKind::Commit => {
                     cx.trace(Trace::Prepared(vote));
                     self.on_commit(self.me, vote, cx);
                 }
@@ -165,7 +165,7 @@ impl Pbft {
         if slot.proposal(view) == Some(vote) && slot.prepares.count(vote) >= needed {
             slot.prepared = Some(vote);
             let lsn = cx.append(Record::Prepared(vote));
-            self.unsynced.push_back((lsn, Phase::Commit, vote));
+            self.unsynced.push_back((lsn, VoteKind::Commit, vote));
             self.broadcast(&Message::Commit(vote), cx);
         }
     }

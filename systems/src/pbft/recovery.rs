@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::checkpoints::Image;
-use super::ordering::Phase;
+use super::checkpoints::CheckpointImage;
+use super::ordering::VoteKind;
 use super::settings::Settings;
 use super::types::{Record, Timer, Trace};
 use super::{Cx, Pbft, max_traitors, mutants, quorum_of};
@@ -55,9 +55,9 @@ impl Pbft {
 
     fn replay(&mut self, durable: Durable<Record>) -> Result<(), &'static str> {
         if let Some((_, state)) = durable.snapshot {
-            (self.stable, ..) = Image::decode(&state).ok_or("the snapshot cannot be read")?;
+            (self.stable, ..) = CheckpointImage::decode(&state).ok_or("the snapshot cannot be read")?;
             self.images
-                .insert(self.stable, Image::new(self.stable, state.into()));
+                .insert(self.stable, CheckpointImage::new(self.stable, state.into()));
         }
         for (_, record) in durable.records {
             match record {
@@ -70,7 +70,7 @@ impl Pbft {
                 }
                 Record::Prepared(_) => {}
                 Record::Checkpoint(seq, state) => {
-                    self.images.insert(seq, Image::new(seq, state));
+                    self.images.insert(seq, CheckpointImage::new(seq, state));
                 }
                 Record::ViewChange(change) => {
                     // A compaction repeats it after the view was entered.
@@ -88,7 +88,7 @@ impl Pbft {
         self.discard_below_stable();
         if let Some((_, image)) = self.images.last_key_value() {
             (self.executed, self.machine, self.replies) =
-                Image::decode(&image.state).ok_or("a checkpoint cannot be read")?;
+                CheckpointImage::decode(&image.state).ok_or("a checkpoint cannot be read")?;
         }
         Ok(())
     }
@@ -103,10 +103,10 @@ impl Pbft {
         for slot in self.slots.values() {
             if let Some(vote) = slot.proposal(self.view) {
                 self.assigned = self.assigned.max(vote.seq);
-                self.unsynced.push_back((lsn, Phase::Prepare, vote));
+                self.unsynced.push_back((lsn, VoteKind::Prepare, vote));
             }
             self.unsynced
-                .extend(slot.prepared.map(|vote| (lsn, Phase::Commit, vote)));
+                .extend(slot.prepared.map(|vote| (lsn, VoteKind::Commit, vote)));
         }
         self.accept_decision(cx);
         self.send_status(cx);

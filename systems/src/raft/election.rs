@@ -16,13 +16,13 @@ use crate::skeleton::identity::Disk;
 
 /// The answers that a candidate has got, by voter: how many granted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct VoteTally {
     grants: BTreeMap<NodeId, usize>,
     /// The node's own vote counts when it is durable.
     pub(crate) own: Option<Lsn>,
 }
 
-impl Tally {
+impl VoteTally {
     /// The tally's fingerprint, the log being durable up to `durable`.
     pub(super) fn fingerprint(&self, durable: Lsn) -> String {
         let own = self.own.map(|lsn| lsn.0.saturating_sub(durable.0));
@@ -69,7 +69,7 @@ impl Raft {
 
     fn pre_campaign(&mut self, cx: &mut Cx) {
         let term = self.term + 1;
-        let mut tally = Tally::default();
+        let mut tally = VoteTally::default();
         tally.grants.insert(self.me, 1);
         self.leader = None;
         self.state = State::PreCandidate(tally);
@@ -87,7 +87,7 @@ impl Raft {
         self.vote = Some(self.me);
         self.leader = None;
         let lsn = self.write_hard_state(cx);
-        self.state = State::Candidate(Tally {
+        self.state = State::Candidate(VoteTally {
             grants: BTreeMap::new(),
             own: Some(lsn),
         });
@@ -111,7 +111,7 @@ impl Raft {
     }
 
     /// Names the nodes that keep a candidate from being elected.
-    pub(super) fn lacks_votes(&self, tally: &Tally) -> String {
+    pub(super) fn lacks_votes(&self, tally: &VoteTally) -> String {
         let (mut refused, mut silent) = (Vec::new(), Vec::new());
         for (node, _) in self.electorate() {
             match tally.grants.get(&node) {
@@ -307,7 +307,7 @@ impl Raft {
         let last = self.log.last().index;
         let mut leader = Leader::default();
         for node in self.configs.latest().members() {
-            leader.follow(node, self.me, last + 1);
+            leader.track_follower(node, self.me, last + 1);
         }
         leader.first_own = last + 1;
         self.state = State::Leader(Box::new(leader));

@@ -11,7 +11,7 @@ impl Registers for Raft {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> RegistrationContext<'_> {
+    fn registration_context(&mut self) -> RegistrationContext<'_> {
         RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,

@@ -11,7 +11,7 @@ const CACHE_ENTRIES: u64 = 256;
 
 /// An entry and where it was written.
 #[derive(Clone, Debug)]
-struct Slot {
+struct WrittenEntry {
     entry: Entry,
     lsn: Lsn,
 }
@@ -20,7 +20,7 @@ struct Slot {
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     base: Position,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<WrittenEntry>,
     /// A node whose log is on disk keeps the entries added lately in a cache, where applying and sending look first.
     /// Here the log itself is that cache, but for what the cache says otherwise: entries that were removed from the
     /// log and not from the cache. A correct node has none.
@@ -142,13 +142,13 @@ impl Log {
         match self.slots.get_mut(offset) {
             Some(slot) => {
                 // The cache keeps what it has.
-                let old = std::mem::replace(slot, Slot { entry, lsn }).entry;
+                let old = std::mem::replace(slot, WrittenEntry { entry, lsn }).entry;
                 if old.at != slot.entry.at {
                     self.stale.entry(index).or_insert(old);
                 }
                 self.durable = self.durable.min(index - 1);
             }
-            None => self.slots.push_back(Slot { entry, lsn }),
+            None => self.slots.push_back(WrittenEntry { entry, lsn }),
         }
         self.unsynced.push_back((lsn, index));
         true
@@ -227,7 +227,7 @@ impl Log {
         Ok(())
     }
 
-    fn slot(&self, index: Index) -> Option<&Slot> {
+    fn slot(&self, index: Index) -> Option<&WrittenEntry> {
         let offset = index.checked_sub(self.base.index + 1)?;
         self.slots.get(offset as usize)
     }

@@ -12,7 +12,7 @@ use crate::replica::{NodeId, RequestId};
 
 /// A change under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub(crate) struct MembershipChange {
     /// The client that waits; none once it was told that it takes too long.
     pub(crate) id: Option<RequestId>,
     step: ChangeStage,
@@ -34,7 +34,7 @@ enum ChangeStage {
 impl Raft {
     /// A client asks the leader to change the members.
     pub(super) fn reconfigure(&mut self, id: RequestId, change: Reconfigure, cx: &mut Cx) {
-        if let Some(refusal) = self.refusal().or_else(|| self.not_now()) {
+        if let Some(refusal) = self.refusal().or_else(|| self.change_obstacle()) {
             self.answer_client(id, Err(refusal), cx);
             return;
         }
@@ -47,7 +47,7 @@ impl Raft {
     }
 
     /// Why the members cannot change now: one change at a time, and none before a committed entry of the term.
-    fn not_now(&self) -> Option<Failure> {
+    fn change_obstacle(&self) -> Option<Failure> {
         let State::Leader(leader) = &self.state else {
             return None;
         };
@@ -63,7 +63,7 @@ impl Raft {
     }
 
     /// The plan of a change: nothing, or a first configuration and what is to follow it.
-    fn plan(&self, change: Reconfigure) -> Result<Option<Plan>, String> {
+    fn plan(&self, change: Reconfigure) -> Result<Option<ChangePlan>, String> {
         let config = self.configs.latest();
         let known = |node: NodeId| {
             let fits = self.nodes.contains(&node);
@@ -83,7 +83,7 @@ impl Raft {
                     return Ok(None);
                 }
                 let first = (!config.learners.contains(&node)).then(|| learn(node));
-                Some(Plan {
+                Some(ChangePlan {
                     first,
                     leaves: None,
                     joins: Some(node),
@@ -98,7 +98,7 @@ impl Raft {
                     return Ok(None);
                 }
                 let first = Some(learn(node));
-                Some(Plan {
+                Some(ChangePlan {
                     first,
                     leaves: None,
                     joins: None,
@@ -109,7 +109,7 @@ impl Raft {
                     let mut next = config.clone();
                     next.learners.remove(&node);
                     next.disks.remove(&node);
-                    return Ok(Some(Plan {
+                    return Ok(Some(ChangePlan {
                         first: Some(next),
                         leaves: None,
                         joins: None,
@@ -121,7 +121,7 @@ impl Raft {
                 if config.voters.len() == 1 {
                     return Err(format!("{node} is the last voter"));
                 }
-                Some(Plan {
+                Some(ChangePlan {
                     first: None,
                     leaves: Some(node),
                     joins: None,
@@ -133,7 +133,7 @@ impl Raft {
                     return Err(format!("{leaves} must vote and {joins} must not"));
                 }
                 let first = (!config.learners.contains(&joins)).then(|| learn(joins));
-                Some(Plan {
+                Some(ChangePlan {
                     first,
                     leaves: Some(leaves),
                     joins: Some(joins),
@@ -142,7 +142,7 @@ impl Raft {
         })
     }
 
-    fn begin_change(&mut self, id: RequestId, plan: Plan, cx: &mut Cx) {
+    fn begin_change(&mut self, id: RequestId, plan: ChangePlan, cx: &mut Cx) {
         let index = plan
             .first
             .map(|config| self.append_entry(Payload::Config(config), cx).index);
@@ -154,7 +154,7 @@ impl Raft {
                 ChangeStage::Committing(self.switch_to(target, cx))
             }
         };
-        let change = Change {
+        let change = MembershipChange {
             id: Some(id),
             step,
             leaves: plan.leaves,
@@ -234,7 +234,7 @@ impl Raft {
                 let target = self.target_config(change.leaves, Some(node), Some(disk));
                 let index = self.switch_to(target, cx);
                 if let State::Leader(leader) = &mut self.state {
-                    leader.change = Some(Change {
+                    leader.change = Some(MembershipChange {
                         step: ChangeStage::Committing(index),
                         ..change
                     });
@@ -325,14 +325,14 @@ impl Raft {
             let members = config.members();
             leader.progress.retain(|node| members.contains(&node));
             for node in members {
-                leader.follow(node, self.me, index);
+                leader.track_follower(node, self.me, index);
             }
         }
         self.configs.push(index, config);
     }
 }
 
-struct Plan {
+struct ChangePlan {
     /// A configuration to begin with: one more, or one less, learner.
     first: Option<Config>,
     leaves: Option<NodeId>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::invariants::Judge;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::node_map::NodeMap;
 use crate::replica::{
     Cluster, ConfigError, Durable, Event, Lsn, MutantCounts, NodeId, Replica, Role, Status,
@@ -47,18 +47,18 @@ pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
 pub use types::{Entry, Index, Message, Payload, Position, Record, Term, Timer, Trace};
 
-use election::Tally;
-use membership::Change;
-use progress::{Image, Progress};
+use election::VoteTally;
+use membership::MembershipChange;
+use progress::{Progress, SnapshotImage};
 use reads::PendingRead;
 use requests::Requests;
 use rules::Rules;
-use transfer::Transfer;
+use transfer::LeadershipTransfer;
 
 type Cx = Context<Raft>;
 
 /// How many rounds of heartbeats a leader remembers the beginning of.
-const ROUNDS: usize = 128;
+const REMEMBERED_ROUNDS: usize = 128;
 
 /// One node of a Raft cluster.
 #[derive(Clone, Debug)]
@@ -81,8 +81,8 @@ pub struct Raft {
 
     // Volatile state.
     commit: Index,
-    machine: Machine<Position>,
-    image: Option<Image>,
+    machine: StateMachine<Position>,
+    image: Option<SnapshotImage>,
     incoming: Option<IncomingSnapshot<(Term, Position)>>,
     state: State,
     leader: Option<NodeId>,
@@ -101,8 +101,8 @@ use log::Log;
 #[derive(Clone, Debug)]
 enum State {
     Follower,
-    PreCandidate(Tally),
-    Candidate(Tally),
+    PreCandidate(VoteTally),
+    Candidate(VoteTally),
     Leader(Box<Leader>),
 }
 
@@ -120,8 +120,8 @@ struct Leader {
     /// Heartbeats since it leads.
     ticks: u64,
     reads: VecDeque<PendingRead>,
-    change: Option<Change>,
-    transfer: Option<Transfer>,
+    change: Option<MembershipChange>,
+    transfer: Option<LeadershipTransfer>,
     /// Another node was told to campaign in this term.
     handed_over: bool,
 }
@@ -135,7 +135,7 @@ struct Round {
 }
 
 impl Leader {
-    fn follow(&mut self, node: NodeId, me: NodeId, next: Index) {
+    fn track_follower(&mut self, node: NodeId, me: NodeId, next: Index) {
         if node != me {
             self.progress.get_or_insert_with(node, || Progress::new(next));
         }
@@ -148,7 +148,7 @@ impl Leader {
             began: now,
             tick: self.ticks,
         });
-        if self.rounds.len() > ROUNDS {
+        if self.rounds.len() > REMEMBERED_ROUNDS {
             self.rounds.pop_front();
         }
     }
@@ -242,7 +242,7 @@ impl Replica for Raft {
         self.has_a_vote()
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         self.is_leader().then_some(self.term)
     }
 
@@ -394,12 +394,12 @@ impl Raft {
     }
 
     /// Its state machine.
-    pub fn machine(&self) -> &Machine<Position> {
+    pub fn machine(&self) -> &StateMachine<Position> {
         &self.machine
     }
 
     /// Its newest snapshot.
-    pub fn image(&self) -> Option<&Image> {
+    pub fn image(&self) -> Option<&SnapshotImage> {
         self.image.as_ref()
     }
 

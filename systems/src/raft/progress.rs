@@ -23,7 +23,7 @@ pub enum ReplicationMode {
     /// Sending a snapshot, one chunk at a time.
     Snapshot {
         /// The snapshot.
-        image: Image,
+        image: SnapshotImage,
         /// The first byte that is not acknowledged.
         offset: u64,
         /// A chunk is unanswered.
@@ -35,7 +35,7 @@ pub enum ReplicationMode {
 
 /// A snapshot in a node's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Image {
+pub struct SnapshotImage {
     /// The last entry that it covers.
     pub last: Position,
     /// Its encoding.

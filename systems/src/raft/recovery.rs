@@ -2,9 +2,9 @@
 
 use super::config::{Config, ConfigHistory};
 use super::log::Log;
-use super::progress::Image;
+use super::progress::SnapshotImage;
 use super::requests::Requests;
-use super::snapshots::Contents;
+use super::snapshots::SnapshotContents;
 use super::types::{Entry, HardState, Record, Trace};
 use super::{Cx, Raft, State, mutants};
 use crate::digest::digest;
@@ -74,7 +74,7 @@ impl Raft {
         let mut snapshot_lsn = Lsn(0);
         if let Some((lsn, bytes)) = durable.snapshot {
             snapshot_lsn = lsn;
-            let Some(contents) = Contents::decode(&bytes) else {
+            let Some(contents) = SnapshotContents::decode(&bytes) else {
                 self.halt("the snapshot cannot be read", cx);
                 return None;
             };
@@ -84,7 +84,7 @@ impl Raft {
             self.commit = last.index;
             self.log = Log::starting_after(last);
             self.configs = ConfigHistory::new(last.index, config);
-            self.image = Some(Image {
+            self.image = Some(SnapshotImage {
                 last,
                 bytes: bytes.into(),
             });

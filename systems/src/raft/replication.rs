@@ -227,7 +227,7 @@ impl Raft {
             self.log.term_at(prev.index)
         };
         let Some(first) = self.rules.place_for(prev, mine, last) else {
-            return self.conflict(prev.index, mine);
+            return self.find_conflict(prev.index, mine);
         };
         let news = entries.into_iter().enumerate().map(|(offset, entry)| {
             let index = first + offset as u64;
@@ -256,7 +256,7 @@ impl Raft {
         AppendOutcome::Matches(self.rules.acked_index(last_new, last))
     }
 
-    fn conflict(&self, prev: Index, mine: Option<Term>) -> AppendOutcome {
+    fn find_conflict(&self, prev: Index, mine: Option<Term>) -> AppendOutcome {
         let place = match mine {
             None => Place::PrevMissing,
             Some(_) => Place::PrevDiffers,

@@ -4,23 +4,23 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{Config, ConfigHistory};
 use super::marks::Place;
-use super::progress::{Image, ReplicationMode};
+use super::progress::{ReplicationMode, SnapshotImage};
 use super::types::{Message, Position, Record, Term, Trace};
 use super::{Cx, Raft, State};
-use crate::machine::{Machine, MachineSnapshot};
+use crate::machine::{MachineSnapshot, StateMachine};
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
 use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
 /// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Contents {
+pub(crate) struct SnapshotContents {
     last: Position,
     config: Config,
     state: MachineSnapshot,
 }
 
-impl Contents {
+impl SnapshotContents {
     /// Reads a snapshot's bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
@@ -36,7 +36,7 @@ impl Contents {
     }
 
     /// The state and the configuration.
-    pub(crate) fn restore(self) -> (Machine<Position>, Config) {
+    pub(crate) fn restore(self) -> (StateMachine<Position>, Config) {
         (self.state.restore(self.last), self.config)
     }
 }
@@ -66,7 +66,7 @@ impl Raft {
             Config::clone(&self.initial)
         };
         let holds_sessions = self.rules.keeps_sessions(self.machine.has_sessions());
-        let contents = Contents {
+        let contents = SnapshotContents {
             last,
             config,
             state: self.machine.to_snapshot(holds_sessions),
@@ -76,7 +76,7 @@ impl Raft {
             return;
         };
         cx.snapshot(bytes.clone());
-        self.image = Some(Image {
+        self.image = Some(SnapshotImage {
             last,
             bytes: bytes.into(),
         });
@@ -220,7 +220,7 @@ impl Raft {
         };
         match IncomingSnapshot::add_chunk(&mut self.incoming, from, (term, last), &chunk) {
             ChunkResult::Wanted(wanted) => (wanted, false),
-            ChunkResult::Whole(bytes) => match Contents::decode(&bytes) {
+            ChunkResult::Whole(bytes) => match SnapshotContents::decode(&bytes) {
                 Some(contents) if contents.last == last => {
                     self.install_snapshot(contents, bytes, cx);
                     (0, true)
@@ -231,7 +231,7 @@ impl Raft {
     }
 
     /// Replaces the state by a leader's snapshot (figure 13, rules 6 to 8).
-    fn install_snapshot(&mut self, contents: Contents, bytes: Vec<u8>, cx: &mut Cx) {
+    fn install_snapshot(&mut self, contents: SnapshotContents, bytes: Vec<u8>, cx: &mut Cx) {
         let last = contents.last();
         let has_last = self.log.term_at(last.index) == Some(last.term);
         let kept_suffix = self.rules.keeps_suffix(has_last);
@@ -244,7 +244,7 @@ impl Raft {
                 last: end,
             });
         }
-        self.image = Some(Image {
+        self.image = Some(SnapshotImage {
             last,
             bytes: bytes.into(),
         });

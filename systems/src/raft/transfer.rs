@@ -10,7 +10,7 @@ use crate::replica::{NodeId, RequestId};
 
 /// A handover under way: no proposals are taken meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Transfer {
+pub(crate) struct LeadershipTransfer {
     pub(crate) id: RequestId,
     pub(crate) to: NodeId,
     /// The target was told to campaign.
@@ -39,7 +39,7 @@ impl Raft {
                 return;
             }
             Some(to) if config.is_voter(to) => {
-                leader.transfer = Some(Transfer {
+                leader.transfer = Some(LeadershipTransfer {
                     id,
                     to,
                     sent: false,

@@ -1,6 +1,6 @@
 //! How even a ring is, and how much it moves, against the ideal.
 
-use super::{Correct, Ring};
+use super::{CorrectPlacement, Ring};
 
 /// How evenly keys lie on the nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -15,7 +15,7 @@ pub struct Balance {
 pub fn balance(ring: &Ring, keys: u32) -> Balance {
     let mut owned = vec![0_u32; ring.nodes().len()];
     for number in 0..keys {
-        let owner = ring.replicas(&format!("key-{number}"), 1, &Correct);
+        let owner = ring.replicas(&format!("key-{number}"), 1, &CorrectPlacement);
         if let Some(place) = owner
             .first()
             .and_then(|owner| ring.nodes().binary_search(owner).ok())
@@ -33,9 +33,9 @@ pub fn balance(ring: &Ring, keys: u32) -> Balance {
 
 /// The share of `keys` keys that has another owner on another ring.
 pub fn moved_share(before: &Ring, after: &Ring, keys: u32) -> f64 {
-    let moved = (0..keys)
-        .map(|number| format!("key-{number}"))
-        .filter(|key| before.replicas(key, 1, &Correct) != after.replicas(key, 1, &Correct));
+    let moved = (0..keys).map(|number| format!("key-{number}")).filter(|key| {
+        before.replicas(key, 1, &CorrectPlacement) != after.replicas(key, 1, &CorrectPlacement)
+    });
     moved.count() as f64 / f64::from(keys)
 }
 
@@ -45,7 +45,7 @@ mod tests {
 
     use super::*;
     use crate::replica::NodeId;
-    use crate::ring::Shape;
+    use crate::ring::RingParameters;
 
     fn nodes(count: u16) -> Vec<NodeId> {
         (1..=count).map(NodeId).collect()
@@ -53,22 +53,22 @@ mod tests {
 
     #[test]
     fn the_order_in_which_nodes_came_does_not_matter_even_where_tokens_collide() {
-        let shape = Shape {
+        let shape = RingParameters {
             virtual_nodes: 16,
             bits: 8,
         };
         let straight = Ring::of(&nodes(7), shape);
         let mut winding = Ring::new(shape, 99);
         for node in [5, 7, 1, 3, 2, 6, 4, 8] {
-            winding.add(NodeId(node), &Correct);
+            winding.add(NodeId(node), &CorrectPlacement);
         }
         winding.remove(NodeId(3));
-        winding.become_of(&nodes(7), &Correct);
+        winding.become_of(&nodes(7), &CorrectPlacement);
         for number in 0..2_000 {
             let key = format!("key-{number}");
             assert_eq!(
-                straight.replicas(&key, 3, &Correct),
-                winding.replicas(&key, 3, &Correct)
+                straight.replicas(&key, 3, &CorrectPlacement),
+                winding.replicas(&key, 3, &CorrectPlacement)
             );
         }
     }
@@ -76,17 +76,17 @@ mod tests {
     #[test]
     fn a_node_that_joins_only_takes_and_a_replica_set_changes_by_one() {
         for count in [3, 5, 10] {
-            let before = Ring::of(&nodes(count), Shape::default());
-            let after = Ring::of(&nodes(count + 1), Shape::default());
+            let before = Ring::of(&nodes(count), RingParameters::default());
+            let after = Ring::of(&nodes(count + 1), RingParameters::default());
             let joined = NodeId(count + 1);
             for number in 0..5_000 {
                 let key = format!("key-{number}");
-                let old: BTreeSet<NodeId> = before.replicas(&key, 3, &Correct).into_iter().collect();
-                let new = after.replicas(&key, 3, &Correct);
+                let old: BTreeSet<NodeId> = before.replicas(&key, 3, &CorrectPlacement).into_iter().collect();
+                let new = after.replicas(&key, 3, &CorrectPlacement);
                 assert_eq!(new.iter().collect::<BTreeSet<_>>().len(), 3, "distinct nodes");
                 let fresh: Vec<NodeId> = new.iter().copied().filter(|node| !old.contains(node)).collect();
                 assert!(fresh.is_empty() || fresh == [joined], "{key}: {old:?} to {new:?}");
-                let owner = before.replicas(&key, 1, &Correct)[0];
+                let owner = before.replicas(&key, 1, &CorrectPlacement)[0];
                 assert!(new[0] == owner || new[0] == joined, "{key}");
             }
         }
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_hash_at_a_token_belongs_to_it_and_one_past_the_last_to_the_first() {
-        let shape = Shape {
+        let shape = RingParameters {
             virtual_nodes: 2,
             bits: 6,
         };
@@ -103,7 +103,7 @@ mod tests {
         for number in 0..1_000 {
             let key = format!("key-{number}");
             let hash = ring.hash(&key);
-            let owner = ring.replicas(&key, 1, &Correct)[0];
+            let owner = ring.replicas(&key, 1, &CorrectPlacement)[0];
             let expected = ring.tokens.iter().find(|token| token.at >= hash);
             at += u32::from(expected.is_some_and(|token| token.at == hash));
             past += u32::from(expected.is_none());
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn load_and_moves_of_nine_in_ten_rings_are_within_the_bands() {
         const RINGS: u16 = 20;
-        let shape = Shape {
+        let shape = RingParameters {
             virtual_nodes: 128,
             bits: 64,
         };

@@ -59,22 +59,22 @@ pub trait Placement {
 
 /// Placement as it should be.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Correct;
+pub struct CorrectPlacement;
 
-impl Placement for Correct {}
+impl Placement for CorrectPlacement {}
 
 /// The parameters of a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct RingParameters {
     /// The tokens of each node.
     pub virtual_nodes: u16,
     /// The bits of a token and of a key's hash: 64, but for tests in which tokens collide.
     pub bits: u32,
 }
 
-impl Default for Shape {
+impl Default for RingParameters {
     fn default() -> Self {
-        Shape {
+        RingParameters {
             virtual_nodes: 32,
             bits: 64,
         }
@@ -93,7 +93,7 @@ struct Token {
 /// The ring.
 #[derive(Clone, Debug)]
 pub struct Ring {
-    shape: Shape,
+    shape: RingParameters,
     /// What a process's own hasher would be keyed with; placement must not depend on it.
     process: u64,
     tokens: Vec<Token>,
@@ -103,7 +103,7 @@ pub struct Ring {
 
 impl Ring {
     /// A ring without nodes.
-    pub fn new(shape: Shape, process: u64) -> Self {
+    pub fn new(shape: RingParameters, process: u64) -> Self {
         Ring {
             shape,
             process,
@@ -114,10 +114,10 @@ impl Ring {
     }
 
     /// The ring of these nodes, as it should be.
-    pub fn of(nodes: &[NodeId], shape: Shape) -> Self {
+    pub fn of(nodes: &[NodeId], shape: RingParameters) -> Self {
         let mut ring = Ring::new(shape, 0);
         for node in nodes {
-            ring.add(*node, &Correct);
+            ring.add(*node, &CorrectPlacement);
         }
         ring
     }

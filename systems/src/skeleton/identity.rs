@@ -122,7 +122,7 @@ pub(crate) trait Registers: Replica {
     const AMNESIAC: Self::Trace;
 
     /// The node's part of it.
-    fn standing(&mut self) -> RegistrationContext<'_>;
+    fn registration_context(&mut self) -> RegistrationContext<'_>;
     /// Asks to be known by this disk.
     fn register(disk: Disk) -> Self::Message;
     /// Answers that this disk is the first that is known of its node, or not.
@@ -132,7 +132,7 @@ pub(crate) trait Registers: Replica {
 
     /// Names an empty disk, and begins to register it where that is needed.
     fn start_identity(&mut self, found: Option<Identity>, cx: &mut Context<Self>) {
-        let own = self.standing();
+        let own = self.registration_context();
         match found {
             Some(identity) => *own.identity = identity,
             None => {
@@ -147,7 +147,7 @@ pub(crate) trait Registers: Replica {
 
     /// Asks those that have not answered.
     fn ask_to_be_registered(&mut self, cx: &mut Context<Self>) {
-        let own = self.standing();
+        let own = self.registration_context();
         if own.identity.registered || !own.members.contains(&own.me) {
             return;
         }
@@ -161,7 +161,7 @@ pub(crate) trait Registers: Replica {
 
     /// Another node asks to be known by its disk.
     fn on_register(&mut self, from: NodeId, disk: Disk, cx: &mut Context<Self>) {
-        let own = self.standing();
+        let own = self.registration_context();
         if !own.members.contains(&from) {
             return;
         }
@@ -174,7 +174,7 @@ pub(crate) trait Registers: Replica {
 
     /// Another node knows this node's disk, or another one.
     fn on_register_reply(&mut self, from: NodeId, disk: Disk, first: bool, cx: &mut Context<Self>) {
-        let own = self.standing();
+        let own = self.registration_context();
         if !own.members.contains(&from) {
             return;
         }

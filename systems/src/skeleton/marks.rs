@@ -30,7 +30,7 @@ impl Marks {
     }
 
     /// Of a system's marks, those that were reached.
-    pub fn of(self, all: &'static [Mark]) -> impl Iterator<Item = &'static Mark> {
+    pub fn reached_among(self, all: &'static [Mark]) -> impl Iterator<Item = &'static Mark> {
         all.iter()
             .zip(0..64u8)
             .filter(move |(_, place)| self.0 & (1 << place) != 0)
@@ -69,7 +69,7 @@ mod tests {
             Mark { name: "c", about: "" },
         ];
         let reached = Marks::default().with(2).and(Marks::default().with(0)).with(2);
-        let names: Vec<&str> = reached.of(ALL).map(|mark| mark.name).collect();
+        let names: Vec<&str> = reached.reached_among(ALL).map(|mark| mark.name).collect();
         assert_eq!(names, ["a", "c"]);
     }
 }

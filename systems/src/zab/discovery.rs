@@ -3,8 +3,8 @@
 
 use super::leading::{Learner, Phase, SyncStage};
 use super::marks::Place;
-use super::rules::discovery::Progress;
-use super::rules::synchronisation::Moment;
+use super::rules::discovery::LeaderProgress;
+use super::rules::synchronisation::SyncPoint;
 use super::types::{Epoch, Epochs, Message, Record, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::{Lsn, NodeId};
@@ -90,7 +90,7 @@ impl Zab {
     }
 
     /// Adopts an epoch at this moment of synchronisation, if it is the right one.
-    pub(super) fn adopt_epoch_at(&mut self, moment: Moment, epoch: Epoch, cx: &mut Cx) {
+    pub(super) fn adopt_epoch_at(&mut self, moment: SyncPoint, epoch: Epoch, cx: &mut Cx) {
         if self.epochs.current != epoch && self.rules.adopts_at(moment) {
             self.adopt_epoch(epoch, cx);
         }
@@ -195,7 +195,7 @@ impl Zab {
         for node in agreed {
             self.synchronise_learner(node, cx);
         }
-        if self.rules.may_serve(Progress::Discovered) {
+        if self.rules.may_serve(LeaderProgress::Discovered) {
             self.establish_epoch(cx);
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::marks::Place;
-use super::settings::Election;
+use super::settings::ElectionMethod;
 use super::types::{Message, PeerState, Timer, Trace, Vote, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
@@ -18,13 +18,13 @@ const NOBODY: NodeId = NodeId(0);
 
 /// The state of a node that looks for a leader.
 #[derive(Clone, Debug)]
-pub(super) struct Search {
+pub(super) struct LeaderSearch {
     /// What speaks for itself.
     own: Vote,
     /// The last vote of each voter in this round.
     votes: BTreeMap<NodeId, Vote>,
     /// What those say that do not look for a leader.
-    settled: BTreeMap<NodeId, Settled>,
+    settled: BTreeMap<NodeId, SettledNotification>,
     /// A quorum agrees, and it waits for a better vote.
     finalizing: bool,
     /// How long it waits before it votes again.
@@ -33,15 +33,15 @@ pub(super) struct Search {
 
 /// The notification of a node that does not look for a leader.
 #[derive(Clone, Copy, Debug)]
-struct Settled {
+struct SettledNotification {
     vote: Vote,
     leads: bool,
 }
 
-impl Search {
+impl LeaderSearch {
     /// Nothing was heard yet.
     pub(super) fn new(own: Vote, wait: Duration) -> Self {
-        Search {
+        LeaderSearch {
             own,
             votes: BTreeMap::new(),
             settled: BTreeMap::new(),
@@ -87,7 +87,7 @@ impl Zab {
         self.round += 1;
         let own = self.own_vote();
         self.vote = own;
-        self.state = State::Looking(Search::new(own, self.settings.notify));
+        self.state = State::Looking(LeaderSearch::new(own, self.settings.notify));
         cx.disarm(Timer::Init);
         cx.disarm(Timer::Tick);
         cx.trace(Trace::Looking {
@@ -96,11 +96,11 @@ impl Zab {
         });
         self.give_up_requests(cx);
         match self.settings.election {
-            Election::Fast => {
+            ElectionMethod::Fast => {
                 self.broadcast_vote(cx);
                 cx.arm(Timer::Notify, self.settings.notify);
             }
-            Election::Oracle => self.consult_oracle(cx),
+            ElectionMethod::Oracle => self.consult_oracle(cx),
         }
     }
 
@@ -111,7 +111,7 @@ impl Zab {
             vote: self.vote,
         });
         for voter in self.voters.iter().filter(|voter| **voter != self.me) {
-            self.tell_vote(*voter, cx);
+            self.send_vote(*voter, cx);
         }
         let counts = self.is_voter(self.me);
         if let State::Looking(search) = &mut self.state
@@ -123,11 +123,11 @@ impl Zab {
     }
 
     /// Tells one node whom it votes for.
-    pub(super) fn tell_vote(&self, to: NodeId, cx: &mut Cx) {
+    pub(super) fn send_vote(&self, to: NodeId, cx: &mut Cx) {
         let message = Message::Notification {
             round: self.round,
             vote: self.vote,
-            standing: self.standing(),
+            standing: self.peer_state(),
         };
         cx.send_now(to, message);
     }
@@ -137,14 +137,14 @@ impl Zab {
         let State::Looking(search) = &mut self.state else {
             return;
         };
-        if self.settings.election == Election::Oracle {
+        if self.settings.election == ElectionMethod::Oracle {
             self.on_nomination(cx);
             return;
         }
         search.wait = (2 * search.wait).min(self.settings.notify_longest);
         cx.arm(Timer::Notify, search.wait);
         for voter in self.voters.iter().filter(|voter| **voter != self.me) {
-            self.tell_vote(*voter, cx);
+            self.send_vote(*voter, cx);
         }
     }
 
@@ -159,7 +159,7 @@ impl Zab {
         let voter = self.is_voter(from);
         if !voter && standing == PeerState::Looking {
             // It cannot know otherwise (rule 7).
-            self.tell_vote(from, cx);
+            self.send_vote(from, cx);
         }
         if !self.rules.has_a_say(voter) {
             return;
@@ -167,21 +167,21 @@ impl Zab {
         match (&self.state, standing) {
             (State::Looking(_), PeerState::Looking) => self.on_vote(from, round, vote, cx),
             (State::Looking(_), _) => self.on_claim(from, round, vote, standing == PeerState::Leading, cx),
-            (_, PeerState::Looking) if voter && self.rules.answers_looking() => self.tell_vote(from, cx),
+            (_, PeerState::Looking) if voter && self.rules.answers_looking() => self.send_vote(from, cx),
             _ => {}
         }
     }
 
     /// Another node that looks for a leader votes (rule 3).
     fn on_vote(&mut self, from: NodeId, round: u64, vote: Vote, cx: &mut Cx) {
-        if self.settings.election == Election::Oracle {
+        if self.settings.election == ElectionMethod::Oracle {
             return;
         }
         if round > self.round {
             self.take_on_round(round, vote, cx);
         } else {
             if round < self.round {
-                self.tell_vote(from, cx);
+                self.send_vote(from, cx);
                 self.rules.reach(Place::OldRoundAnswered as u8);
             }
             if !self.rules.counts_round(round, self.round) {
@@ -234,7 +234,7 @@ impl Zab {
     }
 
     /// Those whose vote of this round is this one, as far as their votes count.
-    fn who_voted(&self, votes: &BTreeMap<NodeId, Vote>, vote: Vote) -> BTreeSet<NodeId> {
+    fn voters_for(&self, votes: &BTreeMap<NodeId, Vote>, vote: Vote) -> BTreeSet<NodeId> {
         let agree = votes.iter().filter(|(_, other)| **other == vote);
         agree
             .map(|(node, _)| *node)
@@ -251,7 +251,7 @@ impl Zab {
         let State::Looking(search) = &self.state else {
             return;
         };
-        let agree = self.is_quorum(self.who_voted(&search.votes, self.vote).len());
+        let agree = self.is_quorum(self.voters_for(&search.votes, self.vote).len());
         let was = search.finalizing;
         if agree && !was {
             cx.arm(Timer::Finalize, self.settings.finalize_wait);
@@ -268,7 +268,7 @@ impl Zab {
         let State::Looking(search) = &self.state else {
             return;
         };
-        let voters = self.who_voted(&search.votes, self.vote);
+        let voters = self.voters_for(&search.votes, self.vote);
         if search.finalizing {
             self.end_election(self.vote, voters, false, true, cx);
         }
@@ -279,8 +279,8 @@ impl Zab {
         let State::Looking(search) = &mut self.state else {
             return;
         };
-        search.settled.insert(from, Settled { vote, leads });
-        if self.settings.election == Election::Oracle {
+        search.settled.insert(from, SettledNotification { vote, leads });
+        if self.settings.election == ElectionMethod::Oracle {
             return;
         }
         if round == self.round {
@@ -289,10 +289,11 @@ impl Zab {
         let State::Looking(search) = &self.state else {
             return;
         };
-        let mut agree = self.who_voted(&search.votes, vote);
+        let mut agree = self.voters_for(&search.votes, vote);
         if round != self.round || !self.is_quorum(agree.len()) {
             // Not of this round: those who say the same of the leader and its epoch.
-            let same = |said: &Settled| (said.vote.leader, said.vote.epoch) == (vote.leader, vote.epoch);
+            let same =
+                |said: &SettledNotification| (said.vote.leader, said.vote.epoch) == (vote.leader, vote.epoch);
             agree = search
                 .settled
                 .iter()

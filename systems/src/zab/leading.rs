@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::machine::Machine;
+use super::machine::StateMachine;
 use super::marks::Place;
 use super::reads::PendingSync;
 use super::types::{Epoch, Message, Timer, Trace, Zxid};
@@ -73,7 +73,7 @@ pub(super) struct Leading {
     pub(super) confirmed: u64,
     pub(super) syncs: VecDeque<PendingSync>,
     /// The state with everything that was proposed.
-    pub(super) ahead: Machine,
+    pub(super) ahead: StateMachine,
 }
 
 impl Leading {
@@ -92,7 +92,7 @@ impl Leading {
             round: 0,
             confirmed: 0,
             syncs: VecDeque::new(),
-            ahead: Machine::default(),
+            ahead: StateMachine::default(),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::marks::Place;
-use super::rules::synchronisation::Moment;
+use super::rules::synchronisation::SyncPoint;
 use super::snapshots::IncomingState;
 use super::types::{Epoch, Message, Record, Shared, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
@@ -157,7 +157,7 @@ impl Zab {
     fn begin_sync(&mut self, cx: &mut Cx) {
         if let State::Following(following) = &self.state {
             let epoch = following.epoch;
-            self.adopt_epoch_at(Moment::Begun, epoch, cx);
+            self.adopt_epoch_at(SyncPoint::Begun, epoch, cx);
         }
     }
 
@@ -248,7 +248,7 @@ impl Zab {
         {
             self.install_snapshot(incoming, cx);
         }
-        self.adopt_epoch_at(Moment::Complete, epoch, cx);
+        self.adopt_epoch_at(SyncPoint::Complete, epoch, cx);
         self.vote.epoch = epoch;
         let ack = Message::AckNewLeader {
             session,
@@ -272,7 +272,7 @@ impl Zab {
         following.step = LearnerStage::Serving;
         let (epoch, told) = (following.epoch, following.told);
         cx.disarm(Timer::Init);
-        self.adopt_epoch_at(Moment::UpToDate, epoch, cx);
+        self.adopt_epoch_at(SyncPoint::UpToDate, epoch, cx);
         cx.trace(Trace::Serving { epoch });
         let last = self.log.last();
         let committed = self.rules.committed_after_sync(told, last);

@@ -8,14 +8,14 @@ use crate::replica::Lsn;
 
 /// A transaction and where it was written.
 #[derive(Clone, Debug)]
-struct Slot {
+struct WrittenTxn {
     txn: Shared,
     lsn: Lsn,
     /// Later learners are synchronised from it.
     listed: bool,
 }
 
-impl Slot {
+impl WrittenTxn {
     fn zxid(&self) -> Zxid {
         self.txn.zxid
     }
@@ -25,7 +25,7 @@ impl Slot {
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     base: Zxid,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<WrittenTxn>,
     durable: Zxid,
     unsynced: VecDeque<(Lsn, Zxid)>,
 }
@@ -47,7 +47,7 @@ impl Log {
 
     /// The last transaction.
     pub fn last(&self) -> Zxid {
-        self.slots.back().map_or(self.base, Slot::zxid)
+        self.slots.back().map_or(self.base, WrittenTxn::zxid)
     }
 
     /// Everything up to here is durable at this node.
@@ -100,7 +100,7 @@ impl Log {
     /// The latest transaction that is not later than this one; none if it was trimmed.
     pub fn at_or_before(&self, zxid: Zxid) -> Option<Zxid> {
         match self.place_after(zxid).checked_sub(1) {
-            Some(place) => self.slots.get(place).map(Slot::zxid),
+            Some(place) => self.slots.get(place).map(WrittenTxn::zxid),
             None => (self.base <= zxid).then_some(self.base),
         }
     }
@@ -111,7 +111,7 @@ impl Log {
         place
             .checked_sub(1)
             .and_then(|place| self.slots.get(place))
-            .map_or(self.base, Slot::zxid)
+            .map_or(self.base, WrittenTxn::zxid)
     }
 
     /// The transaction `count` places before this one, or the last trimmed one if there are not so many.
@@ -119,7 +119,7 @@ impl Log {
         let place = self.place_after(zxid).checked_sub(1 + count);
         place
             .and_then(|place| self.slots.get(place))
-            .map_or(self.base, Slot::zxid)
+            .map_or(self.base, WrittenTxn::zxid)
     }
 
     /// Adds a transaction at the end. One that is not later than the last is refused.
@@ -129,7 +129,7 @@ impl Log {
         if zxid <= self.last() {
             return false;
         }
-        self.slots.push_back(Slot { txn, lsn, listed });
+        self.slots.push_back(WrittenTxn { txn, lsn, listed });
         self.unsynced.push_back((lsn, zxid));
         true
     }

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use super::types::{Change, Txn, Zxid};
 use crate::api::{Command, MicroOp, Reply, Request, Session, Value};
-use crate::kv::{Store, Versioned};
-use crate::machine::{Conduct, Machine as Replicated, MachineSnapshot};
+use crate::kv::{KvStore, Versioned};
+use crate::machine::{Conduct, MachineSnapshot, StateMachine as Replicated};
 use crate::replica::NodeId;
 use crate::sessions::{SessionState, Sessions};
 
 /// The state.
 #[derive(Clone, Debug, Default)]
-pub struct Machine {
+pub struct StateMachine {
     replicated: Replicated<Zxid>,
     whole_from: Zxid,
 }
@@ -48,7 +48,7 @@ impl Conduct for Decided {
     }
 }
 
-impl Machine {
+impl StateMachine {
     /// The state that a snapshot holds: everything up to `applied`, nothing after `whole_from`.
     pub(super) fn from_snapshot(
         keys: Vec<(Arc<str>, Versioned)>,
@@ -56,7 +56,7 @@ impl Machine {
         applied: Zxid,
         whole_from: Zxid,
     ) -> Self {
-        Machine {
+        StateMachine {
             replicated: MachineSnapshot::of(keys, clients).restore(applied),
             whole_from,
         }
@@ -82,7 +82,7 @@ impl Machine {
         self.replicated.hash()
     }
 
-    pub(super) fn store(&self) -> &Store {
+    pub(super) fn store(&self) -> &KvStore {
         self.replicated.store()
     }
 

@@ -42,13 +42,13 @@ mod trace;
 pub mod types;
 
 pub use log::Log;
-pub use machine::Machine;
+pub use machine::StateMachine;
 pub use marks::MARKS;
 pub use mutants::MUTANTS;
-pub use settings::{Election, SETTINGS, Settings};
+pub use settings::{ElectionMethod, SETTINGS, Settings};
 pub use types::{Epoch, Epochs, Message, Record, Timer, Trace, Txn, Vote, Zxid};
 
-use election::Search;
+use election::LeaderSearch;
 use leading::{Leading, Phase};
 use learner::{Following, LearnerStage};
 use requests::Requests;
@@ -75,7 +75,7 @@ pub struct Zab {
 
     // What is not.
     committed: Zxid,
-    machine: Machine,
+    machine: StateMachine,
     /// Transactions applied since the last snapshot was begun.
     since_snapshot: usize,
     shot: Option<Shot>,
@@ -95,7 +95,7 @@ pub struct Zab {
 /// A node's current role.
 #[derive(Clone, Debug)]
 enum State {
-    Looking(Search),
+    Looking(LeaderSearch),
     Following(Box<Following>),
     Leading(Box<Leading>),
 }
@@ -161,9 +161,9 @@ impl Replica for Zab {
         self.finish_step(cx);
     }
 
-    fn disconnected(&mut self, peer: NodeId, cx: &mut Cx) {
+    fn on_disconnected(&mut self, peer: NodeId, cx: &mut Cx) {
         match &mut self.state {
-            State::Looking(_) => self.tell_vote(peer, cx),
+            State::Looking(_) => self.send_vote(peer, cx),
             State::Following(following) if following.leader == peer => {
                 self.begin_election("the connection with the leader broke", cx);
             }
@@ -196,14 +196,14 @@ impl Replica for Zab {
         }
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         self.established_epoch().map(u64::from)
     }
 
     // Whatever cannot be parsed is refused elsewhere.
     fn promise(cluster: &Cluster) -> Promise {
         match Settings::parse(&cluster.settings).map(|settings| settings.reads) {
-            Ok(settings::Reads::Local) => Promise::Sequential,
+            Ok(settings::ReadMode::Local) => Promise::Sequential,
             _ => Promise::Linearizable,
         }
     }
@@ -319,7 +319,7 @@ impl Zab {
         }
     }
 
-    fn standing(&self) -> PeerState {
+    fn peer_state(&self) -> PeerState {
         match self.state {
             State::Looking(_) => PeerState::Looking,
             State::Following(_) => PeerState::Following,
@@ -368,7 +368,7 @@ impl Zab {
     }
 
     /// Its state.
-    pub fn machine(&self) -> &Machine {
+    pub fn machine(&self) -> &StateMachine {
         &self.machine
     }
 

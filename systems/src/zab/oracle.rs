@@ -17,7 +17,7 @@ impl Zab {
         let wait = cx.rng.random_range(shortest / 2..shortest + shortest / 2 + 1);
         cx.arm(Timer::Notify, Duration::from_nanos(wait));
         for voter in self.voters.iter().filter(|voter| **voter != self.me) {
-            self.tell_vote(*voter, cx);
+            self.send_vote(*voter, cx);
         }
     }
 
@@ -35,7 +35,7 @@ impl Zab {
         self.take_up(named, cx);
         if named == self.me {
             for node in self.nodes.iter().filter(|node| **node != self.me) {
-                self.tell_vote(*node, cx);
+                self.send_vote(*node, cx);
             }
         }
     }

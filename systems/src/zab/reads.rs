@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::leading::Phase;
 use super::marks::Place;
 use super::requests::NOT_SERVING;
-use super::settings::Reads;
+use super::settings::ReadMode;
 use super::types::{Message, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::api::{Command, Request, Session};
@@ -48,7 +48,7 @@ impl Zab {
             self.answer_client(id, Err(self.unavailable(NOT_SERVING)), cx);
             return;
         }
-        let is_local = self.settings.reads == Reads::Local;
+        let is_local = self.settings.reads == ReadMode::Local;
         let seen = Zxid::from(request.wish.seen.unwrap_or(0));
         if is_local && !self.rules.is_recent_enough(self.machine.applied(), seen) {
             self.rules.reach(Place::BehindClient as u8);

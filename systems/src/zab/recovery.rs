@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use rand::Rng;
 
-use super::election::Search;
+use super::election::LeaderSearch;
 use super::requests::Requests;
 use super::settings::Settings;
-use super::snapshots::Contents;
+use super::snapshots::SnapshotContents;
 use super::types::{Epochs, Record, Shared, Trace, Vote, Zxid};
-use super::{Cx, Log, Machine, State, Zab, mutants, voters};
+use super::{Cx, Log, State, StateMachine, Zab, mutants, voters};
 use crate::digest::digest;
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
 
@@ -31,12 +31,12 @@ impl Zab {
             epochs_at: Lsn(0),
             log: Log::default(),
             committed: Zxid::default(),
-            machine: Machine::default(),
+            machine: StateMachine::default(),
             since_snapshot: 0,
             shot: None,
             round: 0,
             vote: nobody,
-            state: State::Looking(Search::new(nobody, settings.notify)),
+            state: State::Looking(LeaderSearch::new(nobody, settings.notify)),
             session: nonce,
             closed: BTreeMap::new(),
             applying: false,
@@ -64,7 +64,7 @@ impl Zab {
         let mut txns: Vec<(Shared, Lsn)> = Vec::new();
         if let Some((lsn, bytes)) = durable.snapshot {
             snapshot_lsn = lsn;
-            let Some(mut contents) = Contents::decode(&bytes) else {
+            let Some(mut contents) = SnapshotContents::decode(&bytes) else {
                 self.halt("the snapshot cannot be read", cx);
                 return;
             };

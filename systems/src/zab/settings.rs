@@ -8,7 +8,7 @@ use crate::skeleton::settings::{setting, settings, shared};
 
 /// The method of election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Election {
+pub enum ElectionMethod {
     /// Fast leader election.
     Fast,
     /// Chance: any server at any time, also several at once. Safety must not depend on it (paper, phase 0).
@@ -17,7 +17,7 @@ pub enum Election {
 
 /// The consistency of a read, if the request does not say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reads {
+pub enum ReadMode {
     /// It is linearizable: a sync comes before it.
     Sync,
     /// It is sequentially consistent: the server answers from its own state.
@@ -36,13 +36,13 @@ settings! { "zab":
         "How long a node that looks for a leader waits before it votes again; twice as long each time.");
     notify_longest: Duration = setting!("notify-longest-ms", 800, parse_milliseconds(1, 600_000, "at least notify-ms"),
         "The longest such wait.");
-    election: Election = setting!("election", "fast", words("fast" = Election::Fast, "oracle" = Election::Oracle),
+    election: ElectionMethod = setting!("election", "fast", words("fast" = ElectionMethod::Fast, "oracle" = ElectionMethod::Oracle),
         "Who says whom to elect: fast leader election, or chance, on which safety must not depend.");
     observers: usize = setting!("observers", 0, parse_number(0, 1000, "fewer than there are members"),
         "How many of the members, the last ones, receive the log without a vote. Nodes that are no members do, too.");
     counter_limit: u32 = setting!("counter-limit", 4_294_967_295, parse_number(1, 4_294_967_295),
         "The last transaction of an epoch: the next one needs another epoch.");
-    reads: Reads = setting!("reads", "sync", words("sync" = Reads::Sync, "local" = Reads::Local),
+    reads: ReadMode = setting!("reads", "sync", words("sync" = ReadMode::Sync, "local" = ReadMode::Local),
         "What a read promises: linearizable, after a sync that a quorum confirms, or sequentially consistent, from \
          the server's own state. A request may ask for the one or the other.");
     read_only: bool = setting!("read-only", "off", words("on" = true, "off" = false),
@@ -83,7 +83,7 @@ impl Settings {
                 settings.notify.as_millis()
             )));
         }
-        if settings.read_only && settings.reads != Reads::Local {
+        if settings.read_only && settings.reads != ReadMode::Local {
             return Err(ConfigError(
                 "read-only=on needs reads=local: a sync needs a quorum".to_owned(),
             ));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::machine::Machine;
+use super::machine::StateMachine;
 use super::marks::Place;
 use super::types::{Epochs, Message, Record, Shared, Timer, Trace, Zxid};
 use super::{Cx, Zab};
@@ -15,7 +15,7 @@ use crate::sessions::SessionState;
 
 /// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Contents {
+pub(super) struct SnapshotContents {
     /// Everything up to here is in it.
     pub(super) last: Zxid,
     /// Nothing after this is.
@@ -59,15 +59,15 @@ impl IncomingState {
     }
 }
 
-impl Contents {
+impl SnapshotContents {
     /// Reads a snapshot's bytes.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
     }
 
     /// The state.
-    pub(super) fn restore(self) -> Machine {
-        Machine::from_snapshot(self.keys, self.clients, self.last, self.whole_from)
+    pub(super) fn restore(self) -> StateMachine {
+        StateMachine::from_snapshot(self.keys, self.clients, self.last, self.whole_from)
     }
 }
 
@@ -111,7 +111,7 @@ impl Zab {
             return;
         };
         let whole_from = self.machine.whole_from();
-        let contents = Contents {
+        let contents = SnapshotContents {
             last,
             whole_from,
             epochs: self.durable_epochs(),
@@ -191,7 +191,7 @@ impl Zab {
             txns,
             ..
         } = incoming;
-        let contents = Contents {
+        let contents = SnapshotContents {
             last,
             whole_from,
             epochs: self.durable_epochs(),

@@ -2,8 +2,8 @@
 
 use super::leading::{Phase, SyncStage};
 use super::marks::Place;
-use super::rules::discovery::Progress;
-use super::rules::synchronisation::{LearnerLag, Place as When};
+use super::rules::discovery::LeaderProgress;
+use super::rules::synchronisation::{LearnerLag, NewLeaderTiming as When};
 use super::types::{Epoch, Message, SyncMode, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
@@ -118,7 +118,7 @@ impl Zab {
         leading.adopted.insert(from);
         let (epoch, adopted) = (leading.epoch, leading.adopted.len());
         cx.trace(Trace::NewLeaderAckCounted { epoch, from });
-        if adopted >= quorum && self.rules.may_serve(Progress::Established) {
+        if adopted >= quorum && self.rules.may_serve(LeaderProgress::Established) {
             self.establish_epoch(cx);
         }
     }

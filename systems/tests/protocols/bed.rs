@@ -131,7 +131,9 @@ impl<R: Tested> Bed<R> {
 
     /// The leader of the highest term.
     pub fn leader(&self) -> Option<u16> {
-        let claims = self.replicas().filter_map(|(id, one)| Some((one.leads()?, id)));
+        let claims = self
+            .replicas()
+            .filter_map(|(id, one)| Some((one.led_term()?, id)));
         claims.max().map(|(_, id)| id)
     }
 
@@ -161,7 +163,9 @@ impl<R: Tested> Bed<R> {
     pub fn crash_keeping(&mut self, id: u16, keep: usize) {
         self.node(id).driver = None;
         self.node(id).persist(keep);
-        self.invariants.iter_mut().for_each(|all| all.stopped(NodeId(id)));
+        self.invariants
+            .iter_mut()
+            .for_each(|all| all.on_stopped(NodeId(id)));
         self.break_connections(id);
     }
 
@@ -177,7 +181,9 @@ impl<R: Tested> Bed<R> {
     /// Restarts a node with an empty disk.
     pub fn wipe(&mut self, id: u16) {
         self.crash(id);
-        self.invariants.iter_mut().for_each(|all| all.wiped(NodeId(id)));
+        self.invariants
+            .iter_mut()
+            .for_each(|all| all.on_wiped(NodeId(id)));
         self.node(id).durable = Durable::default();
         self.start(id);
     }

@@ -7,12 +7,12 @@ use rand_chacha::ChaCha8Rng;
 use super::{last_change, without_unsettled_reads};
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 const READS_PERCENT: u32 = 50;
 
 /// The most that is added or taken away at once.
-const MOST: i64 = 5;
+const MAX_AMOUNT: i64 = 5;
 
 /// One counter that converges.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ impl Counter {
         Counter {
             name: "pn-counter",
             settle_ms: options.agrees_within_ms,
-            least: -MOST,
+            least: -MAX_AMOUNT,
         }
     }
 }
@@ -54,7 +54,7 @@ impl Workload for Counter {
         Call {
             f: Function::Increment,
             key: Key::from("counter"),
-            value: Value::Int(rng.random_range(self.least..=MOST)),
+            value: Value::Int(rng.random_range(self.least..=MAX_AMOUNT)),
         }
     }
 
@@ -62,7 +62,7 @@ impl Workload for Counter {
         vec![common::read(Key::from("counter"))]
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -79,7 +79,7 @@ impl Workload for Counter {
         vec![perjury_checker::counter::check(&last, 0)]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Increment, 10), (Function::Read, 1)])
     }
 }

@@ -4,7 +4,7 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand_chacha::ChaCha8Rng;
 
 use crate::common;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `echo`.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +34,7 @@ impl Workload for Echo {
         Vec::new()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -76,7 +76,7 @@ impl Workload for Echo {
         }]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(echo(), 10)])
     }
 }

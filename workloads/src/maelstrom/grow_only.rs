@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use super::without_unsettled_reads;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Reads tell how soon elements arrive everywhere.
 const READS_PERCENT: u32 = 50;
@@ -50,7 +50,7 @@ impl Workload for GrowOnly {
         vec![common::read(Key::from("set"))]
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -62,7 +62,7 @@ impl Workload for GrowOnly {
         vec![sets::check(&without_unsettled_reads(history, self.settle_ms))]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
     }
 }

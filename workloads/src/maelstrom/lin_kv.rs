@@ -4,17 +4,17 @@ use perjury_checker::linearizability::Watch;
 use perjury_checker::{Finding, Function, History, Operation, Value};
 use rand_chacha::ChaCha8Rng;
 
-use crate::cas::Cas;
+use crate::cas::CasWorkload;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `lin-kv`.
 #[derive(Clone, Debug)]
-pub struct LinKv(Cas);
+pub struct LinKv(CasWorkload);
 
 impl LinKv {
     pub fn new(options: &Options) -> Self {
-        LinKv(Cas::new(options))
+        LinKv(CasWorkload::new(options))
     }
 }
 
@@ -36,15 +36,15 @@ impl Workload for LinKv {
         }
     }
 
-    fn completed(&mut self, operation: &Operation) {
-        self.0.completed(operation);
+    fn on_completed(&mut self, operation: &Operation) {
+        self.0.on_completed(operation);
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
         self.0.final_calls()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -52,11 +52,11 @@ impl Workload for LinKv {
         self.0.judge(history, options)
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
-        self.0.watch()
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
+        self.0.online_checker()
     }
 
-    fn minimum(&self) -> Minimum {
-        self.0.minimum()
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        self.0.minimum_coverage()
     }
 }

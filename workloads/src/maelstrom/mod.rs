@@ -14,65 +14,65 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::catalogue::Entry;
+use crate::catalogue::NamedWorkload;
 
 /// Maelstrom's workloads.
-pub const MENU: &[Entry] = &[
-    Entry {
+pub const MENU: &[NamedWorkload] = &[
+    NamedWorkload {
         name: "echo",
         about: "Maelstrom's: a node answers what it was sent",
         models: &[],
         make: |_| Box::new(echo::Echo::default()),
     },
-    Entry {
+    NamedWorkload {
         name: "unique-ids",
         about: "Maelstrom's: nodes give out ids, and none twice",
         models: &["unique-ids"],
         make: |_| Box::new(unique_ids::UniqueIds),
     },
-    Entry {
+    NamedWorkload {
         name: "broadcast",
         about: "Maelstrom's: what one node is told, every node knows in the end",
         models: &["set"],
         make: |options| Box::new(grow_only::GrowOnly::new("broadcast", options)),
     },
-    Entry {
+    NamedWorkload {
         name: "g-set",
         about: "Maelstrom's: a set that only grows, and is the same at every node in the end",
         models: &["set"],
         make: |options| Box::new(grow_only::GrowOnly::new("g-set", options)),
     },
-    Entry {
+    NamedWorkload {
         name: "g-counter",
         about: "Maelstrom's: a counter that only grows, and is right at every node in the end",
         models: &["counter"],
         make: |options| Box::new(counter::Counter::grow_only(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "pn-counter",
         about: "Maelstrom's: the same for a counter that also falls",
         models: &["counter"],
         make: |options| Box::new(counter::Counter::both_ways(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "lin-kv",
         about: "Maelstrom's: linearizable reads, writes and compare-and-sets of a few keys",
         models: &["cas-register"],
         make: |options| Box::new(lin_kv::LinKv::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "kafka",
         about: "Maelstrom's: logs in which each message has one offset, and no consumer skips any",
         models: &[],
         make: |options| Box::new(kafka::Kafka::new(options)),
     },
-    Entry {
+    NamedWorkload {
         name: "txn-list-append",
         about: "Maelstrom's: transactions that read and append to lists",
         models: &["list-append"],
         make: |options| Box::new(txn::Txn::new(TransactionModel::ListAppend, options)),
     },
-    Entry {
+    NamedWorkload {
         name: "txn-rw-register",
         about: "Maelstrom's: transactions that read and write registers",
         models: &["rw-register"],

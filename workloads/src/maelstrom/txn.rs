@@ -6,22 +6,22 @@ use perjury_checker::{Finding, History};
 use rand_chacha::ChaCha8Rng;
 
 use crate::options::Options;
-use crate::transactions::Transactions;
-use crate::workload::{Call, Minimum, Workload};
+use crate::transactions::TransactionsWorkload;
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Either workload.
 #[derive(Clone, Debug)]
 pub struct Txn {
     model: TransactionModel,
-    generator: Transactions,
+    generator: TransactionsWorkload,
     isolation: Level,
 }
 
 impl Txn {
     pub fn new(model: TransactionModel, options: &Options) -> Self {
         let generator = match model {
-            TransactionModel::RwRegister => Transactions::register(options),
-            _ => Transactions::append(options),
+            TransactionModel::RwRegister => TransactionsWorkload::register(options),
+            _ => TransactionsWorkload::append(options),
         };
         Txn {
             model,
@@ -48,12 +48,12 @@ impl Workload for Txn {
         Vec::new()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
     /// A session is a client at one node; and an abort is recorded, so that its writes must never be read.
-    fn stays(&self) -> bool {
+    fn pins_clients(&self) -> bool {
         true
     }
 
@@ -61,11 +61,11 @@ impl Workload for Txn {
         vec![self.model.check(history, self.isolation)]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
         Some(Box::new(Online::new(self.isolation)))
     }
 
-    fn minimum(&self) -> Minimum {
-        self.generator.minimum()
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        self.generator.minimum_coverage()
     }
 }

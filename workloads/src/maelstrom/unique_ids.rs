@@ -4,7 +4,7 @@ use perjury_checker::{Finding, Function, History, Key, Value, unique_ids};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `unique-ids`.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ impl Workload for UniqueIds {
         Vec::new()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
@@ -39,7 +39,7 @@ impl Workload for UniqueIds {
         vec![unique_ids::check(history)]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(generate(), 10)])
     }
 }

@@ -1,14 +1,14 @@
 //! Anomalies of appends: lost, doubled, out of order, seen late, or made up.
 
-use super::diagnosis::{Lie, Scene, describe_gap};
+use super::diagnosis::{Diagnosis, WitnessContext, describe_gap};
 use crate::history::{Function, Operation, Outcome, Value};
-use crate::linearizability::pieces::Parts;
+use crate::linearizability::pieces::Decomposition;
 use crate::models::CellAction;
 use crate::words;
 
-impl<'a> Scene<'a> {
+impl<'a> WitnessContext<'a> {
     /// Whether the value grows by appends. That it is a list says nothing: those can be written, too.
-    pub(crate) fn grows(&self) -> bool {
+    pub(crate) fn is_appendable(&self) -> bool {
         let appends = |operation: &&Operation| operation.f == Function::Append;
         !self.cell.allows(&Function::Write) || self.operations.iter().any(appends)
     }
@@ -18,8 +18,8 @@ impl<'a> Scene<'a> {
         match (self.observed_value(operation)?, &self.pieces) {
             (Value::List(elements), _) => Some(elements.to_vec()),
             (Value::Text(text), Some(pieces)) => match pieces.split_text(&text) {
-                Parts::One(elements) => Some(elements),
-                Parts::None | Parts::Several => None,
+                Decomposition::One(elements) => Some(elements),
+                Decomposition::None | Decomposition::Several => None,
             },
             _ => None,
         }
@@ -33,31 +33,32 @@ impl<'a> Scene<'a> {
     }
 
     /// One sentence on appends.
-    pub(crate) fn about_appends(&self) -> Option<Lie> {
+    pub(crate) fn diagnose_appends(&self) -> Option<Diagnosis> {
         if let (Some(Value::Text(text)), Some(pieces)) = (self.observed_value(self.culprit), &self.pieces)
-            && pieces.split_text(&text) == Parts::None
+            && pieces.split_text(&text) == Decomposition::None
         {
-            return Some(Lie::new(
+            return Some(Diagnosis::new(
                 self.attribute_to_culprit("a phantom, read"),
                 format!(
                     "{} {}, which cannot be put together from what was appended: a phantom.",
                     words::name_operation(self.culprit),
-                    self.found()
+                    self.describe_observation()
                 ),
             ));
         }
         let list = self.observed_elements(self.culprit);
-        let inside = list
-            .as_ref()
-            .and_then(|list| self.about_twice(list).or_else(|| self.about_source(list)));
+        let inside = list.as_ref().and_then(|list| {
+            self.diagnose_duplicate(list)
+                .or_else(|| self.diagnose_unknown_element(list))
+        });
         inside
-            .or_else(|| self.about_missing())
-            .or_else(|| self.about_pair())
-            .or_else(|| self.about_shrinking())
+            .or_else(|| self.diagnose_missing_append())
+            .or_else(|| self.diagnose_read_pair())
+            .or_else(|| self.diagnose_shrinking())
             .or_else(|| self.find_reordering())
     }
 
-    fn about_twice(&self, list: &[Value]) -> Option<Lie> {
+    fn diagnose_duplicate(&self, list: &[Value]) -> Option<Diagnosis> {
         let (_, twice) = list
             .iter()
             .enumerate()
@@ -65,7 +66,7 @@ impl<'a> Scene<'a> {
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
-            Lie::new(
+            Diagnosis::new(
                 self.attribute_to_culprit("a double append, seen"),
                 format!(
                     "{} saw {} twice, which was appended once: a double append.",
@@ -77,7 +78,7 @@ impl<'a> Scene<'a> {
     }
 
     /// An element that nobody had appended.
-    fn about_source(&self, list: &[Value]) -> Option<Lie> {
+    fn diagnose_unknown_element(&self, list: &[Value]) -> Option<Diagnosis> {
         let brief = words::name_operation(self.culprit);
         let initial = self.cell_elements();
         let strange = list.iter().filter(|element| !initial.contains(element));
@@ -90,21 +91,21 @@ impl<'a> Scene<'a> {
                         && operation.argument == *element
                 };
                 return Some(match self.operations.iter().find(failed) {
-                    Some(failed) => Lie::new(
+                    Some(failed) => Diagnosis::new(
                         self.attribute_to_culprit("a dirty read"),
                         format!(
                             "{brief} saw {text}, but {} was told that it failed: a dirty read.",
                             words::name_operation(failed)
                         ),
                     ),
-                    None => Lie::new(
+                    None => Diagnosis::new(
                         self.attribute_to_culprit("a phantom, read"),
                         format!("{brief} saw {text}, which nobody ever appended: a phantom."),
                     ),
                 });
             };
             if append.invoked.index > self.culprit.returned() {
-                return Some(Lie::new(
+                return Some(Diagnosis::new(
                     self.attribute_to_culprit("a read from the future"),
                     format!("{brief} saw {text} before anyone had asked to append it."),
                 ));
@@ -135,7 +136,7 @@ impl<'a> Scene<'a> {
     }
 
     /// An acknowledged append that the culprit did not see.
-    fn about_missing(&self) -> Option<Lie> {
+    fn diagnose_missing_append(&self) -> Option<Diagnosis> {
         let culprit = self.culprit;
         let lacks = |element: &Value| self.shows_element(culprit, element) == Some(false);
         let (append, element) =
@@ -158,7 +159,7 @@ impl<'a> Scene<'a> {
         } else {
             "a stale read or a lost append"
         };
-        Some(Lie::new(
+        Some(Diagnosis::new(
             format!(
                 "{kind} ({} is missing for process {})",
                 words::short_value(&element),
@@ -175,7 +176,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Two reads of which the later shows less, or neither is how the other begins.
-    fn about_pair(&self) -> Option<Lie> {
+    fn diagnose_read_pair(&self) -> Option<Diagnosis> {
         let [one, other] = self.essential else { return None };
         let (first, second) = if one.returned() <= other.returned() {
             (*one, *other)
@@ -184,7 +185,7 @@ impl<'a> Scene<'a> {
         };
         let (early, late) = (self.observed_elements(first)?, self.observed_elements(second)?);
         if early.iter().zip(late.iter()).any(|(one, other)| one != other) {
-            return Some(Lie::new(
+            return Some(Diagnosis::new(
                 format!(
                     "processes {} and {} saw the appends in different orders",
                     first.process, second.process
@@ -211,7 +212,7 @@ impl<'a> Scene<'a> {
             "a stale read or lost appends"
         };
         let missing = early.len() - late.len();
-        Some(Lie::new(
+        Some(Diagnosis::new(
             format!("{kind} (process {})", second.process),
             format!(
                 "{} did not see the last {} that {} had seen, which had completed{} before that read began: {kind}.",
@@ -228,7 +229,7 @@ impl<'a> Scene<'a> {
     }
 
     /// A text that was longer before, on a key that is also written otherwise.
-    fn about_shrinking(&self) -> Option<Lie> {
+    fn diagnose_shrinking(&self) -> Option<Diagnosis> {
         let [one, other] = self.essential else { return None };
         let (first, second) = if one.returned() <= other.returned() {
             (*one, *other)
@@ -242,7 +243,7 @@ impl<'a> Scene<'a> {
         };
         let regressed = early.len() > late.len() && early.starts_with(&*late);
         (regressed && first.returned() < second.invoked.index).then(|| {
-            Lie::new(
+            Diagnosis::new(
                 self.attribute_to_culprit("a stale read or a lost append, found"),
                 format!(
                     "{} had completed{} before {} began, which returned only the beginning of what the former had \
@@ -255,7 +256,7 @@ impl<'a> Scene<'a> {
         })
     }
 
-    fn find_reordering(&self) -> Option<Lie> {
+    fn find_reordering(&self) -> Option<Diagnosis> {
         let appends: Vec<(&Operation, Value)> = self
             .essential
             .iter()
@@ -268,7 +269,7 @@ impl<'a> Scene<'a> {
             return None;
         };
         (one.returned() < other.invoked.index).then(|| {
-            Lie::new(
+            Diagnosis::new(
                 format!(
                     "reordered appends by processes {} and {}",
                     one.process, other.process

@@ -9,16 +9,16 @@ use crate::words;
 const SHOWN_APPENDS: usize = 8;
 
 /// The diagnosis of a violation.
-pub(crate) struct Lie {
+pub(crate) struct Diagnosis {
     /// In a few words: `a stale read by process 3`.
     pub what: String,
     /// In a sentence, which begins with a small letter.
     pub sentence: String,
 }
 
-impl Lie {
+impl Diagnosis {
     pub(crate) fn new(what: impl Into<String>, sentence: impl Into<String>) -> Self {
-        Lie {
+        Diagnosis {
             what: what.into(),
             sentence: sentence.into(),
         }
@@ -26,9 +26,9 @@ impl Lie {
 }
 
 /// The diagnosis that fits any model.
-pub(crate) fn general_diagnosis(culprit: &Operation) -> Lie {
+pub(crate) fn general_diagnosis(culprit: &Operation) -> Diagnosis {
     let brief = words::name_operation(culprit);
-    Lie::new(
+    Diagnosis::new(
         format!("no legal order explains {brief}"),
         format!("no order that agrees with real time explains how {brief} could complete as it did."),
     )
@@ -45,7 +45,7 @@ pub(crate) fn describe_gap(earlier: &Operation, later: &Operation) -> String {
 }
 
 /// The operations and values of a cell's witness.
-pub(crate) struct Scene<'a> {
+pub(crate) struct WitnessContext<'a> {
     pub(crate) cell: &'a Cell,
     pub(crate) operations: &'a [&'a Operation],
     pub(crate) essential: &'a [&'a Operation],
@@ -54,14 +54,14 @@ pub(crate) struct Scene<'a> {
     pub(crate) pieces: Option<Pieces>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> WitnessContext<'a> {
     pub(crate) fn new(
         cell: &'a Cell,
         operations: &'a [&'a Operation],
         essential: &'a [&'a Operation],
         culprit: &'a Operation,
     ) -> Self {
-        Scene {
+        WitnessContext {
             cell,
             operations,
             essential,
@@ -114,7 +114,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Where the values come from that the essential operations saw.
-    pub(crate) fn sources(&self) -> Vec<&'a Operation> {
+    pub(crate) fn find_sources(&self) -> Vec<&'a Operation> {
         let mut sources = Vec::new();
         for operation in self.essential {
             if let Some(elements) = self.observed_elements(operation) {
@@ -136,12 +136,12 @@ impl<'a> Scene<'a> {
     }
 
     /// The diagnosis.
-    pub(crate) fn lie(&self) -> Lie {
+    pub(crate) fn diagnose(&self) -> Diagnosis {
         let culprit = self.culprit;
         let brief = words::name_operation(culprit);
         if let Some(CellAction::Contradiction(value)) = self.action(culprit) {
             let value = words::short_value(&value);
-            return Lie::new(
+            return Diagnosis::new(
                 format!(
                     "a compare-and-set by process {} contradicts itself",
                     culprit.process
@@ -151,20 +151,24 @@ impl<'a> Scene<'a> {
                 ),
             );
         }
-        if self.grows() {
-            return self.about_appends().unwrap_or_else(|| general_diagnosis(culprit));
+        if self.is_appendable() {
+            return self
+                .diagnose_appends()
+                .unwrap_or_else(|| general_diagnosis(culprit));
         }
-        if let Some(lie) = self.twice_from_the_same() {
+        if let Some(lie) = self.diagnose_lost_update() {
             return lie;
         }
         let Some(value) = self.observed_value(culprit) else {
             return general_diagnosis(culprit);
         };
-        let lie = self.about_origin(&value).or_else(|| self.about_denial(&value));
-        lie.or_else(|| self.about_age(&value)).unwrap_or_else(|| {
-            let found = self.found();
+        let lie = self
+            .diagnose_unwritten_value(&value)
+            .or_else(|| self.diagnose_ruled_out_value(&value));
+        lie.or_else(|| self.diagnose_stale_read(&value)).unwrap_or_else(|| {
+            let found = self.describe_observation();
             let text = words::short_value(&value);
-            Lie::new(
+            Diagnosis::new(
                 format!("no legal order explains {brief}"),
                 format!(
                     "{brief} {found}, but in no order that agrees with real time, whatever became of the operations \
@@ -175,7 +179,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `returned 4`, or how else the culprit says what it saw.
-    pub(crate) fn found(&self) -> String {
+    pub(crate) fn describe_observation(&self) -> String {
         let value = self
             .observed_value(self.culprit)
             .map(|value| words::short_value(&value))
@@ -188,7 +192,7 @@ impl<'a> Scene<'a> {
     }
 
     /// `read`, to speak of the culprit again.
-    pub(crate) fn noun(&self) -> &'static str {
+    pub(crate) fn culprit_noun(&self) -> &'static str {
         match self.culprit.f {
             Function::Read => "read",
             _ => "compare-and-set",
@@ -201,7 +205,7 @@ impl<'a> Scene<'a> {
     }
 
     /// A value that was said not to be there, and was there again although nobody can have written it.
-    fn about_denial(&self, value: &Value) -> Option<Lie> {
+    fn diagnose_ruled_out_value(&self, value: &Value) -> Option<Diagnosis> {
         let denies =
             |operation: &&Operation| self.action(operation) == Some(CellAction::Differs(value.clone()));
         let denial = self.essential.iter().copied().find(denies)?;
@@ -212,26 +216,26 @@ impl<'a> Scene<'a> {
             return None;
         }
         let text = words::short_value(value);
-        Some(Lie::new(
+        Some(Diagnosis::new(
             self.attribute_to_culprit("a value that had been ruled out was found"),
             format!(
                 "{} was told that the value is not {text}, yet {}, which began later, {}, although nobody wrote {text} \
                  in between.",
                 words::name_operation(denial),
                 words::name_operation(self.culprit),
-                self.found(),
+                self.describe_observation(),
             ),
         ))
     }
 
-    fn twice_from_the_same(&self) -> Option<Lie> {
+    fn diagnose_lost_update(&self) -> Option<Diagnosis> {
         let [one, other] = self.essential else { return None };
         match (self.action(one)?, self.action(other)?) {
             (CellAction::Cas(from, one_to), CellAction::Cas(again, other_to))
                 if from == again && one_to != other_to =>
             {
                 let from = words::short_value(&from);
-                Some(Lie::new(
+                Some(Diagnosis::new(
                     format!("a lost update (processes {} and {})", one.process, other.process),
                     format!(
                         "two compare-and-sets from {from} succeeded, to {} and to {}, although {from} was there only \
@@ -246,12 +250,12 @@ impl<'a> Scene<'a> {
     }
 
     /// A value that was not there to be seen.
-    fn about_origin(&self, value: &Value) -> Option<Lie> {
+    fn diagnose_unwritten_value(&self, value: &Value) -> Option<Diagnosis> {
         if *value == self.cell.init() {
             return None;
         }
         let culprit = self.culprit;
-        let (brief, found) = (words::name_operation(culprit), self.found());
+        let (brief, found) = (words::name_operation(culprit), self.describe_observation());
         let mut writers = self
             .find_writers(value)
             .filter(|writer| writer.id != culprit.id)
@@ -259,7 +263,7 @@ impl<'a> Scene<'a> {
         if writers.peek().is_none() {
             let in_time = |failed: &&Operation| failed.invoked.index < culprit.returned();
             return Some(match self.failed_writers(value).find(in_time) {
-                Some(failed) => Lie::new(
+                Some(failed) => Diagnosis::new(
                     self.attribute_to_culprit("a dirty read"),
                     format!(
                         "{brief} {found}, but the only operation that ever asked to write that, {}, was told that it \
@@ -267,7 +271,7 @@ impl<'a> Scene<'a> {
                         words::name_operation(failed)
                     ),
                 ),
-                None => Lie::new(
+                None => Diagnosis::new(
                     self.attribute_to_culprit("a phantom, read"),
                     format!("{brief} {found}, which nobody ever wrote: a phantom."),
                 ),
@@ -278,7 +282,7 @@ impl<'a> Scene<'a> {
                 .find_writers(value)
                 .next()
                 .map(|writer| format!(" ({})", words::name_operation(writer)));
-            return Some(Lie::new(
+            return Some(Diagnosis::new(
                 self.attribute_to_culprit("a read from the future"),
                 format!(
                     "{brief} {found} before anyone had asked to write it{}.",
@@ -290,9 +294,13 @@ impl<'a> Scene<'a> {
     }
 
     /// A value that was there once, but no longer.
-    fn about_age(&self, value: &Value) -> Option<Lie> {
+    fn diagnose_stale_read(&self, value: &Value) -> Option<Diagnosis> {
         let culprit = self.culprit;
-        let (brief, found, noun) = (words::name_operation(culprit), self.found(), self.noun());
+        let (brief, found, noun) = (
+            words::name_operation(culprit),
+            self.describe_observation(),
+            self.culprit_noun(),
+        );
         let before = |operation: &&&Operation| operation.returned() < culprit.invoked.index;
         let newer = self
             .essential
@@ -329,7 +337,7 @@ impl<'a> Scene<'a> {
                 );
                 ("a stale read or a lost write, found", lost)
             };
-            return Some(Lie::new(
+            return Some(Diagnosis::new(
                 self.attribute_to_culprit(what),
                 format!(
                     "{brief} {found}, but {}, which replaced it, had completed{gap} before that {noun} began: {kind}.",
@@ -338,7 +346,7 @@ impl<'a> Scene<'a> {
             ));
         }
         let seen = self.observed_value(newer).filter(|seen| seen != value)?;
-        Some(Lie::new(
+        Some(Diagnosis::new(
             self.attribute_to_culprit("a stale read"),
             format!(
                 "{brief} {found}, but {} had seen {}, which is newer, and had completed{gap} before that {noun} began: \

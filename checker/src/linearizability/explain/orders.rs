@@ -6,11 +6,11 @@ use crate::verdict::{Order, Placed, Stuck};
 use crate::words;
 
 /// The most operations whose orders are enumerated.
-const OPERATIONS: usize = 24;
+const MAX_OPERATIONS: usize = 24;
 /// The most steps that the enumeration takes.
-const STEPS: usize = 50_000;
+const MAX_STEPS: usize = 50_000;
 /// The most orders that are shown.
-const ORDERS: usize = 3;
+const MAX_ORDERS: usize = 3;
 
 /// The longest legal orders of some operations of a key; none for too many operations.
 ///
@@ -20,7 +20,7 @@ const ORDERS: usize = 3;
 /// from which everything would be legal are passed over: since the witness is illegal whatever came before, the
 /// object cannot have been in such a state.
 pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> Vec<Order> {
-    if operations.len() > OPERATIONS {
+    if operations.len() > MAX_OPERATIONS {
         return Vec::new();
     }
     let actions = operations
@@ -28,7 +28,7 @@ pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> 
         .map(|operation| model.action(operation).ok().flatten())
         .collect::<Vec<_>>();
     let walk = |start: &M::State| {
-        let mut walk = Walk {
+        let mut walk = OrderEnumerator {
             operations,
             actions: &actions,
             model,
@@ -38,7 +38,7 @@ pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> 
             steps: 0,
             complete: false,
         };
-        walk.from(start);
+        walk.extend_from(start);
         (walk.best, walk.complete)
     };
     let mut starts = vec![model.init()];
@@ -65,7 +65,7 @@ pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> 
     best
 }
 
-struct Walk<'a, M: Model> {
+struct OrderEnumerator<'a, M: Model> {
     operations: &'a [&'a Operation],
     actions: &'a [Option<M::Action>],
     model: &'a M,
@@ -77,15 +77,15 @@ struct Walk<'a, M: Model> {
     complete: bool,
 }
 
-impl<M: Model> Walk<'_, M> {
-    fn from(&mut self, state: &M::State) {
+impl<M: Model> OrderEnumerator<'_, M> {
+    fn extend_from(&mut self, state: &M::State) {
         self.steps += 1;
-        if self.steps > STEPS || self.complete {
+        if self.steps > MAX_STEPS || self.complete {
             return;
         }
         let mut stuck = Vec::new();
         let mut moved = false;
-        for index in self.candidates() {
+        for index in self.find_candidates() {
             let Some(action) = &self.actions[index] else {
                 continue;
             };
@@ -95,7 +95,7 @@ impl<M: Model> Walk<'_, M> {
                     moved |= self.is_required(index);
                     self.used[index] = true;
                     self.path.push((index, next.clone()));
-                    self.from(&next);
+                    self.extend_from(&next);
                     self.path.pop();
                     self.used[index] = false;
                 }
@@ -113,7 +113,7 @@ impl<M: Model> Walk<'_, M> {
     }
 
     /// Operations before which no other has to come: none that is left had completed when they were invoked.
-    fn candidates(&self) -> Vec<usize> {
+    fn find_candidates(&self) -> Vec<usize> {
         let left =
             || (0..self.operations.len()).filter(|&index| !self.used[index] && self.actions[index].is_some());
         let first = left()
@@ -130,7 +130,7 @@ impl<M: Model> Walk<'_, M> {
         if self.path.len() > longest {
             self.best.clear();
         }
-        if self.path.len() < longest || self.best.len() >= ORDERS {
+        if self.path.len() < longest || self.best.len() >= MAX_ORDERS {
             return;
         }
         let placed = |(index, state): &(usize, M::State)| Placed {

@@ -1,6 +1,6 @@
 //! A witness in words that an engineer understands in one read.
 
-use super::diagnosis::{Lie, Scene, general_diagnosis};
+use super::diagnosis::{Diagnosis, WitnessContext, general_diagnosis};
 use super::orders;
 use super::witness::Kernel;
 use crate::history::{Key, Operation, Outcome, Value};
@@ -15,7 +15,7 @@ const SHOWN_OPERATIONS: usize = 12;
 const SHOWN_PENDING: usize = 3;
 
 /// Turns kernels into witnesses.
-pub(crate) struct Teller<'a, M: Model> {
+pub(crate) struct WitnessBuilder<'a, M: Model> {
     /// All operations of the key.
     operations: &'a [&'a Operation],
     /// Those that constrain something, in numbers.
@@ -23,16 +23,16 @@ pub(crate) struct Teller<'a, M: Model> {
     model: &'a M,
 }
 
-impl<'a, M: Model> Teller<'a, M> {
+impl<'a, M: Model> WitnessBuilder<'a, M> {
     pub(crate) fn new(operations: &'a [&'a Operation], ops: &'a [Op], model: &'a M) -> Self {
-        Teller {
+        WitnessBuilder {
             operations,
             ops,
             model,
         }
     }
 
-    fn essential(&self, kernel: &[usize]) -> Vec<&'a Operation> {
+    fn essential_operations(&self, kernel: &[usize]) -> Vec<&'a Operation> {
         let find = |id: usize| {
             self.operations
                 .binary_search_by_key(&id, |operation| operation.id)
@@ -45,12 +45,12 @@ impl<'a, M: Model> Teller<'a, M> {
             .collect()
     }
 
-    fn scene<'s>(&'s self, essential: &'s [&'a Operation]) -> Option<Scene<'s>> {
+    fn context_for<'s>(&'s self, essential: &'s [&'a Operation]) -> Option<WitnessContext<'s>> {
         let culprit = essential
             .iter()
             .copied()
             .max_by_key(|operation| operation.returned())?;
-        Some(Scene::new(
+        Some(WitnessContext::new(
             self.model.cell()?,
             self.operations,
             essential,
@@ -60,10 +60,10 @@ impl<'a, M: Model> Teller<'a, M> {
 
     /// The operations (indexes) that show where the values of a kernel come from.
     pub(crate) fn find_sources(&self, kernel: &[usize]) -> Vec<usize> {
-        let essential = self.essential(kernel);
+        let essential = self.essential_operations(kernel);
         let sources = self
-            .scene(&essential)
-            .map(|scene| scene.sources())
+            .context_for(&essential)
+            .map(|scene| scene.find_sources())
             .unwrap_or_default();
         let place = |operation: &Operation| self.ops.binary_search_by_key(&operation.id, |op| op.id).ok();
         sources.into_iter().filter_map(place).collect()
@@ -95,7 +95,7 @@ impl<'a, M: Model> Teller<'a, M> {
     }
 
     /// The earlier grant whose fencing token the culprit's does not exceed.
-    fn token_before(&self, culprit: &Operation) -> Option<(&'a Operation, Lie)> {
+    fn token_before(&self, culprit: &Operation) -> Option<(&'a Operation, Diagnosis)> {
         let token = |operation: &Operation| match operation.completion.value {
             Value::Int(token) if operation.f.name() == "acquire" => Some(token),
             _ => None,
@@ -119,7 +119,7 @@ impl<'a, M: Model> Teller<'a, M> {
                 words::name_operation(culprit),
                 words::name_operation(earlier)
             );
-            (earlier, Lie::new(what, sentence))
+            (earlier, Diagnosis::new(what, sentence))
         })
     }
 
@@ -159,16 +159,16 @@ impl<'a, M: Model> Teller<'a, M> {
 
     /// The witness that a kernel makes, and the lie in a few words.
     pub(crate) fn explain_kernel(&self, kernel: &Kernel, key: Option<&Key>) -> (Witness, Option<String>) {
-        let essential = self.essential(&kernel.ops);
+        let essential = self.essential_operations(&kernel.ops);
         let culprit = essential
             .iter()
             .copied()
             .max_by_key(|operation| operation.returned());
         let mut shown = essential.clone();
         let mut lie = culprit.map(general_diagnosis);
-        if let Some(scene) = self.scene(&essential) {
-            shown.extend(scene.sources());
-            lie = Some(scene.lie());
+        if let Some(scene) = self.context_for(&essential) {
+            shown.extend(scene.find_sources());
+            lie = Some(scene.diagnose());
         } else if let Some(culprit) = culprit
             && let Some((earlier, back)) = self.token_before(culprit)
         {
@@ -180,7 +180,7 @@ impl<'a, M: Model> Teller<'a, M> {
     }
 
     /// The witness that all operations make together, told with a lie that is known.
-    pub(crate) fn tell_all(&self, key: Option<&Key>, lie: Lie) -> (Witness, Option<String>) {
+    pub(crate) fn build_from_all(&self, key: Option<&Key>, lie: Diagnosis) -> (Witness, Option<String>) {
         let shown = self.operations.to_vec();
         let culprit = shown
             .iter()
@@ -195,7 +195,7 @@ impl<'a, M: Model> Teller<'a, M> {
         mut shown: Vec<&Operation>,
         culprit: Option<&Operation>,
         key: Option<&Key>,
-        lie: Option<Lie>,
+        lie: Option<Diagnosis>,
         perhaps_idle: bool,
     ) -> (Witness, Option<String>) {
         shown.sort_by_key(|operation| operation.id);
@@ -211,7 +211,7 @@ impl<'a, M: Model> Teller<'a, M> {
                 shown.len() - SHOWN_OPERATIONS
             ));
         }
-        let (what, sentence) = lie.map(|Lie { what, sentence }| (what, sentence)).unzip();
+        let (what, sentence) = lie.map(|Diagnosis { what, sentence }| (what, sentence)).unzip();
         story.extend(sentence.map(|sentence| words::capitalize(&sentence)));
         if perhaps_idle {
             story.push(

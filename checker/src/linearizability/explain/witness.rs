@@ -11,8 +11,8 @@ use crate::budget::Budget;
 use crate::linearizability::Method;
 use crate::linearizability::decide::Decide;
 use crate::linearizability::methods::race::Rules;
-use crate::linearizability::methods::search::Answer;
-use crate::linearizability::problem::{Evidence, MethodResult, Op};
+use crate::linearizability::methods::search::SearchResult;
+use crate::linearizability::problem::{IllegalityEvidence, MethodResult, Op};
 
 // A proven violation is explained also when the time for checking is up, though by more operations then; these bound
 // what that may cost.
@@ -22,11 +22,11 @@ const STATES_PER_ATTEMPT: u64 = 100_000;
 /// Configurations that may be explored when the time is up, to see whether the evidence that was found suffices.
 const STATES_WHEN_LATE: u64 = 10_000;
 /// Configurations that all attempts may explore together.
-const STATES_IN_ALL: u64 = 1_000_000;
+const MAX_TOTAL_STATES: u64 = 1_000_000;
 
 /// Up to how many earlier effects are searched through; of more than that, only the states that they may have
 /// led to are considered, which is weaker but does not depend on the length of the history.
-const MOST_BEFORE: usize = 100;
+const MAX_EARLIER_EFFECTS: usize = 100;
 
 /// A minimal illegal set of operations.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub(crate) struct Kernel {
 pub(crate) fn minimise_evidence<S: Decide>(
     ops: &[Op],
     spec: &mut S,
-    evidence: Evidence,
+    evidence: IllegalityEvidence,
     budget: &Budget,
     sources: impl Fn(&[usize]) -> Vec<usize>,
 ) -> Kernel {
@@ -69,7 +69,7 @@ pub(crate) fn minimise_evidence<S: Decide>(
         kernel = minimiser.shortest_tail(kernel);
     }
     minimiser.weaken_operations(&mut kernel);
-    for _ in 0..ROUNDS {
+    for _ in 0..MAX_ROUNDS {
         if budget.expired() {
             break;
         }
@@ -99,7 +99,7 @@ pub(crate) fn minimise_evidence<S: Decide>(
 }
 
 /// How often a kernel is reduced again together with its sources, and up to which size.
-const ROUNDS: usize = 16;
+const MAX_ROUNDS: usize = 16;
 const MOST_WITH_SOURCES: usize = 40;
 
 struct Minimiser<'a, S: Decide> {
@@ -112,8 +112,8 @@ struct Minimiser<'a, S: Decide> {
 
 impl<S: Decide> Minimiser<'_, S> {
     /// The shortest prefix of the history that is illegal, and evidence from it.
-    fn earliest_illegal_prefix(&mut self, evidence: Evidence) -> (Vec<Op>, Vec<usize>) {
-        let Evidence {
+    fn earliest_illegal_prefix(&mut self, evidence: IllegalityEvidence) -> (Vec<Op>, Vec<usize>) {
+        let IllegalityEvidence {
             operations: evidence,
             earliest,
             ..
@@ -134,7 +134,7 @@ impl<S: Decide> Minimiser<'_, S> {
             .map(|op| op.returned)
             .collect();
         returns.sort_unstable();
-        let attempt = self.attempt();
+        let attempt = self.attempt_budget();
         // Where the evidence has completed, the history is illegal already; mostly not much earlier.
         let known = |ops: &[Op], evidence: &[usize]| {
             let all = evidence.iter().all(|&index| ops[index].required);
@@ -158,7 +158,7 @@ impl<S: Decide> Minimiser<'_, S> {
             stride *= 2;
             let mut prefix = prefix_until(self.ops, returns[middle]);
             match self.spec.decide(&mut prefix, Method::Cheapest, &attempt).answer {
-                MethodResult::Illegal(Evidence {
+                MethodResult::Illegal(IllegalityEvidence {
                     operations: evidence, ..
                 }) => {
                     high = known(&prefix, &evidence).map_or(middle, |place| place.min(middle));
@@ -171,7 +171,7 @@ impl<S: Decide> Minimiser<'_, S> {
         (prefix_until(&best.0, at), best.1)
     }
 
-    fn attempt(&self) -> Budget {
+    fn attempt_budget(&self) -> Budget {
         self.budget.clone().with_states(STATES_PER_ATTEMPT)
     }
 
@@ -213,11 +213,11 @@ impl<S: Decide> Minimiser<'_, S> {
 
     /// Whether the kernel alone, all else being optional, has no legal order. When in doubt: no.
     fn is_illegal(&mut self, kernel: &[usize]) -> bool {
-        if self.states > STATES_IN_ALL || self.budget.expired() {
+        if self.states > MAX_TOTAL_STATES || self.budget.expired() {
             self.gave_up = true;
             return false;
         }
-        self.proves(kernel, &self.attempt())
+        self.proves_violation(kernel, &self.attempt_budget())
     }
 
     /// The same, asked once however late it is.
@@ -226,10 +226,10 @@ impl<S: Decide> Minimiser<'_, S> {
             return self.is_illegal(kernel);
         }
         let attempt = Budget::unlimited().with_states(STATES_WHEN_LATE);
-        self.proves(kernel, &attempt.with_bytes(self.budget.bytes))
+        self.proves_violation(kernel, &attempt.with_bytes(self.budget.bytes))
     }
 
-    fn proves(&mut self, kernel: &[usize], attempt: &Budget) -> bool {
+    fn proves_violation(&mut self, kernel: &[usize], attempt: &Budget) -> bool {
         let last = kernel
             .iter()
             .map(|&index| self.ops[index].returned)
@@ -251,7 +251,7 @@ impl<S: Decide> Minimiser<'_, S> {
         let relevant = |op: &Op| op.invoked < last;
         let (mut inside, mut before) = (Vec::new(), Vec::new());
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| relevant(op)) {
-            if required[index] || !self.spec.pure(op.class) {
+            if required[index] || !self.spec.is_pure(op.class) {
                 if op.returned < first {
                     before.push(*op)
                 } else {
@@ -259,8 +259,8 @@ impl<S: Decide> Minimiser<'_, S> {
                 }
             }
         }
-        let roots = if before.len() > MOST_BEFORE {
-            self.spec.roots(&inside, &before)
+        let roots = if before.len() > MAX_EARLIER_EFFECTS {
+            self.spec.start_states(&inside, &before)
         } else {
             None
         };
@@ -269,8 +269,8 @@ impl<S: Decide> Minimiser<'_, S> {
                 .spec
                 .race(&inside, &roots, Rules::new(Method::Cheapest), attempt);
             self.states += raced.states;
-            self.gave_up |= !matches!(raced.answer, Answer::Legal | Answer::Illegal(_));
-            return matches!(raced.answer, Answer::Illegal(_));
+            self.gave_up |= !matches!(raced.answer, SearchResult::Legal | SearchResult::Illegal(_));
+            return matches!(raced.answer, SearchResult::Illegal(_));
         }
         before.iter_mut().for_each(|op| op.required = false);
         before.append(&mut inside);

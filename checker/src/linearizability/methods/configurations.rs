@@ -3,7 +3,7 @@
 /// One bit for each operation in flight.
 pub(crate) type Bits<const N: usize> = [u64; N];
 
-pub(crate) fn has<const N: usize>(bits: &Bits<N>, slot: u32) -> bool {
+pub(crate) fn has_bit<const N: usize>(bits: &Bits<N>, slot: u32) -> bool {
     bits[slot as usize / 64] >> (slot % 64) & 1 == 1
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn set_bits<const N: usize>(bits: Bits<N>) -> impl Iterator<Item = u3
 
 /// A state, and what became of the operations in flight on the way to it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Config<const N: usize> {
+pub(crate) struct Configuration<const N: usize> {
     pub state: u32,
     /// The last effect, where effects are traced.
     pub trail: u32,
@@ -47,9 +47,9 @@ pub(crate) struct Config<const N: usize> {
     pub dead: bool,
 }
 
-impl<const N: usize> Config<N> {
+impl<const N: usize> Configuration<N> {
     pub(crate) fn new(state: u32) -> Self {
-        Config {
+        Configuration {
             state,
             trail: u32::MAX,
             taken: [0; N],
@@ -93,17 +93,17 @@ const NONE: u32 = u32::MAX;
 const BUCKETS: usize = 128;
 
 /// Configurations, each with what it has used of the operations that never completed.
-pub(crate) struct Set<const N: usize> {
-    pub configs: Vec<Config<N>>,
+pub(crate) struct ConfigurationSet<const N: usize> {
+    pub configs: Vec<Configuration<N>>,
     used: Vec<u16>,
     stride: usize,
     links: Vec<u32>,
     heads: Vec<u32>,
 }
 
-impl<const N: usize> Default for Set<N> {
+impl<const N: usize> Default for ConfigurationSet<N> {
     fn default() -> Self {
-        Set {
+        ConfigurationSet {
             configs: Vec::new(),
             used: Vec::new(),
             stride: 0,
@@ -113,7 +113,7 @@ impl<const N: usize> Default for Set<N> {
     }
 }
 
-impl<const N: usize> Set<N> {
+impl<const N: usize> ConfigurationSet<N> {
     pub(crate) fn clear(&mut self) {
         for config in &self.configs {
             self.heads[config.state as usize % BUCKETS] = NONE;
@@ -124,7 +124,7 @@ impl<const N: usize> Set<N> {
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        (self.configs.capacity() * size_of::<Config<N>>()
+        (self.configs.capacity() * size_of::<Configuration<N>>()
             + self.used.capacity() * 2
             + self.links.capacity() * 4) as u64
     }
@@ -145,7 +145,7 @@ impl<const N: usize> Set<N> {
     }
 
     /// Adds a configuration, unless another can do all that it can; those that can do no more than it die.
-    pub(crate) fn insert(&mut self, config: Config<N>, used: &[u16], pure: &Bits<N>) {
+    pub(crate) fn insert(&mut self, config: Configuration<N>, used: &[u16], pure: &Bits<N>) {
         let bucket = config.state as usize % BUCKETS;
         let mut at = self.heads[bucket];
         // The one before.
@@ -192,7 +192,7 @@ impl<const N: usize> Set<N> {
         }
     }
 
-    fn retain(&mut self, keeps: impl Fn(&Config<N>) -> bool) {
+    fn retain(&mut self, keeps: impl Fn(&Configuration<N>) -> bool) {
         let mut kept = 0;
         for place in 0..self.configs.len() {
             if keeps(&self.configs[place]) {
@@ -218,7 +218,7 @@ impl<const N: usize> Set<N> {
     }
 
     /// Keeps the cheapest, and of these those for which the fewest operations wait.
-    pub(crate) fn keep_best(&mut self, most: usize, waiting: impl Fn(&Config<N>) -> usize) {
+    pub(crate) fn keep_best(&mut self, most: usize, waiting: impl Fn(&Configuration<N>) -> usize) {
         let cost = |place: usize| {
             let config = &self.configs[place];
             (config.cost, waiting(config), place)
@@ -236,11 +236,11 @@ impl<const N: usize> Set<N> {
 mod tests {
     use super::*;
 
-    fn config(taken: u64, free: u64) -> Config<1> {
-        Config {
+    fn config(taken: u64, free: u64) -> Configuration<1> {
+        Configuration {
             taken: [taken],
             free: [free],
-            ..Config::new(7)
+            ..Configuration::new(7)
         }
     }
 
@@ -254,7 +254,7 @@ mod tests {
             ((0b100, 0b11), (0b10, 0b01)),
         ] {
             for turned in [false, true] {
-                let mut set = Set::default();
+                let mut set = ConfigurationSet::default();
                 let (mut one, mut other) = (config(better.0, better.1), config(worse.0, worse.1));
                 if turned {
                     std::mem::swap(&mut one, &mut other);
@@ -267,7 +267,7 @@ mod tests {
             }
         }
         // A write that waits and one that has taken effect cannot be compared.
-        let mut set = Set::default();
+        let mut set = ConfigurationSet::default();
         set.insert(config(0b1, 0), &[], &pure);
         set.insert(config(0, 0), &[], &pure);
         set.remove_dead();
@@ -276,11 +276,11 @@ mod tests {
 
     #[test]
     fn what_has_used_less_is_kept() {
-        let mut set = Set::default();
+        let mut set = ConfigurationSet::default();
         set.add_counter(2);
         for used in [[1, 1], [2, 0], [0, 1], [0, 2], [2, 1]] {
             let cost = u32::from(used[0] + used[1]);
-            set.insert(Config { cost, ..config(0, 0) }, &used, &[0]);
+            set.insert(Configuration { cost, ..config(0, 0) }, &used, &[0]);
         }
         set.remove_dead();
         let mut kept: Vec<&[u16]> = (0..set.configs.len())
@@ -300,7 +300,7 @@ mod tests {
             (random >> 33) % below
         };
         for classes in [3, 20, 40] {
-            let mut set: Set<1> = Set::default();
+            let mut set: ConfigurationSet<1> = ConfigurationSet::default();
             set.add_counter(classes);
             let mut all: Vec<Vec<u16>> = Vec::new();
             for _ in 0..300 {

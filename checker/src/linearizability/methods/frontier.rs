@@ -25,7 +25,7 @@
 //! - **Symmetry.** Of operations in flight that cannot be told apart, the one that completes first goes first.
 //!   Those that never completed are counted.
 
-use super::configurations::{Bits, Config, Set, clear, has, set, set_bits};
+use super::configurations::{Bits, Configuration, ConfigurationSet, clear, has_bit, set, set_bits};
 use crate::linearizability::problem::Spec;
 
 /// An operation that was invoked.
@@ -42,7 +42,7 @@ pub(crate) struct Invocation {
 
 /// Why a step was not carried out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub(crate) enum StepError {
     /// No configuration is left: there is no legal order.
     Empty,
     /// The caller's limit was reached, in the middle of an event: the frontier is of no further use.
@@ -52,7 +52,7 @@ pub(crate) enum Stop {
 /// An effect on the way to a configuration: the one before, the event that forced it, and the operation's slot,
 /// or the number of its pending class behind [`PENDING`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Effect {
+pub(crate) struct TrailEntry {
     pub before: u32,
     pub event: u32,
     pub what: u32,
@@ -68,13 +68,13 @@ pub(crate) struct Frontier<const N: usize> {
     blind: Bits<N>,
     flight: Vec<Invocation>,
     pending: Vec<PendingClass>,
-    now: Set<N>,
-    next: Set<N>,
-    forced: Set<N>,
+    now: ConfigurationSet<N>,
+    next: ConfigurationSet<N>,
+    forced: ConfigurationSet<N>,
     /// The most configurations that are kept; if more are dropped, an empty frontier proves nothing.
     most: usize,
     cut: bool,
-    effects: Option<Vec<Effect>>,
+    effects: Option<Vec<TrailEntry>>,
     events: u32,
 }
 
@@ -93,9 +93,9 @@ struct PendingClass {
 impl<const N: usize> Frontier<N> {
     /// A frontier that begins with these states. `trace` keeps how each configuration came about.
     pub(crate) fn new(roots: &[u32], most: usize, trace: bool) -> Self {
-        let mut now = Set::default();
+        let mut now = ConfigurationSet::default();
         for &state in roots {
-            now.insert(Config::new(state), &[], &[0; N]);
+            now.insert(Configuration::new(state), &[], &[0; N]);
         }
         Frontier {
             live: [0; N],
@@ -104,8 +104,8 @@ impl<const N: usize> Frontier<N> {
             flight: Vec::new(),
             pending: Vec::new(),
             now,
-            next: Set::default(),
-            forced: Set::default(),
+            next: ConfigurationSet::default(),
+            forced: ConfigurationSet::default(),
             most,
             cut: false,
             effects: trace.then(Vec::new),
@@ -124,7 +124,7 @@ impl<const N: usize> Frontier<N> {
         self.pending.push(PendingClass {
             class,
             available: 0,
-            blind: spec.blind(class),
+            blind: spec.is_blind(class),
             counted,
             cost,
         });
@@ -143,7 +143,7 @@ impl<const N: usize> Frontier<N> {
         let effects = self
             .effects
             .as_ref()
-            .map_or(0, |effects| effects.capacity() * size_of::<Effect>());
+            .map_or(0, |effects| effects.capacity() * size_of::<TrailEntry>());
         effects as u64 + self.now.bytes() + self.next.bytes() + self.forced.bytes()
     }
 
@@ -170,7 +170,7 @@ impl<const N: usize> Frontier<N> {
         }
         self.flight[slot as usize] = invoked;
         set(&mut self.live, slot);
-        if spec.pure(class) {
+        if spec.is_pure(class) {
             set(&mut self.pure, slot);
             for config in &mut self.now.configs {
                 if spec.settles(config.state, class) {
@@ -178,7 +178,7 @@ impl<const N: usize> Frontier<N> {
                 }
             }
         } else {
-            if spec.blind(class) {
+            if spec.is_blind(class) {
                 set(&mut self.blind, slot);
             }
             if !required {
@@ -201,9 +201,9 @@ impl<const N: usize> Frontier<N> {
         spec: &mut S,
         slot: u32,
         charge: &mut impl FnMut(u64) -> bool,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), StepError> {
         self.events += 1;
-        if self.now.configs.iter().all(|config| has(&config.taken, slot)) {
+        if self.now.configs.iter().all(|config| has_bit(&config.taken, slot)) {
             self.now
                 .configs
                 .iter_mut()
@@ -212,7 +212,7 @@ impl<const N: usize> Frontier<N> {
             return if charge(self.bytes()) {
                 Ok(())
             } else {
-                Err(Stop::Limit)
+                Err(StepError::Limit)
             };
         }
         self.next.clear();
@@ -226,7 +226,7 @@ impl<const N: usize> Frontier<N> {
         while let Some(&config) = self.forced.configs.get(place) {
             if !config.dead {
                 if !charge(self.bytes()) {
-                    return Err(Stop::Limit);
+                    return Err(StepError::Limit);
                 }
                 used.clear();
                 used.extend_from_slice(self.forced.used_counts(place));
@@ -239,7 +239,7 @@ impl<const N: usize> Frontier<N> {
         self.now.remove_dead();
         if self.now.configs.len() > self.most {
             let live = self.live;
-            let idle = |config: &Config<N>| {
+            let idle = |config: &Configuration<N>| {
                 let mut waiting = live;
                 for (word, (taken, free)) in waiting.iter_mut().zip(config.taken.iter().zip(&config.free)) {
                     *word &= !taken & !free;
@@ -250,7 +250,7 @@ impl<const N: usize> Frontier<N> {
             self.cut = true;
         }
         if self.now.configs.is_empty() {
-            Err(Stop::Empty)
+            Err(StepError::Empty)
         } else {
             Ok(())
         }
@@ -265,7 +265,13 @@ impl<const N: usize> Frontier<N> {
     /// A configuration before the completion of the operation in `own`: it is done with if that has taken effect
     /// or was hidden; and if it has not taken effect, it still may. `used` is what the configuration has used, or
     /// else that of the one at `place`.
-    fn reach_configuration(&mut self, config: Config<N>, used: Option<&[u16]>, place: usize, own: u32) {
+    fn reach_configuration(
+        &mut self,
+        config: Configuration<N>,
+        used: Option<&[u16]>,
+        place: usize,
+        own: u32,
+    ) {
         let Frontier {
             now,
             next,
@@ -274,8 +280,8 @@ impl<const N: usize> Frontier<N> {
             ..
         } = self;
         let used = used.unwrap_or_else(|| now.used_counts(place));
-        let taken = has(&config.taken, own);
-        if taken || has(&config.free, own) {
+        let taken = has_bit(&config.taken, own);
+        if taken || has_bit(&config.free, own) {
             let mut done = config;
             clear(&mut done.taken, own);
             clear(&mut done.free, own);
@@ -290,7 +296,7 @@ impl<const N: usize> Frontier<N> {
     fn expand_by_one<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
-        config: Config<N>,
+        config: Configuration<N>,
         used: &mut [u16],
         own: u32,
     ) {
@@ -305,7 +311,7 @@ impl<const N: usize> Frontier<N> {
             after.state = state;
             set(&mut after.taken, slot);
             clear(&mut after.free, slot);
-            let blind = has(&self.blind, slot);
+            let blind = has_bit(&self.blind, slot);
             self.apply_forced_effects(spec, &mut after, blind, slot);
             self.reach_configuration(after, Some(used), 0, own);
         }
@@ -345,7 +351,7 @@ impl<const N: usize> Frontier<N> {
     fn apply_forced_effects<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
-        config: &mut Config<N>,
+        config: &mut Configuration<N>,
         blind: bool,
         what: u32,
     ) {
@@ -364,7 +370,7 @@ impl<const N: usize> Frontier<N> {
             }
         }
         if let Some(effects) = &mut self.effects {
-            effects.push(Effect {
+            effects.push(TrailEntry {
                 before: config.trail,
                 event: self.events - 1,
                 what,
@@ -374,7 +380,7 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// The slots in flight whose operations have not taken effect.
-    fn waiting_slots(&self, config: &Config<N>) -> Bits<N> {
+    fn waiting_slots(&self, config: &Configuration<N>) -> Bits<N> {
         let mut words = self.live;
         for (word, taken) in words.iter_mut().zip(&config.taken) {
             *word &= !taken;
@@ -383,13 +389,13 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// Whether another operation that cannot be told apart goes first.
-    fn yields_to_twin(&self, config: &Config<N>, slot: u32) -> bool {
+    fn yields_to_twin(&self, config: &Configuration<N>, slot: u32) -> bool {
         let this = self.flight[slot as usize];
         set_bits(self.waiting_slots(config)).any(|other| {
             let that = self.flight[other as usize];
             that.class == this.class
                 && that.returned < this.returned
-                && (!has(&config.free, other) || has(&config.free, slot))
+                && (!has_bit(&config.free, other) || has_bit(&config.free, slot))
         })
     }
 
@@ -403,7 +409,7 @@ impl<const N: usize> Frontier<N> {
         let live = self.live;
         let flight = self.flight.iter_mut().enumerate();
         let flying = flight
-            .filter(move |(slot, _)| has(&live, *slot as u32))
+            .filter(move |(slot, _)| has_bit(&live, *slot as u32))
             .map(|(_, invoked)| &mut invoked.class);
         flying.chain(self.pending.iter_mut().map(|pending| &mut pending.class))
     }
@@ -419,7 +425,7 @@ impl<const N: usize> Frontier<N> {
     }
 
     /// How a surviving configuration came about: the effects, the first first. Only if they were traced.
-    pub(crate) fn trail(&self) -> Option<Vec<Effect>> {
+    pub(crate) fn trail(&self) -> Option<Vec<TrailEntry>> {
         let effects = self.effects.as_ref()?;
         let best = self.now.configs.iter().min_by_key(|config| config.cost)?;
         let mut trail = Vec::new();

@@ -11,7 +11,7 @@
 //! It is legal exactly if it agrees with real time, that is if nothing in it completed before something that
 //! stands earlier was invoked.
 
-use crate::linearizability::cells::{Act, CellSpec};
+use crate::linearizability::cells::{CellEffect, CellSpec};
 use crate::linearizability::problem::{MethodResult, Op};
 
 const NONE: u32 = u32::MAX;
@@ -34,7 +34,7 @@ pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
         .iter()
         .copied()
         .map(|read| {
-            let seen = spec.act(&ops[read as usize]).observes();
+            let seen = spec.effect_of(&ops[read as usize]).observed_value();
             (seen.map_or(0, |list| lists.length(list)), read as usize)
         })
         .collect::<Vec<_>>();
@@ -51,7 +51,8 @@ pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
             order.push(read);
         }
     }
-    let unseen = |index: &usize| ops[*index].required && !spec.act(&ops[*index]).pure() && !shown[*index];
+    let unseen =
+        |index: &usize| ops[*index].required && !spec.effect_of(&ops[*index]).is_pure() && !shown[*index];
     order.extend((0..ops.len()).filter(unseen));
     Some(order)
 }
@@ -83,14 +84,14 @@ impl<'a> Lists<'a> {
         let mut unseen = Vec::new();
         let mut no_list = None;
         for (index, op) in ops.iter().enumerate() {
-            match spec.act(op) {
-                act if !op.required && act.pure() => {}
-                Act::Append(piece) => match spec.values.element_number(&spec.pieces[piece as usize]) {
+            match spec.effect_of(op) {
+                act if !op.required && act.is_pure() => {}
+                CellEffect::Append(piece) => match spec.values.element_number(&spec.pieces[piece as usize]) {
                     Some(element) => lists.append(element, index as u32)?,
                     None if op.required => unseen.push(piece),
                     None => {}
                 },
-                Act::Read(list) => {
+                CellEffect::Read(list) => {
                     let Some(length) = spec.values.list_origin(list).map(|path| path.length) else {
                         no_list = no_list.or(Some(vec![index]));
                         continue;
@@ -124,7 +125,7 @@ impl<'a> Lists<'a> {
 
     fn append(&mut self, element: u32, op: u32) -> Result<(), Option<MethodResult>> {
         if self.appends.is_empty() {
-            self.appends = vec![NONE; self.spec.values.elements()];
+            self.appends = vec![NONE; self.spec.values.count_elements()];
         }
         match &mut self.appends[element as usize] {
             append @ &mut NONE => *append = op,
@@ -162,7 +163,7 @@ impl<'a> Lists<'a> {
         let mut reads = vec![(NONE, NONE); length + 1];
         for &read in &self.reads {
             let op = &self.ops[read as usize];
-            let Act::Read(list) = self.spec.act(op) else {
+            let CellEffect::Read(list) = self.spec.effect_of(op) else {
                 continue;
             };
             if !on_path[list as usize] {
@@ -191,7 +192,7 @@ impl<'a> Lists<'a> {
 
     /// Walks the given order and compares it with real time.
     fn compare(&self, elements: &[u32], reads: &[(u32, u32)]) -> MethodResult {
-        let mut seen = vec![false; self.spec.values.elements()];
+        let mut seen = vec![false; self.spec.values.count_elements()];
         // The latest invocation so far, and whose.
         let (mut latest, mut whose) = (0, NONE);
         let (mut latest_read, mut whose_read) = (0, NONE);
@@ -247,7 +248,7 @@ impl<'a> Lists<'a> {
     /// Acknowledged appends that no read shows must fit behind everything.
     fn find_unseen(&self, seen: &[bool], latest: (u64, u32), latest_read: (u64, u32)) -> MethodResult {
         for (index, op) in self.ops.iter().enumerate().filter(|(_, op)| op.required) {
-            let Act::Append(piece) = self.spec.act(op) else {
+            let CellEffect::Append(piece) = self.spec.effect_of(op) else {
                 continue;
             };
             let element = self.spec.values.element_number(&self.spec.pieces[piece as usize]);

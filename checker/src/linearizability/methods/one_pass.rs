@@ -19,13 +19,13 @@ use std::sync::Mutex;
 
 use rustc_hash::FxHashMap;
 
-use super::slots::{EMPTY, NEVER, NONE, Slot, Table};
+use super::slots::{EMPTY, NEVER, NONE, SlotTable, ValueSlot};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
-use crate::linearizability::in_parallel;
+use crate::linearizability::map_in_parallel;
 use crate::models::{Cell, Model};
 
 /// The result for one key.
-pub(crate) enum Straight<'h> {
+pub(crate) enum OnePassVerdict<'h> {
     /// Linearizable.
     Legal,
     /// Not linearizable, and the operations on the values that are in conflict.
@@ -37,12 +37,12 @@ pub(crate) enum Straight<'h> {
 /// A key, what was found out about it, and how many of its operations constrain the register.
 pub(crate) struct PassResult<'h> {
     pub key: Option<&'h Key>,
-    pub straight: Straight<'h>,
+    pub straight: OnePassVerdict<'h>,
     pub operations: u64,
 }
 
 /// The most conflicts that are looked at apart from the rest of a history.
-const MOST_CONFLICTS: usize = 4096;
+const MAX_CONFLICTS: usize = 4096;
 
 /// Up to how many keys the tables of all are small enough to be filled at once.
 const FEW_KEYS: usize = 4;
@@ -51,7 +51,7 @@ const FEW_KEYS: usize = 4;
 const OPERATIONS_PER_THREAD: usize = 50_000;
 
 /// How many operations are looked at before the pass is given up because it fits no key.
-const TRIAL: usize = 512;
+const SAMPLE_OPERATIONS: usize = 512;
 
 /// Judges all keys, in the order of their names; none if this fits no key.
 pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Option<Vec<PassResult<'h>>> {
@@ -62,30 +62,30 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
         _ => return None,
     };
     let mut trial = Pass::new(cell, initial);
-    let tried = all.len().min(TRIAL);
-    for some in all[..tried].chunks(TRIAL / 16) {
-        trial.take(some);
+    let tried = all.len().min(SAMPLE_OPERATIONS);
+    for some in all[..tried].chunks(SAMPLE_OPERATIONS / 16) {
+        trial.scan_operations(some);
         if trial.keys.iter().all(|tally| tally.general) {
             return None;
         }
     }
     let parts = (all.len() / OPERATIONS_PER_THREAD).clamp(1, threads);
-    let mut tallies: Vec<Vec<Tally>> = Vec::new();
+    let mut tallies: Vec<Vec<KeyState>> = Vec::new();
     if parts == 1 && trial.keys.len() <= FEW_KEYS {
-        for Tally { table, .. } in &mut trial.keys {
+        for KeyState { table, .. } in &mut trial.keys {
             // As many as so far, in the same measure.
             table.reserve(table.used * all.len() / tried.max(1));
         }
-        trial.take(&all[tried..]);
+        trial.scan_operations(&all[tried..]);
         tallies.extend(trial.keys.into_iter().map(|tally| vec![tally]));
     } else {
         let bound = |part: usize| all.len() * part / parts;
-        let dealt = in_parallel(parts, parts, |part| {
+        let dealt = map_in_parallel(parts, parts, |part| {
             let mut pass = Pass::new(cell, initial);
             pass.deals = true;
             let mine = &all[bound(part)..bound(part + 1)];
             pass.reserve(&trial.keys, tried, mine.len());
-            pass.take(mine);
+            pass.scan_operations(mine);
             pass.keys
         });
         let mut places: FxHashMap<Option<&Key>, usize> = FxHashMap::default();
@@ -99,10 +99,10 @@ pub(crate) fn judge<'h>(history: &'h History, cell: &Cell, threads: usize) -> Op
     }
     tallies.sort_unstable_by_key(|parts| parts[0].key);
     let tallies: Vec<_> = tallies.into_iter().map(Mutex::new).collect();
-    let judged = in_parallel(threads, tallies.len(), |place| {
+    let judged = map_in_parallel(threads, tallies.len(), |place| {
         // Taken out, so that what it holds is free again as soon as the key is judged.
         let parts = std::mem::take(&mut *tallies[place].lock().ok()?);
-        let mine = Tally::join_passes(parts)?;
+        let mine = KeyState::join_passes(parts)?;
         Some(PassResult {
             key: mine.key,
             straight: mine.judge(all, initial),
@@ -132,34 +132,34 @@ impl PackedOperation {
         }
     }
 
-    fn writes(self) -> bool {
+    fn is_write(self) -> bool {
         self.end & WRITES != 0
     }
 }
 
 /// The meaning of values to a register.
 #[derive(Clone, Copy)]
-struct Meaning {
+struct RegisterSemantics {
     initial: Option<i64>,
     unknown_nil: bool,
 }
 
 /// The state that is kept for a key.
-struct Tally<'h> {
+struct KeyState<'h> {
     key: Option<&'h Key>,
-    table: Table,
+    table: SlotTable,
     /// Operations that were dealt out and are not in the table yet.
     dealt: Vec<PackedOperation>,
     /// The reads of the initial value.
-    initial: Slot,
+    initial: ValueSlot,
     operations: u64,
     general: bool,
 }
 
 /// One pass over a part of the history.
 struct Pass<'h> {
-    meaning: Meaning,
-    keys: Vec<Tally<'h>>,
+    meaning: RegisterSemantics,
+    keys: Vec<KeyState<'h>>,
     /// Whether operations are only dealt out.
     deals: bool,
     places: FxHashMap<Option<&'h Key>, usize>,
@@ -173,7 +173,7 @@ const RECENT: usize = 256;
 impl<'h> Pass<'h> {
     fn new(cell: &Cell, initial: Option<i64>) -> Self {
         Pass {
-            meaning: Meaning {
+            meaning: RegisterSemantics {
                 initial,
                 unknown_nil: cell.nil_is_unknown(),
             },
@@ -184,12 +184,12 @@ impl<'h> Pass<'h> {
         }
     }
 
-    fn place(&mut self, key: Option<&'h Key>) -> usize {
+    fn key_index(&mut self, key: Option<&'h Key>) -> usize {
         let Pass { keys, places, .. } = self;
         *places.entry(key).or_insert_with(|| {
-            keys.push(Tally {
+            keys.push(KeyState {
                 key,
-                table: Table::default(),
+                table: SlotTable::default(),
                 dealt: Vec::new(),
                 initial: EMPTY,
                 operations: 0,
@@ -201,17 +201,19 @@ impl<'h> Pass<'h> {
 
     /// Makes room for what so many operations will deal out, if they are like those that were tried: to each key
     /// about as many, but not many more than its share of those.
-    fn reserve(&mut self, tried: &[Tally<'h>], trials: usize, operations: usize) {
+    fn reserve(&mut self, tried: &[KeyState<'h>], trials: usize, operations: usize) {
         let most = operations / tried.len().max(1) * 9 / 8;
         for tally in tried {
-            let place = self.place(tally.key);
+            let place = self.key_index(tally.key);
             let share = 2 * operations / trials.max(1) * tally.operations as usize;
             self.keys[place].dealt.reserve_exact(share.min(most));
         }
     }
 
-    fn recall(&mut self, key: Option<&'h Key>) -> usize {
-        let Some(key) = key else { return self.place(None) };
+    fn look_up_key(&mut self, key: Option<&'h Key>) -> usize {
+        let Some(key) = key else {
+            return self.key_index(None);
+        };
         if self.recent.is_empty() {
             self.recent.resize(RECENT, None);
         }
@@ -221,16 +223,16 @@ impl<'h> Pass<'h> {
             debug_assert_eq!(known, key);
             return place;
         }
-        let place = self.place(Some(key));
+        let place = self.key_index(Some(key));
         self.recent[cell] = Some((key, place));
         place
     }
 
-    fn take(&mut self, mut operations: &'h [Operation]) {
+    fn scan_operations(&mut self, mut operations: &'h [Operation]) {
         let Pass { meaning, deals, .. } = *self;
         while let Some(first) = operations.first() {
             let key = first.key.as_ref();
-            let place = self.recall(key);
+            let place = self.look_up_key(key);
             let tally = &mut self.keys[place];
             let other = operations
                 .iter()
@@ -264,7 +266,7 @@ fn unpack_zone(zone: u64) -> (u32, u32, bool) {
     ((zone >> 32) as u32, zone as u32 >> 1, zone & 1 == 1)
 }
 
-impl<'h> Tally<'h> {
+impl<'h> KeyState<'h> {
     /// What several passes kept of the same key, one after the other, and all that they dealt out in the table.
     fn join_passes(mut parts: Vec<Self>) -> Option<Self> {
         let dealt: Vec<Vec<PackedOperation>> = parts
@@ -278,14 +280,14 @@ impl<'h> Tally<'h> {
             whole
         })?;
         if !whole.general {
-            let writes = |packed: &&PackedOperation| packed.writes();
+            let writes = |packed: &&PackedOperation| packed.is_write();
             whole.table.reserve(dealt.iter().flatten().filter(writes).count());
             for packed in dealt.into_iter().flatten() {
                 whole.add(
                     packed.value,
                     packed.invoked,
                     packed.end & !WRITES,
-                    packed.writes(),
+                    packed.is_write(),
                 );
             }
         }
@@ -297,7 +299,7 @@ impl<'h> Tally<'h> {
         &mut self,
         operation: &Operation,
         key: Option<&'h Key>,
-        Meaning { initial, unknown_nil }: Meaning,
+        RegisterSemantics { initial, unknown_nil }: RegisterSemantics,
         deals: bool,
     ) -> bool {
         let mine = match (key, &operation.key) {
@@ -351,9 +353,9 @@ impl<'h> Tally<'h> {
         slot.add(invoked, returned, writes);
     }
 
-    fn judge(&self, all: &'h [Operation], initial: Option<i64>) -> Straight<'h> {
+    fn judge(&self, all: &'h [Operation], initial: Option<i64>) -> OnePassVerdict<'h> {
         if self.general {
-            return Straight::General;
+            return OnePassVerdict::General;
         }
         let mut zones = vec![0; self.table.used + 1];
         let (mut count, mut unwritten, mut breaks) = (0, false, false);
@@ -366,7 +368,7 @@ impl<'h> Tally<'h> {
         }
         if unwritten {
             // Seen, yet never written; perhaps somebody tried to.
-            return Straight::General;
+            return OnePassVerdict::General;
         }
         zones.truncate(count);
         let broken: Vec<i64> = if breaks {
@@ -380,13 +382,13 @@ impl<'h> Tally<'h> {
         }
         sort(&mut zones);
         if broken.is_empty() && !has_conflict(&zones) {
-            return Straight::Legal;
+            return OnePassVerdict::Legal;
         }
         match find_conflicts(&zones) {
-            Some(lower_ends) if broken.len() <= MOST_CONFLICTS => {
-                Straight::Illegal(self.find_suspects(all, initial, broken, &lower_ends))
+            Some(lower_ends) if broken.len() <= MAX_CONFLICTS => {
+                OnePassVerdict::Illegal(self.find_suspects(all, initial, broken, &lower_ends))
             }
-            _ => Straight::General,
+            _ => OnePassVerdict::General,
         }
     }
 
@@ -434,19 +436,19 @@ impl<'h> Tally<'h> {
 }
 
 /// The most bits that one round of sorting looks at.
-const DIGIT: u32 = 11;
+const MAX_RADIX_BITS: u32 = 11;
 
 /// How many zones make sorting by digits worth its while.
-const MANY: usize = 512;
+const MIN_RADIX_SORT_ZONES: usize = 512;
 
 /// Sorts zones by their lower ends.
 fn sort(zones: &mut Vec<u64>) {
-    if zones.len() < MANY {
+    if zones.len() < MIN_RADIX_SORT_ZONES {
         return zones.sort_unstable();
     }
     let highest = zones.iter().fold(1, |highest, zone| zone >> 32 | highest);
     let bits = u64::BITS - highest.leading_zeros();
-    let rounds = bits.div_ceil(DIGIT);
+    let rounds = bits.div_ceil(MAX_RADIX_BITS);
     let digit = bits.div_ceil(rounds);
     let mut other = vec![0; zones.len()];
     let mut starts = vec![0u32; 1 << digit];
@@ -493,7 +495,7 @@ fn find_conflicts(zones: &[u64]) -> Option<Vec<u32>> {
         if forward {
             open.push((lower, upper));
         }
-        if found.len() > 2 * MOST_CONFLICTS || open.len() > MOST_CONFLICTS {
+        if found.len() > 2 * MAX_CONFLICTS || open.len() > MAX_CONFLICTS {
             return None;
         }
     }

@@ -11,7 +11,7 @@ pub(crate) fn find(ops: &[Op], spec: &CellSpec) -> Option<usize> {
     let mut written = vec![false; spec.values.len()];
     for value in ops
         .iter()
-        .filter_map(|op| spec.act(op).installs())
+        .filter_map(|op| spec.effect_of(op).installed_value())
         .chain([spec.initial])
     {
         written[value as usize] = true;
@@ -19,8 +19,8 @@ pub(crate) fn find(ops: &[Op], spec: &CellSpec) -> Option<usize> {
     let saw_unwritten = |op: &Op| {
         op.required
             && spec
-                .act(op)
-                .observes()
+                .effect_of(op)
+                .observed_value()
                 .is_some_and(|value| !written[value as usize])
     };
     (0..ops.len())

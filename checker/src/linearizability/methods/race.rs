@@ -15,15 +15,15 @@
 
 mod window;
 
-use super::frontier::{Effect, Frontier, Invocation, PENDING, Stop};
-use super::search::{Answer, Plan, Search, SearchEvent, WIDEST};
-use crate::budget::{Budget, Meter, Spent};
+use super::frontier::{Frontier, Invocation, PENDING, StepError, TrailEntry};
+use super::search::{DepthFirstSearch, EventOrder, MAX_IN_FLIGHT, SearchEvent, SearchResult};
+use crate::budget::{Budget, BudgetMeter, Spent};
 use crate::linearizability::Method;
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
 /// How a race ended.
 pub(crate) struct RaceResult {
-    pub answer: Answer,
+    pub answer: SearchResult,
     pub states: u64,
     /// If there is no legal order: whether it is known that there was one up to the completion that is named.
     pub earliest: bool,
@@ -55,7 +55,7 @@ impl Rules {
     }
 
     /// The method that is named where none decided.
-    fn loser(self) -> Method {
+    fn fallback_method(self) -> Method {
         match self.method {
             Method::Frontier => Method::Frontier,
             _ => Method::Search,
@@ -72,7 +72,7 @@ const UNCOUNTED: u64 = 4096;
 /// to the end that uses few of them, and rather those that there are many of, uses fewest too often.
 const PRICE: u32 = 256;
 /// Up to which event a frontier can cheaply begin anew, only to count some more operations.
-const NEAR: usize = 1 << 13;
+const CHEAP_RESTART_EVENTS: usize = 1 << 13;
 /// Configurations that the first beam keeps, and how much wider each beam is than the one before.
 const BEAM: usize = 32;
 const BROADENING: usize = 8;
@@ -85,35 +85,35 @@ pub(crate) fn race_methods<S: Spec + ?Sized>(
     rules: Rules,
     budget: &Budget,
 ) -> RaceResult {
-    let plan = Plan::new(ops);
+    let plan = EventOrder::new(ops);
     match plan.width {
         0..=64 => Race::<1>::new(&plan, ops, roots, rules, budget).run(spec),
         65..=512 => Race::<8>::new(&plan, ops, roots, rules, budget).run(spec),
-        513..=WIDEST => Race::<64>::new(&plan, ops, roots, rules, budget).run(spec),
+        513..=MAX_IN_FLIGHT => Race::<64>::new(&plan, ops, roots, rules, budget).run(spec),
         width => RaceResult {
-            answer: Answer::TooWide(width),
+            answer: SearchResult::TooWide(width),
             states: 0,
             earliest: false,
-            winner: rules.loser(),
+            winner: rules.fallback_method(),
             order: None,
         },
     }
 }
 
 struct Race<'a, const N: usize> {
-    plan: &'a Plan,
+    plan: &'a EventOrder,
     ops: &'a [Op],
     roots: &'a [u32],
     rules: Rules,
     budget: &'a Budget,
-    meter: Meter<'a>,
-    search: Search<'a, N>,
+    meter: BudgetMeter<'a>,
+    search: DepthFirstSearch<'a, N>,
     /// The pending actions that are counted.
     counted: Vec<bool>,
 }
 
 /// A frontier on its way through the history.
-struct Walk<const N: usize> {
+struct FrontierRun<const N: usize> {
     frontier: Frontier<N>,
     cursor: usize,
     states: u64,
@@ -122,7 +122,7 @@ struct Walk<const N: usize> {
 }
 
 /// How a frontier's turn ended.
-enum Turn {
+enum TurnResult {
     /// At the end of the history.
     Through,
     /// There is no legal order of the history up to this event.
@@ -137,28 +137,28 @@ enum Turn {
 }
 
 impl<'a, const N: usize> Race<'a, N> {
-    fn new(plan: &'a Plan, ops: &'a [Op], roots: &'a [u32], rules: Rules, budget: &'a Budget) -> Self {
+    fn new(plan: &'a EventOrder, ops: &'a [Op], roots: &'a [u32], rules: Rules, budget: &'a Budget) -> Self {
         Race {
             plan,
             ops,
             roots,
             rules,
             budget,
-            meter: Meter::new(budget),
-            search: Search::new(plan, ops, roots),
+            meter: BudgetMeter::new(budget),
+            search: DepthFirstSearch::new(plan, ops, roots),
             counted: vec![false; plan.pending.len()],
         }
     }
 
     fn run<S: Spec + ?Sized>(mut self, spec: &mut S) -> RaceResult {
         for (counted, &class) in self.counted.iter_mut().zip(&self.plan.pending) {
-            *counted = !spec.repeatable(class);
+            *counted = !spec.is_repeatable(class);
         }
-        if spec.foreign() {
+        if spec.is_foreign() {
             self.meter.watch_closely();
         }
         let alone = self.rules.method;
-        let mut walk: Option<Walk<N>> = None;
+        let mut walk: Option<FrontierRun<N>> = None;
         let mut beam = BEAM;
         let mut patience = self.rules.patience;
         for round in 0.. {
@@ -176,7 +176,7 @@ impl<'a, const N: usize> Race<'a, N> {
             let turn = if alone == Method::Frontier {
                 u64::MAX
             } else {
-                self.search.states().max(patience)
+                self.search.explored_states().max(patience)
             };
             if round == 0
                 && alone == Method::Cheapest
@@ -185,7 +185,7 @@ impl<'a, const N: usize> Race<'a, N> {
                 return raced;
             }
             // Once the depth-first search is stuck, it is mostly because there is no order; at first above all.
-            let share = if round == 0 && self.search.furthest() < NEAR {
+            let share = if round == 0 && self.search.furthest_event() < CHEAP_RESTART_EVENTS {
                 2 * GROWTH
             } else {
                 GROWTH
@@ -201,39 +201,44 @@ impl<'a, const N: usize> Race<'a, N> {
             }
             patience = patience.saturating_mul(GROWTH);
         }
-        self.finish_with(Answer::Spent(Spent::Time), false, self.rules.loser(), None)
+        self.finish_with(
+            SearchResult::Spent(Spent::Time),
+            false,
+            self.rules.fallback_method(),
+            None,
+        )
     }
 
-    fn finish_by_search<S: Spec + ?Sized>(mut self, spec: &mut S, answer: Answer) -> RaceResult {
-        let wanted = self.rules.order && answer == Answer::Legal;
+    fn finish_by_search<S: Spec + ?Sized>(mut self, spec: &mut S, answer: SearchResult) -> RaceResult {
+        let wanted = self.rules.order && answer == SearchResult::Legal;
         let order = wanted.then(|| self.search.build_order(spec)).flatten();
         self.finish_with(answer, true, Method::Search, order)
     }
 
     fn finish_with(
         &self,
-        answer: Answer,
+        answer: SearchResult,
         earliest: bool,
         winner: Method,
         order: Option<Vec<usize>>,
     ) -> RaceResult {
         RaceResult {
             answer,
-            states: self.meter.states(),
+            states: self.meter.explored_states(),
             earliest,
             winner,
             order,
         }
     }
 
-    fn walk<S: Spec + ?Sized>(&self, spec: &S, most: usize, exact: bool) -> Walk<N> {
+    fn start_frontier<S: Spec + ?Sized>(&self, spec: &S, most: usize, exact: bool) -> FrontierRun<N> {
         let trace = self.rules.order || (!exact && self.counted.contains(&false));
         let mut frontier = Frontier::new(self.roots, most, trace);
-        let Plan { pending, supply, .. } = self.plan;
+        let EventOrder { pending, supply, .. } = self.plan;
         for ((&class, &supply), &counted) in pending.iter().zip(supply).zip(&self.counted) {
             frontier.announce_pending(spec, class, counted || exact, PRICE / supply.max(1));
         }
-        Walk {
+        FrontierRun {
             frontier,
             cursor: 0,
             states: 0,
@@ -245,19 +250,22 @@ impl<'a, const N: usize> Race<'a, N> {
     fn run_refinement<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
-        walk: &mut Option<Walk<N>>,
+        walk: &mut Option<FrontierRun<N>>,
         turn: u64,
     ) -> Option<RaceResult> {
         let mut spent = 0;
         loop {
             let mut current = match walk.take() {
                 Some(walk) => walk,
-                None => self.walk(spec, usize::MAX, false),
+                None => self.start_frontier(spec, usize::MAX, false),
             };
             // A way that overuses operations by then need not be followed to the end.
-            let stuck = self.search.furthest();
+            let stuck = self.search.furthest_event();
             let uncounted = self.counted.contains(&false);
-            if uncounted && (current.cursor..NEAR).contains(&stuck) && self.rules.method == Method::Cheapest {
+            if uncounted
+                && (current.cursor..CHEAP_RESTART_EVENTS).contains(&stuck)
+                && self.rules.method == Method::Cheapest
+            {
                 current.stop = stuck + 1;
             }
             self.meter.elsewhere = self.search.bytes();
@@ -266,34 +274,44 @@ impl<'a, const N: usize> Race<'a, N> {
             let end = self.advance(spec, &mut current, turn.saturating_sub(spent), event);
             spent += current.states - before;
             match end {
-                Turn::Through => {
+                TurnResult::Through => {
                     let path = current.frontier.trail().unwrap_or_default();
                     if self.overuses_pending(&path) {
                         // Some more are counted now.
                         continue;
                     }
                     let order = self.rules.order.then(|| self.replay(spec, &path)).flatten();
-                    return Some(self.finish_with(Answer::Legal, true, Method::Frontier, order));
+                    return Some(self.finish_with(SearchResult::Legal, true, Method::Frontier, order));
                 }
-                Turn::Past => {
+                TurnResult::Past => {
                     let path = current.frontier.trail().unwrap_or_default();
                     if !self.overuses_pending(&path) {
                         *walk = Some(current);
                     }
                 }
-                Turn::Stuck(event) => {
-                    let earliest = !self.counted.contains(&false) || self.search.furthest() >= event;
+                TurnResult::Stuck(event) => {
+                    let earliest = !self.counted.contains(&false) || self.search.furthest_event() >= event;
                     let op = self.plan.steps[event].op as usize;
-                    return Some(self.finish_with(Answer::Illegal(op), earliest, Method::Frontier, None));
+                    return Some(self.finish_with(
+                        SearchResult::Illegal(op),
+                        earliest,
+                        Method::Frontier,
+                        None,
+                    ));
                 }
-                Turn::Over => {
+                TurnResult::Over => {
                     *walk = Some(current);
                     return None;
                 }
-                Turn::GivenUp if self.counted.contains(&false) => self.counted.fill(true),
-                Turn::GivenUp => return None,
-                Turn::Spent(spent) => {
-                    return Some(self.finish_with(Answer::Spent(spent), false, self.rules.loser(), None));
+                TurnResult::GivenUp if self.counted.contains(&false) => self.counted.fill(true),
+                TurnResult::GivenUp => return None,
+                TurnResult::Spent(spent) => {
+                    return Some(self.finish_with(
+                        SearchResult::Spent(spent),
+                        false,
+                        self.rules.fallback_method(),
+                        None,
+                    ));
                 }
             }
         }
@@ -301,27 +319,36 @@ impl<'a, const N: usize> Race<'a, N> {
 
     /// A beam, from the beginning to the end or until it has had its turn.
     fn run_beam<S: Spec + ?Sized>(&mut self, spec: &mut S, most: usize, turn: u64) -> Option<RaceResult> {
-        let mut walk = self.walk(spec, most, true);
+        let mut walk = self.start_frontier(spec, most, true);
         match self.advance(spec, &mut walk, turn, u64::MAX) {
-            Turn::Through => {
+            TurnResult::Through => {
                 let path = walk.frontier.trail().unwrap_or_default();
                 let order = self.rules.order.then(|| self.replay(spec, &path)).flatten();
-                Some(self.finish_with(Answer::Legal, true, Method::Frontier, order))
+                Some(self.finish_with(SearchResult::Legal, true, Method::Frontier, order))
             }
-            Turn::Stuck(event) if !walk.frontier.was_cut() => {
+            TurnResult::Stuck(event) if !walk.frontier.was_cut() => {
                 let op = self.plan.steps[event].op as usize;
-                Some(self.finish_with(Answer::Illegal(op), true, Method::Frontier, None))
+                Some(self.finish_with(SearchResult::Illegal(op), true, Method::Frontier, None))
             }
-            Turn::Spent(spent) => {
-                Some(self.finish_with(Answer::Spent(spent), false, self.rules.loser(), None))
-            }
-            Turn::Stuck(_) | Turn::Past | Turn::Over | Turn::GivenUp => None,
+            TurnResult::Spent(spent) => Some(self.finish_with(
+                SearchResult::Spent(spent),
+                false,
+                self.rules.fallback_method(),
+                None,
+            )),
+            TurnResult::Stuck(_) | TurnResult::Past | TurnResult::Over | TurnResult::GivenUp => None,
         }
     }
 
     /// Leads a frontier through the history until it has tried so many more configurations. `event` is the most
     /// that one event may take.
-    fn advance<S: Spec + ?Sized>(&mut self, spec: &mut S, walk: &mut Walk<N>, turn: u64, event: u64) -> Turn {
+    fn advance<S: Spec + ?Sized>(
+        &mut self,
+        spec: &mut S,
+        walk: &mut FrontierRun<N>,
+        turn: u64,
+        event: u64,
+    ) -> TurnResult {
         let Race { plan, ops, meter, .. } = self;
         let end = walk.states.saturating_add(turn);
         // One event may take more than what is left of the turn, but not much more.
@@ -329,11 +356,11 @@ impl<'a, const N: usize> Race<'a, N> {
         let mut spent = None;
         while let Some(&SearchEvent { op, completes, .. }) = plan.steps.get(walk.cursor) {
             if walk.states > end {
-                return Turn::Over;
+                return TurnResult::Over;
             }
             if walk.cursor == walk.stop {
                 walk.stop = usize::MAX;
-                return Turn::Past;
+                return TurnResult::Past;
             }
             let index = op as usize;
             let slot = plan.slot[index];
@@ -347,7 +374,7 @@ impl<'a, const N: usize> Race<'a, N> {
                 walk.frontier.invoke_pending(slot as usize);
             } else if completes {
                 let held = spec.bytes();
-                let Walk { frontier, states, .. } = walk;
+                let FrontierRun { frontier, states, .. } = walk;
                 let most = most.min(states.saturating_add(event));
                 let mut charge = |bytes| {
                     *states += 1;
@@ -361,8 +388,8 @@ impl<'a, const N: usize> Race<'a, N> {
                 };
                 match frontier.complete(spec, slot, &mut charge) {
                     Ok(()) => {}
-                    Err(Stop::Empty) => return Turn::Stuck(walk.cursor),
-                    Err(Stop::Limit) => return spent.map_or(Turn::GivenUp, Turn::Spent),
+                    Err(StepError::Empty) => return TurnResult::Stuck(walk.cursor),
+                    Err(StepError::Limit) => return spent.map_or(TurnResult::GivenUp, TurnResult::Spent),
                 }
             } else {
                 walk.frontier.invoke(
@@ -377,12 +404,12 @@ impl<'a, const N: usize> Race<'a, N> {
             }
             walk.cursor += 1;
         }
-        Turn::Through
+        TurnResult::Through
     }
 
     /// Whether a way to the end uses pending operations more often than they are there; these are counted from
     /// now on.
-    fn overuses_pending(&mut self, path: &[Effect]) -> bool {
+    fn overuses_pending(&mut self, path: &[TrailEntry]) -> bool {
         let mut left = vec![0i64; self.plan.pending.len()];
         let mut overused = false;
         let mut cursor = 0;
@@ -408,7 +435,7 @@ impl<'a, const N: usize> Race<'a, N> {
 
     /// The order that a way to the end makes: with the reads as soon as they are legal, and the hidden writes
     /// where they were hidden.
-    fn replay<S: Spec + ?Sized>(&self, spec: &mut S, path: &[Effect]) -> Option<Vec<usize>> {
+    fn replay<S: Spec + ?Sized>(&self, spec: &mut S, path: &[TrailEntry]) -> Option<Vec<usize>> {
         let Race { plan, ops, .. } = self;
         let mut pending = vec![std::collections::VecDeque::new(); plan.pending.len()];
         let mut occupant = vec![usize::MAX; plan.width];
@@ -463,7 +490,7 @@ impl<'a, const N: usize> Race<'a, N> {
             }
             live.retain(|&other| other != op);
             if !placed[op] && required {
-                let blind = |place: &usize| spec.blind(ops[order[*place]].class);
+                let blind = |place: &usize| spec.is_blind(ops[order[*place]].class);
                 hidden.push(((since[op]..order.len()).find(blind)?, op));
             }
         }
@@ -526,14 +553,16 @@ mod tests {
                 (raced.answer, raced.earliest, raced.winner)
             };
             let (expected, ..) = run(Method::Search, 0);
-            legal += u32::from(expected == Answer::Legal);
-            illegal += u32::from(expected != Answer::Legal);
+            legal += u32::from(expected == SearchResult::Legal);
+            illegal += u32::from(expected != SearchResult::Legal);
             let mut others = vec![run(Method::Frontier, 0)];
             others.extend([1, 2, 7, 30].map(|patience| run(Method::Cheapest, patience)));
             for (answer, earliest, winner) in others {
                 by_frontier += u32::from(winner == Method::Frontier);
                 match answer {
-                    Answer::Illegal(_) if !earliest => assert_ne!(expected, Answer::Legal, "seed {seed}"),
+                    SearchResult::Illegal(_) if !earliest => {
+                        assert_ne!(expected, SearchResult::Legal, "seed {seed}")
+                    }
                     answer => assert_eq!(answer, expected, "seed {seed}"),
                 }
             }

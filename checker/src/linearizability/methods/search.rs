@@ -30,13 +30,13 @@ use std::mem::size_of;
 
 use rustc_hash::FxHashMap;
 
-use super::configurations::{Bits, clear, has, set, set_bits};
-use crate::budget::{Meter, Spent};
+use super::configurations::{Bits, clear, has_bit, set, set_bits};
+use crate::budget::{BudgetMeter, Spent};
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum SearchResult {
     /// There is a legal order.
     Legal,
     /// There is none. The history up to the completion of this operation (an index into `ops`) has none
@@ -49,7 +49,7 @@ pub(crate) enum Answer {
 }
 
 /// The most operations in flight at once, never-completed ones apart.
-pub(crate) const WIDEST: usize = 4096;
+pub(crate) const MAX_IN_FLIGHT: usize = 4096;
 
 #[derive(Clone, Copy)]
 pub(crate) struct SearchEvent {
@@ -105,7 +105,7 @@ fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
 }
 
 /// The order of events, and a slot for each operation while it is in flight.
-pub(crate) struct Plan {
+pub(crate) struct EventOrder {
     pub(crate) steps: Vec<SearchEvent>,
     /// For an operation that never completed, the place of its action among `pending`.
     pub(crate) slot: Vec<u32>,
@@ -115,7 +115,7 @@ pub(crate) struct Plan {
     pub(crate) supply: Vec<u32>,
 }
 
-impl Plan {
+impl EventOrder {
     pub(crate) fn new(ops: &[Op]) -> Self {
         let steps = ordered_events(ops);
         let mut pending: Vec<u32> = ops
@@ -144,7 +144,7 @@ impl Plan {
                 });
             }
         }
-        Plan {
+        EventOrder {
             steps,
             slot,
             width,
@@ -155,7 +155,7 @@ impl Plan {
 }
 
 /// A configuration whose choices are being tried.
-struct Frame<const N: usize> {
+struct StackFrame<const N: usize> {
     /// The completion at which it stands.
     step: u32,
     state: u32,
@@ -166,7 +166,7 @@ struct Frame<const N: usize> {
 }
 
 #[derive(PartialEq, Eq, Hash)]
-struct Place<const N: usize> {
+struct MemoKey<const N: usize> {
     step: u32,
     state: u32,
     taken: Bits<N>,
@@ -176,7 +176,7 @@ struct Place<const N: usize> {
 /// Configurations that were explored.
 struct Memo<const N: usize> {
     /// For each place, the last vector of counts with which it was explored.
-    places: FxHashMap<Place<N>, u32>,
+    places: FxHashMap<MemoKey<N>, u32>,
     /// Vectors of counts, one count for each pending action, and for each vector the next one of its place.
     counts: Vec<u32>,
     next: Vec<u32>,
@@ -194,7 +194,7 @@ impl<const N: usize> Default for Memo<N> {
 
 impl<const N: usize> Memo<N> {
     /// Whether the place was explored with no more used than this.
-    fn dominates(&self, place: &Place<N>, used: &[u32]) -> bool {
+    fn dominates(&self, place: &MemoKey<N>, used: &[u32]) -> bool {
         let mut entry = self.places.get(place).copied().unwrap_or(NONE);
         while entry != NONE {
             let known = &self.counts[entry as usize * used.len()..][..used.len()];
@@ -206,7 +206,7 @@ impl<const N: usize> Memo<N> {
         false
     }
 
-    fn insert(&mut self, place: Place<N>, used: &[u32]) {
+    fn insert(&mut self, place: MemoKey<N>, used: &[u32]) {
         let fresh = self.next.len() as u32;
         let head = self.places.entry(place).or_insert(NONE);
         self.next.push(std::mem::replace(head, fresh));
@@ -214,7 +214,7 @@ impl<const N: usize> Memo<N> {
     }
 
     fn bytes(&self) -> usize {
-        let places = self.places.capacity() * (size_of::<Place<N>>() + 5);
+        let places = self.places.capacity() * (size_of::<MemoKey<N>>() + 5);
         places + self.counts.capacity() * 4 + self.next.capacity() * 4
     }
 }
@@ -224,8 +224,8 @@ impl<const N: usize> Memo<N> {
 const GENERATION: usize = 1 << 14;
 
 /// A search that can be interrupted.
-pub(crate) struct Search<'a, const N: usize> {
-    plan: &'a Plan,
+pub(crate) struct DepthFirstSearch<'a, const N: usize> {
+    plan: &'a EventOrder,
     ops: &'a [Op],
     roots: std::slice::Iter<'a, u32>,
     root: u32,
@@ -238,7 +238,7 @@ pub(crate) struct Search<'a, const N: usize> {
     memo: Memo<N>,
     /// What was remembered before that.
     older: Memo<N>,
-    stack: Vec<Frame<N>>,
+    stack: Vec<StackFrame<N>>,
     /// For each frame, how many of each pending action it has used.
     used: Vec<u32>,
     /// The same of the configuration that is being made.
@@ -252,9 +252,9 @@ pub(crate) struct Search<'a, const N: usize> {
 
 const NONE: u32 = u32::MAX;
 
-impl<'a, const N: usize> Search<'a, N> {
-    pub(crate) fn new(plan: &'a Plan, ops: &'a [Op], roots: &'a [u32]) -> Self {
-        Search {
+impl<'a, const N: usize> DepthFirstSearch<'a, N> {
+    pub(crate) fn new(plan: &'a EventOrder, ops: &'a [Op], roots: &'a [u32]) -> Self {
+        DepthFirstSearch {
             plan,
             ops,
             roots: roots.iter(),
@@ -276,12 +276,12 @@ impl<'a, const N: usize> Search<'a, N> {
     }
 
     /// Configurations explored.
-    pub(crate) fn states(&self) -> u64 {
+    pub(crate) fn explored_states(&self) -> u64 {
         self.states
     }
 
     /// The first event that no order found so far gets past: the history before it has a legal order.
-    pub(crate) fn furthest(&self) -> usize {
+    pub(crate) fn furthest_event(&self) -> usize {
         self.furthest
     }
 
@@ -326,9 +326,9 @@ impl<'a, const N: usize> Search<'a, N> {
     pub(crate) fn continue_search<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
-        meter: &mut Meter,
+        meter: &mut BudgetMeter,
         patience: u64,
-    ) -> Option<Answer> {
+    ) -> Option<SearchResult> {
         self.progress = self.states;
         loop {
             while let Some(answer) = self.choose(spec, meter) {
@@ -341,8 +341,8 @@ impl<'a, const N: usize> Search<'a, N> {
             }
             let Some(&root) = self.roots.next() else {
                 return Some(match self.plan.steps.get(self.furthest) {
-                    Some(step) => Answer::Illegal(step.op as usize),
-                    None => Answer::Legal,
+                    Some(step) => SearchResult::Illegal(step.op as usize),
+                    None => SearchResult::Legal,
                 });
             };
             self.root = root;
@@ -422,7 +422,7 @@ impl<'a, const N: usize> Search<'a, N> {
             let Op { class, returned, .. } = self.ops[op as usize];
             let slot = self.plan.slot[op as usize];
             if completes {
-                if !has(taken, slot) {
+                if !has_bit(taken, slot) {
                     break;
                 }
                 clear(taken, slot);
@@ -438,11 +438,11 @@ impl<'a, const N: usize> Search<'a, N> {
     fn push_configuration<S: Spec + ?Sized>(
         &mut self,
         spec: &mut S,
-        meter: &mut Meter,
+        meter: &mut BudgetMeter,
         state: u32,
         mut taken: Bits<N>,
         from: Option<usize>,
-    ) -> Option<Answer> {
+    ) -> Option<SearchResult> {
         self.advance_to_choice(spec, state, &mut taken, |_| ());
         if self.cursor > self.furthest {
             (self.furthest, self.progress) = (self.cursor, self.states);
@@ -451,10 +451,10 @@ impl<'a, const N: usize> Search<'a, N> {
             }
         }
         if self.cursor == self.plan.steps.len() {
-            return Some(Answer::Legal);
+            return Some(SearchResult::Legal);
         }
         let fresh = from != Some(self.cursor);
-        let place = Place {
+        let place = MemoKey {
             step: self.cursor as u32,
             state,
             taken,
@@ -466,9 +466,9 @@ impl<'a, const N: usize> Search<'a, N> {
         self.memo.insert(place, &self.using);
         self.states += 1;
         if let Err(spent) = meter.charge_configuration(self.bytes() + spec.bytes()) {
-            return Some(Answer::Spent(spent));
+            return Some(SearchResult::Spent(spent));
         }
-        self.stack.push(Frame {
+        self.stack.push(StackFrame {
             step: self.cursor as u32,
             state,
             taken,
@@ -481,7 +481,7 @@ impl<'a, const N: usize> Search<'a, N> {
 
     /// Bytes held.
     pub(crate) fn bytes(&self) -> u64 {
-        let stack = self.stack.capacity() * size_of::<Frame<N>>() + self.used.capacity() * 4;
+        let stack = self.stack.capacity() * size_of::<StackFrame<N>>() + self.used.capacity() * 4;
         (self.memo.bytes() + self.older.bytes() + stack) as u64
     }
 
@@ -490,8 +490,12 @@ impl<'a, const N: usize> Search<'a, N> {
         clippy::option_option,
         reason = "outer: is anything left; inner: is the search decided"
     )]
-    fn choose<S: Spec + ?Sized>(&mut self, spec: &mut S, meter: &mut Meter) -> Option<Option<Answer>> {
-        let &Frame {
+    fn choose<S: Spec + ?Sized>(
+        &mut self,
+        spec: &mut S,
+        meter: &mut BudgetMeter,
+    ) -> Option<Option<SearchResult>> {
+        let &StackFrame {
             step,
             state,
             taken,
@@ -523,8 +527,8 @@ impl<'a, const N: usize> Search<'a, N> {
                 _ if this - 2 < width => {
                     let slot = this - 2;
                     if slot == own
-                        || !has(&self.live, slot)
-                        || has(&taken, slot)
+                        || !has_bit(&self.live, slot)
+                        || has_bit(&taken, slot)
                         || self.yields_to_twin(slot, &taken)
                     {
                         continue;

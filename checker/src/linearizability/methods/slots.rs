@@ -6,7 +6,7 @@ pub(crate) const NONE: u32 = u32::MAX;
 
 /// The state that is kept for a value: its cluster, with the ends of its zone.
 #[derive(Clone, Copy)]
-pub(crate) struct Slot {
+pub(crate) struct ValueSlot {
     pub(crate) value: i64,
     /// The earliest completion; none if nobody wrote or read it.
     pub(crate) first: u32,
@@ -19,7 +19,7 @@ pub(crate) struct Slot {
     pub(crate) broken: bool,
 }
 
-pub(crate) const EMPTY: Slot = Slot {
+pub(crate) const EMPTY: ValueSlot = ValueSlot {
     value: 0,
     first: NONE,
     last: 0,
@@ -28,7 +28,7 @@ pub(crate) const EMPTY: Slot = Slot {
     broken: false,
 };
 
-impl Slot {
+impl ValueSlot {
     pub(crate) fn is_empty(&self) -> bool {
         self.first == NONE
     }
@@ -51,7 +51,7 @@ impl Slot {
     }
 
     /// Adds reads that were kept elsewhere.
-    pub(crate) fn join(&mut self, other: &Slot) {
+    pub(crate) fn join(&mut self, other: &ValueSlot) {
         self.first = self.first.min(other.first);
         self.begun = self.begun.min(other.begun);
         self.last = self.last.max(other.last);
@@ -61,8 +61,8 @@ impl Slot {
 /// Values by open addressing. Values that follow each other have homes that follow each other, so that what was
 /// written one after the other lies together; if that crowds, they are scattered.
 #[derive(Default)]
-pub(crate) struct Table {
-    pub(crate) slots: Vec<Slot>,
+pub(crate) struct SlotTable {
+    pub(crate) slots: Vec<ValueSlot>,
     pub(crate) used: usize,
     /// How many values there may be before it grows.
     most: usize,
@@ -72,10 +72,10 @@ pub(crate) struct Table {
 }
 
 /// The longest way from a value's home before values are scattered.
-const CROWD: usize = 32;
+const MAX_PROBE_LENGTH: usize = 32;
 
-impl Table {
-    fn home(&self, value: i64) -> usize {
+impl SlotTable {
+    fn home_slot(&self, value: i64) -> usize {
         let value = value as u64;
         let hash = if self.scattered {
             (value ^ value >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24
@@ -86,9 +86,9 @@ impl Table {
     }
 
     /// The slot of a value, which is there from now on, even if the slot is still empty.
-    pub(crate) fn find(&mut self, value: i64) -> &mut Slot {
+    pub(crate) fn find(&mut self, value: i64) -> &mut ValueSlot {
         let home = if self.used < self.most {
-            self.home(value)
+            self.home_slot(value)
         } else {
             usize::MAX
         };
@@ -109,9 +109,9 @@ impl Table {
             self.rebuild((self.slots.len() * 2).max(64));
         }
         loop {
-            let mut place = self.home(value);
+            let mut place = self.home_slot(value);
             let mut steps = 0;
-            while self.scattered || steps < CROWD {
+            while self.scattered || steps < MAX_PROBE_LENGTH {
                 if self.slots[place].fits_value(value) {
                     return place;
                 }
@@ -145,7 +145,7 @@ impl Table {
         }
     }
 
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Slot> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &ValueSlot> {
         self.slots.iter().filter(|slot| !slot.is_empty())
     }
 }
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn values_are_found_again_however_they_crowd() {
         for step in [1, 64, 4096, 1 << 40, -7] {
-            let mut table = Table::default();
+            let mut table = SlotTable::default();
             for round in 0..2 {
                 for number in 0..5000i64 {
                     let slot = table.find(number * step);

@@ -36,14 +36,14 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::linearizability::cells::{Act, CellSpec, FEW};
+use crate::linearizability::cells::{CellEffect, CellSpec, FEW_VALUES};
 use crate::linearizability::problem::{MethodResult, Op};
 
 const NONE: u32 = u32::MAX;
 
 /// A value: who wrote it, and the extreme readers.
 #[derive(Clone, Copy)]
-struct Cluster {
+struct ValueCluster {
     writer: u32,
     /// The successful compare-and-set away from it.
     successor: u32,
@@ -53,7 +53,7 @@ struct Cluster {
 
 /// Decides a key whose operations are reads, writes and compare-and-sets; none if it cannot.
 pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
-    if spec.values.len() <= FEW && values_repeat(ops, spec) {
+    if spec.values.len() <= FEW_VALUES && values_repeat(ops, spec) {
         return None;
     }
     let useless = spec.find_unread(ops)?;
@@ -61,7 +61,7 @@ pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
         Ok(zones) => zones,
         Err(found) => return found,
     };
-    let blocks = match zones.blocks() {
+    let blocks = match zones.find_blocks() {
         Ok(blocks) => blocks,
         Err(evidence) => return Some(MethodResult::Illegal(evidence.into())),
     };
@@ -75,7 +75,7 @@ pub(crate) fn decide(ops: &[Op], spec: &CellSpec) -> Option<MethodResult> {
 fn values_repeat(ops: &[Op], spec: &CellSpec) -> bool {
     let effects = ops
         .iter()
-        .filter(|op| op.required && spec.act(op).installs().is_some());
+        .filter(|op| op.required && spec.effect_of(op).installed_value().is_some());
     effects.take(spec.values.len() + 1).count() > spec.values.len()
 }
 
@@ -83,14 +83,14 @@ fn values_repeat(ops: &[Op], spec: &CellSpec) -> bool {
 pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
     let useless = spec.find_unread(ops)?;
     let zones = Zones::build(ops, spec, &useless).ok()?;
-    let failures = zones.place_failures(zones.blocks().ok()?)?;
+    let failures = zones.place_failures(zones.find_blocks().ok()?)?;
     let position = failures.position;
     let mut placed = Vec::with_capacity(ops.len());
     for (index, op) in ops.iter().enumerate().filter(|(index, _)| !useless[*index]) {
-        let act = spec.act(op);
-        if let Some(value) = act.installs() {
+        let act = spec.effect_of(op);
+        if let Some(value) = act.installed_value() {
             placed.push((position[value as usize], 0, index));
-        } else if let (Some(value), true) = (act.observes(), op.required) {
+        } else if let (Some(value), true) = (act.observed_value(), op.required) {
             placed.push((position[value as usize], 1, index));
         }
     }
@@ -107,7 +107,7 @@ pub(crate) fn build_order(ops: &[Op], spec: &CellSpec) -> Option<Vec<usize>> {
 struct Zones<'a> {
     ops: &'a [Op],
     spec: &'a CellSpec,
-    clusters: Vec<Cluster>,
+    clusters: Vec<ValueCluster>,
     differs: Vec<u32>,
     useless: &'a [bool],
 }
@@ -132,14 +132,14 @@ struct Failures {
 }
 
 impl Block {
-    fn forward(&self) -> bool {
+    fn is_forward(&self) -> bool {
         self.f < self.s
     }
 }
 
 impl<'a> Zones<'a> {
     fn build(ops: &'a [Op], spec: &'a CellSpec, useless: &'a [bool]) -> Result<Self, Option<MethodResult>> {
-        let none = Cluster {
+        let none = ValueCluster {
             writer: NONE,
             successor: NONE,
             first_read: NONE,
@@ -150,11 +150,11 @@ impl<'a> Zones<'a> {
         let (mut twice, mut contradiction) = (None, None);
         for (index, op) in ops.iter().enumerate().filter(|(index, _)| !useless[*index]) {
             let number = index as u32;
-            let act = spec.act(op);
-            if !op.required && act.pure() {
+            let act = spec.effect_of(op);
+            if !op.required && act.is_pure() {
                 continue;
             }
-            if let Some(value) = act.installs() {
+            if let Some(value) = act.installed_value() {
                 let cluster = &mut clusters[value as usize];
                 if cluster.writer != NONE || value == spec.initial {
                     return Err(None);
@@ -162,14 +162,14 @@ impl<'a> Zones<'a> {
                 cluster.writer = number;
             }
             match act {
-                Act::Cas(expected, new) if expected != new => {
+                CellEffect::Cas(expected, new) if expected != new => {
                     let cluster = &mut clusters[expected as usize];
                     if cluster.successor != NONE {
                         twice = twice.or(Some(vec![cluster.successor as usize, index]));
                     }
                     cluster.successor = number;
                 }
-                Act::Read(value) | Act::Cas(value, _) => {
+                CellEffect::Read(value) | CellEffect::Cas(value, _) => {
                     let cluster = &mut clusters[value as usize];
                     if cluster.first_read == NONE || op.returned < ops[cluster.first_read as usize].returned {
                         cluster.first_read = number;
@@ -177,10 +177,10 @@ impl<'a> Zones<'a> {
                     // Operations stand in the order of invocation.
                     cluster.last_read = number;
                 }
-                Act::Differs(_) => differs.push(number),
-                Act::Contradiction => contradiction = contradiction.or(Some(vec![index])),
-                Act::Write(_) => {}
-                Act::Append(_) => return Err(None),
+                CellEffect::Differs(_) => differs.push(number),
+                CellEffect::Contradiction => contradiction = contradiction.or(Some(vec![index])),
+                CellEffect::Write(_) => {}
+                CellEffect::Append(_) => return Err(None),
             }
         }
         match contradiction.or(twice) {
@@ -197,7 +197,7 @@ impl<'a> Zones<'a> {
     }
 
     /// The chains of clusters, checked inside; or operations that show that one cannot be.
-    fn blocks(&self) -> Result<Vec<Block>, Vec<usize>> {
+    fn find_blocks(&self) -> Result<Vec<Block>, Vec<usize>> {
         let mut blocks = Vec::new();
         let mut reached = 0;
         let mut members = 0;
@@ -217,7 +217,7 @@ impl<'a> Zones<'a> {
                 continue;
             }
             members += 1;
-            let heads = initial || matches!(self.act(cluster.writer), Act::Write(_));
+            let heads = initial || matches!(self.effect_of(cluster.writer), CellEffect::Write(_));
             if heads {
                 blocks.push(self.build_block(value, &mut reached)?);
             }
@@ -243,7 +243,7 @@ impl<'a> Zones<'a> {
         let mut value = head;
         loop {
             *reached += 1;
-            let Cluster {
+            let ValueCluster {
                 writer,
                 successor,
                 first_read,
@@ -268,7 +268,7 @@ impl<'a> Zones<'a> {
             }
             match successor {
                 NONE => return Ok(block),
-                successor => value = self.act(successor).installs().unwrap_or(value),
+                successor => value = self.effect_of(successor).installed_value().unwrap_or(value),
             }
         }
     }
@@ -302,20 +302,20 @@ impl<'a> Zones<'a> {
     fn next(&self, value: u32) -> Option<u32> {
         match self.clusters[value as usize].successor {
             NONE => None,
-            successor => self.act(successor).installs(),
+            successor => self.effect_of(successor).installed_value(),
         }
     }
 
     /// Operations that show that two blocks must each come before the other.
     fn find_conflict(&self, blocks: &[Block]) -> Option<Vec<usize>> {
-        let mut forward: Vec<&Block> = blocks.iter().filter(|block| block.forward()).collect();
+        let mut forward: Vec<&Block> = blocks.iter().filter(|block| block.is_forward()).collect();
         forward.sort_unstable_by_key(|block| block.f);
         for pair in forward.windows(2) {
             if pair[1].f < pair[0].s {
                 return Some(self.build_evidence(pair[0], pair[1]));
             }
         }
-        for block in blocks.iter().filter(|block| !block.forward()) {
+        for block in blocks.iter().filter(|block| !block.is_forward()) {
             let inside = match forward.partition_point(|zone| zone.f < block.s) {
                 0 => continue,
                 count => forward[count - 1],
@@ -355,8 +355,10 @@ impl<'a> Zones<'a> {
 
     /// The cluster of an operation: of what it wrote, or else of what it saw.
     fn cluster_of(&self, op: u32) -> u32 {
-        let act = self.act(op);
-        act.installs().or(act.observes()).unwrap_or(self.spec.initial)
+        let act = self.effect_of(op);
+        act.installed_value()
+            .or(act.observed_value())
+            .unwrap_or(self.spec.initial)
     }
 
     /// Fits failed compare-and-sets into the order of the blocks; none if they do not fit into this order.
@@ -374,10 +376,10 @@ impl<'a> Zones<'a> {
             }
         }
         let placed = |index: usize| {
-            let act = self.spec.act(&self.ops[index]);
-            let counts = !self.useless[index] && (self.ops[index].required || !act.pure());
+            let act = self.spec.effect_of(&self.ops[index]);
+            let counts = !self.useless[index] && (self.ops[index].required || !act.is_pure());
             counts
-                .then(|| act.installs().or(act.observes()))
+                .then(|| act.installed_value().or(act.observed_value()))
                 .flatten()
                 .map(|v| position[v as usize])
         };
@@ -391,7 +393,7 @@ impl<'a> Zones<'a> {
         for index in (0..self.ops.len()).rev() {
             let own = match placed(index) {
                 // Before a write of this value is in the cluster before.
-                Some(place) if self.spec.act(&self.ops[index]).installs().is_some() => {
+                Some(place) if self.spec.effect_of(&self.ops[index]).installed_value().is_some() => {
                     place.saturating_sub(1)
                 }
                 Some(place) => place,
@@ -416,7 +418,7 @@ impl<'a> Zones<'a> {
                 behind = behind.max(place);
                 ended.pop();
             }
-            let Act::Differs(unwanted) = self.spec.act(op) else {
+            let CellEffect::Differs(unwanted) = self.spec.effect_of(op) else {
                 continue;
             };
             let mut place = floor.max(behind);
@@ -433,8 +435,8 @@ impl<'a> Zones<'a> {
         Some(Failures { position, places })
     }
 
-    fn act(&self, op: u32) -> Act {
-        self.spec.act(&self.ops[op as usize])
+    fn effect_of(&self, op: u32) -> CellEffect {
+        self.spec.effect_of(&self.ops[op as usize])
     }
 
     fn return_position(&self, op: u32) -> u64 {

@@ -8,12 +8,12 @@ use perjury_systems::replica::NodeId;
 use perjury_workloads::Call;
 use serde::Deserialize;
 
-use super::client::End;
-use super::json::Plain;
+use super::client::RequestEnd;
+use super::json::PlainValue;
 
 #[derive(Deserialize)]
 struct SuccessBody {
-    value: Plain,
+    value: PlainValue,
     version: u64,
     term: u64,
     position: Option<u64>,
@@ -31,24 +31,24 @@ struct FailureBody {
 
 /// A field that is present is `Some`, also when it is `null`.
 fn deserialize_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Plain::deserialize(deserializer).map(|Plain(value)| Some(value))
+    PlainValue::deserialize(deserializer).map(|PlainValue(value)| Some(value))
 }
 
 /// What came of a call, as its client may conclude, and how far in the system's order the client has seen it by that, if
 /// the answer tells.
-pub fn conclude(call: &Call, end: &End) -> (Answer, Option<u64>) {
+pub fn interpret_response(call: &Call, end: &RequestEnd) -> (Answer, Option<u64>) {
     let unknown = |why: &str| (Answer::Unknown { error: why.into() }, None);
     match end {
-        End::Response { status, body } => {
+        RequestEnd::Response { status, body } => {
             decode(call, *status, body).unwrap_or_else(|| unknown("unreadable-answer"))
         }
         // Not a byte was taken: nobody can have acted on it.
-        End::NotSent(why) => {
+        RequestEnd::NotSent(why) => {
             let error = (*why).into();
             (Answer::Unavailable { error, leader: None }, None)
         }
-        End::Lost(why) => unknown(why),
-        End::TimedOut => unknown("timeout"),
+        RequestEnd::Lost(why) => unknown(why),
+        RequestEnd::TimedOut => unknown("timeout"),
     }
 }
 
@@ -91,9 +91,9 @@ mod tests {
             key: "x".into(),
             value: Value::Int(1),
         };
-        conclude(
+        interpret_response(
             &call,
-            &End::Response {
+            &RequestEnd::Response {
                 status,
                 body: body.as_bytes().to_vec(),
             },
@@ -145,7 +145,9 @@ mod tests {
             value: parts,
         };
         let body = br#"{"value":[null,[1]],"version":4,"node":1,"term":2}"#.to_vec();
-        let (Answer::Ok { value, .. }, None) = conclude(&call, &End::Response { status: 200, body }) else {
+        let (Answer::Ok { value, .. }, None) =
+            interpret_response(&call, &RequestEnd::Response { status: 200, body })
+        else {
             panic!("it happened")
         };
         let list = Value::from(vec![Value::Int(1)]);

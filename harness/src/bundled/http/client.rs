@@ -1,7 +1,7 @@
 //! Clients' connections, all on the control node's one thread.
 //!
 //! A verdict stands or falls with knowing whether a request may have reached a node. So this speaks HTTP/1.1 itself,
-//! one request at a time on a connection, and knows of every byte whether the kernel took it: [`End::NotSent`] is
+//! one request at a time on a connection, and knows of every byte whether the kernel took it: [`RequestEnd::NotSent`] is
 //! said only if it took none. It is also cheaper than a general client, which counts when the nodes under test want
 //! the same cores: for a request and its answer reqwest took 20 µs of processor time where the whole control node, with
 //! the runner and the recording, takes 9 µs.
@@ -20,7 +20,7 @@ const MAX_ANSWER_BYTES: usize = 256 << 20;
 
 /// The end of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum RequestEnd {
     /// A whole answer.
     Response {
         /// HTTP's status.
@@ -43,7 +43,7 @@ pub struct FinishedRequest<Tag> {
     /// Names the request.
     pub tag: Tag,
     /// The outcome.
-    pub end: End,
+    pub end: RequestEnd,
 }
 
 /// A request to send.
@@ -188,7 +188,7 @@ impl<Tag> Connections<Tag> {
                     if let Some(open) = connection.open.take() {
                         self.ended.push(FinishedRequest {
                             tag: open.tag,
-                            end: End::Response { status, body },
+                            end: RequestEnd::Response { status, body },
                         });
                     }
                     if !keep || event.is_read_closed() {
@@ -215,9 +215,9 @@ impl<Tag> Connections<Tag> {
                     connection.close(&self.registry);
                     if let Some(open) = connection.open.take() {
                         let end = if open.sent == 0 {
-                            End::NotSent("connect-timeout")
+                            RequestEnd::NotSent("connect-timeout")
                         } else {
-                            End::TimedOut
+                            RequestEnd::TimedOut
                         };
                         self.ended.push(FinishedRequest { tag: open.tag, end });
                     }
@@ -244,9 +244,9 @@ impl<Tag> Connections<Tag> {
         connection.close(&self.registry);
         if let Some(open) = connection.open.take() {
             let end = if open.sent == 0 {
-                End::NotSent(why)
+                RequestEnd::NotSent(why)
             } else {
-                End::Lost(why)
+                RequestEnd::Lost(why)
             };
             self.ended.push(FinishedRequest { tag: open.tag, end });
         }
@@ -258,7 +258,7 @@ type Whole = (u16, Vec<u8>, bool);
 
 impl<Tag> Connection<Tag> {
     fn connect(&mut self, registry: &Registry) -> Result<(), &'static str> {
-        let mut stream = TcpStream::connect(self.address).map_err(|error| word(&error))?;
+        let mut stream = TcpStream::connect(self.address).map_err(|error| error_name(&error))?;
         registry
             .register(&mut stream, self.token, Interest::READABLE | Interest::WRITABLE)
             .map_err(|_| "connection-failed")?;
@@ -271,7 +271,7 @@ impl<Tag> Connection<Tag> {
     fn finish_connecting(&mut self) -> Result<(), &'static str> {
         let Some(stream) = &self.stream else { return Ok(()) };
         if let Ok(Some(error)) | Err(error) = stream.take_error() {
-            return Err(word(&error));
+            return Err(error_name(&error));
         }
         match stream.peer_addr() {
             Ok(_) => {
@@ -281,7 +281,7 @@ impl<Tag> Connection<Tag> {
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(()),
-            Err(error) => Err(word(&error)),
+            Err(error) => Err(error_name(&error)),
         }
     }
 
@@ -295,7 +295,7 @@ impl<Tag> Connection<Tag> {
                 Ok(count) => open.sent += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(word(&error)),
+                Err(error) => return Err(error_name(&error)),
             }
         }
         Ok(())
@@ -326,7 +326,7 @@ impl<Tag> Connection<Tag> {
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(word(&error)),
+                Err(error) => return Err(error_name(&error)),
             }
         }
     }
@@ -341,7 +341,7 @@ impl<Tag> Connection<Tag> {
     }
 }
 
-fn word(error: &io::Error) -> &'static str {
+fn error_name(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection-refused",
         io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => "connection-reset",

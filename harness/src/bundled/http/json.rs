@@ -9,12 +9,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A value that stands in JSON as itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plain(pub Value);
+pub struct PlainValue(pub Value);
 
 /// The description of valid values, for error messages.
 pub const VALUE_IS: &str = "a value is null, an integer of 64 bits, a text, or a list of values";
 
-impl Serialize for Plain {
+impl Serialize for PlainValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         PlainRef(&self.0).serialize(serializer)
     }
@@ -40,9 +40,9 @@ impl Serialize for PlainRef<'_> {
     }
 }
 
-impl<'de> Deserialize<'de> for Plain {
+impl<'de> Deserialize<'de> for PlainValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ValueVisitor).map(Plain)
+        deserializer.deserialize_any(ValueVisitor).map(PlainValue)
     }
 }
 
@@ -75,7 +75,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
         let mut values = Vec::new();
-        while let Some(Plain(value)) = list.next_element()? {
+        while let Some(PlainValue(value)) = list.next_element()? {
             values.push(value);
         }
         Ok(values.into())
@@ -86,9 +86,9 @@ impl<'de> Visitor<'de> for ValueVisitor {
 ///
 /// # Errors
 /// What is wrong, with what would be right.
-pub fn parse_transaction(parts: Vec<Plain>) -> Result<Vec<MicroOp>, String> {
+pub fn parse_transaction(parts: Vec<PlainValue>) -> Result<Vec<MicroOp>, String> {
     const PART_IS: &str = r#"a part of a transaction is ["read",key], ["write",key,value], ["append",key,value] or ["add",key,integer]"#;
-    let parts = parts.iter().map(|Plain(part)| MicroOp::from_value(part));
+    let parts = parts.iter().map(|PlainValue(part)| MicroOp::from_value(part));
     parts.collect::<Option<_>>().ok_or_else(|| PART_IS.to_owned())
 }
 
@@ -105,7 +105,7 @@ mod tests {
             "\"x\\n\"",
             "[1,[null,\"a\"],[]]",
         ] {
-            let value: Plain = serde_json::from_str(text).expect(text);
+            let value: PlainValue = serde_json::from_str(text).expect(text);
             assert_eq!(serde_json::to_string(&value).expect("encodes"), text);
         }
     }
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn what_the_store_cannot_hold_is_refused_rather_than_bent() {
         for text in ["1.5", "true", "9223372036854775808", "{\"a\":1}"] {
-            let error = serde_json::from_str::<Plain>(text).expect_err(text);
+            let error = serde_json::from_str::<PlainValue>(text).expect_err(text);
             assert!(error.to_string().contains("a value is null"), "{text}: {error}");
         }
     }
@@ -127,7 +127,7 @@ mod tests {
             "[[\"read\",\"x\",1,2]]",
             "[7]",
         ] {
-            let parts: Vec<Plain> = serde_json::from_str(text).expect(text);
+            let parts: Vec<PlainValue> = serde_json::from_str(text).expect(text);
             assert!(parse_transaction(parts).is_err(), "{text}");
         }
     }

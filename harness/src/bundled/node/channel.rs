@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long what arrived too early waits for what is missing.
-const PATIENCE: Duration = Duration::from_millis(100);
+const GAP_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The most frames that wait.
-const MOST_EARLY: usize = 4096;
+const MAX_EARLY_FRAMES: usize = 4096;
 
 /// A frame's place in its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +146,7 @@ impl<M> Channel<M> {
             _ => now,
         };
         self.missing_since = Some(since);
-        if now.saturating_sub(since) < PATIENCE && self.early.len() < MOST_EARLY {
+        if now.saturating_sub(since) < GAP_TIMEOUT && self.early.len() < MAX_EARLY_FRAMES {
             return false;
         }
         self.mine += 1;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// How a clock is wrong; the default is not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Bends {
+pub struct ClockSkew {
     /// The wall clock is ahead by this much (behind, if negative).
     pub offset_ms: i64,
     /// Both clocks run this much too fast, in parts per million.
@@ -32,7 +32,7 @@ const SLOWEST_PPM: i64 = -990_000;
 /// A node's clock, as a function of the machine's.
 #[derive(Clone, Debug)]
 pub struct NodeClock {
-    bends: Bends,
+    bends: ClockSkew,
     /// Real monotonic time when it was last bent.
     anchor: Duration,
     /// What the monotonic clock showed then.
@@ -41,7 +41,7 @@ pub struct NodeClock {
 
 impl NodeClock {
     /// A clock that shows `start` at the real monotonic time `real`.
-    pub fn new(real: Duration, start: Duration, bends: Bends) -> Self {
+    pub fn new(real: Duration, start: Duration, bends: ClockSkew) -> Self {
         NodeClock {
             bends,
             anchor: real,
@@ -50,7 +50,7 @@ impl NodeClock {
     }
 
     /// Bends it anew. The monotonic clock never jumps; the wall clock may, that is the point.
-    pub fn set_fault(&mut self, real: Duration, bends: Bends) {
+    pub fn set_fault(&mut self, real: Duration, bends: ClockSkew) {
         self.shown = self.monotonic(real);
         self.anchor = real;
         self.bends = bends;
@@ -119,15 +119,15 @@ mod tests {
 
     #[test]
     fn the_monotonic_clock_never_goes_back_however_it_is_bent() {
-        let mut clock = NodeClock::new(S(0), S(100), Bends::default());
+        let mut clock = NodeClock::new(S(0), S(100), ClockSkew::default());
         let mut last = Duration::ZERO;
         for (second, rate_ppm) in [1_000_000, -500_000, 0, -2_000_000, 40].into_iter().enumerate() {
             clock.set_fault(
                 S(second as u64),
-                Bends {
+                ClockSkew {
                     rate_ppm,
                     offset_ms: -60_000,
-                    ..Bends::default()
+                    ..ClockSkew::default()
                 },
             );
             for tenth in 0..10 {
@@ -143,9 +143,9 @@ mod tests {
         let fast = NodeClock::new(
             S(0),
             S(0),
-            Bends {
+            ClockSkew {
                 rate_ppm: 1_000_000,
-                ..Bends::default()
+                ..ClockSkew::default()
             },
         );
         assert_eq!(fast.real_time_until(S(0), S(10)), S(5));
@@ -157,14 +157,14 @@ mod tests {
         let mut clock = NodeClock::new(
             S(0),
             S(0),
-            Bends {
+            ClockSkew {
                 rate_ppm: 500_000,
                 offset_ms: 7_000,
                 strobe: None,
             },
         );
         assert_eq!(clock.wall(S(10), S(1_000)), S(1_012));
-        clock.set_fault(S(10), Bends::default());
+        clock.set_fault(S(10), ClockSkew::default());
         assert_eq!(clock.wall(S(11), S(1_001)), S(1_001));
     }
 
@@ -177,9 +177,9 @@ mod tests {
         let clock = NodeClock::new(
             S(0),
             S(0),
-            Bends {
+            ClockSkew {
                 strobe: Some(strobe),
-                ..Bends::default()
+                ..ClockSkew::default()
             },
         );
         let shown: Vec<u64> = (0..4).map(|s| clock.wall(S(s), S(100)).as_secs()).collect();

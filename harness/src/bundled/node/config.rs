@@ -8,7 +8,7 @@ use std::time::Duration;
 use perjury_systems::replica::{Cluster, Lsn, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::clock::Bends;
+use super::clock::ClockSkew;
 
 /// The first line on a node's standard input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,27 +31,27 @@ pub struct NodeConfig {
     /// Where to reach the other nodes: the addresses of the control node's link proxies.
     pub peers: BTreeMap<NodeId, SocketAddr>,
     /// How its clock is bent from the start.
-    pub clock: Bends,
+    pub clock: ClockSkew,
     /// The disk's fault from the start.
     pub disk: DiskCondition,
     /// Its first turn, if it is led through a run in step: then it does nothing but what it is told with
-    /// [`Command::Turn`].
-    pub in_step: Option<Turn>,
+    /// [`NodeCommand::Turn`].
+    pub in_step: Option<NextTurn>,
 }
 
 /// A further line on a node's standard input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Command {
+pub enum NodeCommand {
     /// Bend the clock like this from now on; replaces what was said before.
-    Clock(Bends),
-    /// The disk's fault from now on; replaces what was said before. [`Report::Slowed`] follows if an fsync is
+    Clock(ClockSkew),
+    /// The disk's fault from now on; replaces what was said before. [`NodeReport::Slowed`] follows if an fsync is
     /// slow.
     Disk(DiskCondition),
-    /// Stop writing to disk, go on for a moment, report [`Report::Crashing`], and die of SIGKILL.
-    Crash(Tail),
-    /// Do this now, and report [`Report::Turned`]: for a node that is led in step.
-    Turn(Turn),
+    /// Stop writing to disk, go on for a moment, report [`NodeReport::Crashing`], and die of SIGKILL.
+    Crash(CrashTail),
+    /// Do this now, and report [`NodeReport::Turned`]: for a node that is led in step.
+    Turn(NextTurn),
     /// Write down what is buffered of the traces, and exit.
     Stop,
 }
@@ -69,11 +69,11 @@ pub struct DiskCondition {
 /// The next turn of a node in lockstep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Turn {
+pub struct NextTurn {
     /// When, since the Unix epoch, for its traces.
     pub at: Duration,
     /// The readings of both clocks.
-    pub clocks: Clocks,
+    pub clocks: ClockReadings,
     /// The action.
     pub what: NodeAction,
     /// Of what follows from it, only the first so many things are done; none for all.
@@ -83,7 +83,7 @@ pub struct Turn {
 /// The readings of a node's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Clocks {
+pub struct ClockReadings {
     /// Since some moment before it started.
     pub monotonic: Duration,
     /// Since the Unix epoch.
@@ -126,7 +126,7 @@ pub enum NodeAction {
 /// The remains of unwritten records after a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Tail {
+pub enum CrashTail {
     /// Nothing.
     Lost,
     /// A prefix whose last record is torn.
@@ -136,7 +136,7 @@ pub enum Tail {
 /// A line on a node's standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Report {
+pub enum NodeReport {
     /// It listens on these ports of 127.0.0.1.
     Ready {
         /// For clients.
@@ -164,9 +164,9 @@ pub enum Report {
     },
 }
 
-impl Report {
+impl NodeReport {
     /// Tells the control node.
-    pub(super) fn say(self) {
+    pub(super) fn send_report(self) {
         println!(
             "{}",
             serde_json::to_string(&self).expect("a report can be encoded")

@@ -11,70 +11,83 @@ use perjury_systems::wal::HEADER_BYTES;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::config::{Report, Tail};
-use super::disk::{Job, Piece};
-use super::storage::Store;
+use super::config::{CrashTail, NodeReport};
+use super::disk::{DiskJob, DiskOperation};
+use super::storage::LogWriter;
 
 /// How long the node goes on with a disk that stands still, so that there is something to lose.
-const AT_LEAST: Duration = Duration::from_millis(200);
+const MIN_CRASH_DELAY: Duration = Duration::from_millis(200);
 
 /// When it dies even if there is nothing to lose.
-const AT_MOST: Duration = Duration::from_millis(600);
+const MAX_CRASH_DELAY: Duration = Duration::from_millis(600);
 
 /// Collects what should have been written, says what is lost, leaves what `tail` says, and never returns.
-pub(super) fn crash(store: &mut Store, tail: Tail, inbox: &mpsc::Receiver<Job>, mut rng: ChaCha8Rng) -> ! {
+pub(super) fn crash(
+    store: &mut LogWriter,
+    tail: CrashTail,
+    inbox: &mpsc::Receiver<DiskJob>,
+    mut rng: ChaCha8Rng,
+) -> ! {
     let begin = Instant::now();
-    let mut held: Vec<Piece> = Vec::new();
+    let mut held: Vec<DiskOperation> = Vec::new();
     let mut lost_records = 0;
     loop {
-        let end = if lost_records > 0 { AT_LEAST } else { AT_MOST };
+        let end = if lost_records > 0 {
+            MIN_CRASH_DELAY
+        } else {
+            MAX_CRASH_DELAY
+        };
         let Some(left) = end.checked_sub(begin.elapsed()) else {
             break;
         };
         match inbox.recv_timeout(left) {
-            Ok(Job::Write(pieces)) => {
+            Ok(DiskJob::Write(pieces)) => {
                 for piece in pieces {
-                    if let Piece::Frames { starts, .. } = &piece {
+                    if let DiskOperation::Frames { starts, .. } = &piece {
                         lost_records += starts.len() as u64;
                     }
                     held.push(piece);
                 }
             }
-            Ok(Job::Ail(_) | Job::Crash(_)) => {}
+            Ok(DiskJob::Ail(_) | DiskJob::Crash(_)) => {}
             Err(_) => break,
         }
     }
     let mut torn_bytes = 0;
-    if tail == Tail::Torn {
+    if tail == CrashTail::Torn {
         torn_bytes = tear_pending_write(store, &held, &mut rng).unwrap_or(0) as u64;
     }
-    let report = Report::Crashing {
+    let report = NodeReport::Crashing {
         lost_records,
         torn_bytes,
     };
-    report.say();
+    report.send_report();
     let _ = kill(Pid::this(), Signal::SIGKILL);
     process::abort()
 }
 
 /// Writes what waits up to a point inside one of its records or its first snapshot. Returns the number of bytes written.
-fn tear_pending_write(store: &mut Store, held: &[Piece], rng: &mut ChaCha8Rng) -> std::io::Result<usize> {
+fn tear_pending_write(
+    store: &mut LogWriter,
+    held: &[DiskOperation],
+    rng: &mut ChaCha8Rng,
+) -> std::io::Result<usize> {
     let mut log = Vec::new();
     let mut records = Vec::new();
     for piece in held {
         match piece {
-            Piece::Frames { bytes, starts, .. } => {
+            DiskOperation::Frames { bytes, starts, .. } => {
                 records.extend(starts.iter().map(|start| log.len() + start));
                 log.extend_from_slice(bytes);
             }
-            Piece::Snapshot { lsn, bytes } if records.is_empty() || rng.random() => {
+            DiskOperation::Snapshot { lsn, bytes } if records.is_empty() || rng.random() => {
                 store.write(&log, Lsn(lsn.0 - 1))?;
                 store.interrupt_snapshot(*lsn, bytes, rng.random())?;
                 return Ok(log.len() + bytes.len());
             }
             // Nothing that follows a snapshot is written before it is durable.
-            Piece::Snapshot { .. } => break,
-            Piece::Release(_) => {}
+            DiskOperation::Snapshot { .. } => break,
+            DiskOperation::Release(_) => {}
         }
     }
     if records.is_empty() {
@@ -105,10 +118,10 @@ mod tests {
 
     const RECORD: [u8; 8] = [7; 8];
 
-    fn frame(lsn: u64) -> Piece {
+    fn frame(lsn: u64) -> DiskOperation {
         let (last, mut bytes) = (Lsn(lsn), Vec::new());
         encode_record(last, &RECORD, &mut Vec::new(), &mut bytes);
-        Piece::Frames {
+        DiskOperation::Frames {
             bytes,
             starts: vec![0],
             last,
@@ -121,7 +134,7 @@ mod tests {
         for seed in 0..40 {
             let folder = tempfile::tempdir().expect("a temporary folder");
             let open = || open::<[u8; 8]>(folder.path(), false).expect("no damage");
-            let snapshot = Piece::Snapshot {
+            let snapshot = DiskOperation::Snapshot {
                 lsn: Lsn(3),
                 bytes: b"state".to_vec(),
             };

@@ -12,13 +12,13 @@ use perjury_systems::replica::{Lsn, Replica};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::config::{DiskCondition, Report, Tail};
+use super::config::{CrashTail, DiskCondition, NodeReport};
 use super::crash;
-use super::storage::{self, Store};
+use super::storage::{self, LogWriter};
 
 /// An operation on the disk.
 #[derive(Debug)]
-pub(super) enum Piece {
+pub(super) enum DiskOperation {
     /// Frames of records.
     Frames {
         bytes: Vec<u8>,
@@ -34,10 +34,10 @@ pub(super) enum Piece {
 }
 
 /// A job for the disk's thread.
-pub(super) enum Job {
-    Write(Vec<Piece>),
+pub(super) enum DiskJob {
+    Write(Vec<DiskOperation>),
     Ail(DiskCondition),
-    Crash(Tail),
+    Crash(CrashTail),
 }
 
 /// A report of the disk's thread.
@@ -47,18 +47,18 @@ pub(super) enum DiskEvent {
 }
 
 /// The protocol's end.
-pub(super) struct Disk {
-    jobs: mpsc::Sender<Job>,
-    pending: Vec<Piece>,
+pub(super) struct DiskHandle {
+    jobs: mpsc::Sender<DiskJob>,
+    pending: Vec<DiskOperation>,
     busy: bool,
     crashing: bool,
     scratch: Vec<u8>,
 }
 
-impl Disk {
+impl DiskHandle {
     /// Starts the thread; `tell` is called on it.
     pub fn start(
-        store: Store,
+        store: LogWriter,
         ailment: DiskCondition,
         rng: ChaCha8Rng,
         tell: impl Fn(DiskEvent) + Send + 'static,
@@ -66,8 +66,8 @@ impl Disk {
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new()
             .name("disk".into())
-            .spawn(move || work(FaultyDisk::new(store, ailment, rng), &inbox, &tell))?;
-        Ok(Disk {
+            .spawn(move || run_disk_thread(FaultyDisk::new(store, ailment, rng), &inbox, &tell))?;
+        Ok(DiskHandle {
             jobs,
             pending: Vec::new(),
             busy: false,
@@ -80,26 +80,26 @@ impl Disk {
     pub fn write<R: Replica>(&mut self, lsn: Lsn, what: LogWrite<R>) {
         match what {
             LogWrite::Record(record) => {
-                if !matches!(self.pending.last(), Some(Piece::Frames { .. })) {
-                    self.pending.push(Piece::Frames {
+                if !matches!(self.pending.last(), Some(DiskOperation::Frames { .. })) {
+                    self.pending.push(DiskOperation::Frames {
                         bytes: Vec::new(),
                         starts: Vec::new(),
                         last: lsn,
                     });
                 }
-                if let Some(Piece::Frames { bytes, starts, last }) = self.pending.last_mut() {
+                if let Some(DiskOperation::Frames { bytes, starts, last }) = self.pending.last_mut() {
                     starts.push(bytes.len());
                     storage::encode_record(lsn, &record, &mut self.scratch, bytes);
                     *last = lsn;
                 }
             }
-            LogWrite::Snapshot(bytes) => self.pending.push(Piece::Snapshot { lsn, bytes }),
+            LogWrite::Snapshot(bytes) => self.pending.push(DiskOperation::Snapshot { lsn, bytes }),
         }
     }
 
     /// Takes leave of old records.
     pub fn release(&mut self, before: Lsn) {
-        self.pending.push(Piece::Release(before));
+        self.pending.push(DiskOperation::Release(before));
     }
 
     /// Hands over what has gathered, if the thread is free.
@@ -109,7 +109,7 @@ impl Disk {
         }
         self.busy = true;
         // The thread ends only with the process.
-        let _ = self.jobs.send(Job::Write(std::mem::take(&mut self.pending)));
+        let _ = self.jobs.send(DiskJob::Write(std::mem::take(&mut self.pending)));
     }
 
     /// The thread is free again.
@@ -119,38 +119,38 @@ impl Disk {
 
     /// This is wrong with the disk from now on.
     pub fn set_disk_fault(&mut self, ailment: DiskCondition) {
-        let _ = self.jobs.send(Job::Ail(ailment));
+        let _ = self.jobs.send(DiskJob::Ail(ailment));
     }
 
     /// Writes nothing more, and dies in a moment.
-    pub fn crash(&mut self, tail: Tail) {
+    pub fn crash(&mut self, tail: CrashTail) {
         self.crashing = true;
-        let _ = self.jobs.send(Job::Crash(tail));
+        let _ = self.jobs.send(DiskJob::Crash(tail));
         self.flush();
     }
 }
 
-fn work(mut disk: FaultyDisk, inbox: &mpsc::Receiver<Job>, tell: &impl Fn(DiskEvent)) {
+fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, tell: &impl Fn(DiskEvent)) {
     while let Ok(job) = inbox.recv() {
         match job {
-            Job::Write(pieces) => {
+            DiskJob::Write(pieces) => {
                 if let Err(error) = disk.carry_out(pieces, tell) {
                     tell(DiskEvent::Failed(error.to_string()));
                     return;
                 }
             }
-            Job::Ail(ailment) => {
+            DiskJob::Ail(ailment) => {
                 disk.ailment = ailment;
                 disk.slowed = false;
             }
-            Job::Crash(tail) => crash::crash(&mut disk.store, tail, inbox, disk.rng),
+            DiskJob::Crash(tail) => crash::crash(&mut disk.store, tail, inbox, disk.rng),
         }
     }
 }
 
 /// The storage, with its current fault.
 struct FaultyDisk {
-    store: Store,
+    store: LogWriter,
     ailment: DiskCondition,
     /// Whether an fsync took longer since it is slow.
     slowed: bool,
@@ -158,7 +158,7 @@ struct FaultyDisk {
 }
 
 impl FaultyDisk {
-    fn new(store: Store, ailment: DiskCondition, rng: ChaCha8Rng) -> Self {
+    fn new(store: LogWriter, ailment: DiskCondition, rng: ChaCha8Rng) -> Self {
         FaultyDisk {
             store,
             ailment,
@@ -167,11 +167,11 @@ impl FaultyDisk {
         }
     }
 
-    fn carry_out(&mut self, pieces: Vec<Piece>, tell: &impl Fn(DiskEvent)) -> io::Result<()> {
+    fn carry_out(&mut self, pieces: Vec<DiskOperation>, tell: &impl Fn(DiskEvent)) -> io::Result<()> {
         let count = pieces.len();
         for (index, piece) in pieces.into_iter().enumerate() {
             match piece {
-                Piece::Frames { bytes, last, .. } => {
+                DiskOperation::Frames { bytes, last, .. } => {
                     if self.ailment.full {
                         // What there is room for is written.
                         let room = self.rng.random_range(0..bytes.len());
@@ -182,12 +182,14 @@ impl FaultyDisk {
                     self.wait();
                     self.store.sync()?;
                 }
-                Piece::Snapshot { .. } if self.ailment.full => return Err(io::ErrorKind::StorageFull.into()),
-                Piece::Snapshot { lsn, bytes } => {
+                DiskOperation::Snapshot { .. } if self.ailment.full => {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                DiskOperation::Snapshot { lsn, bytes } => {
                     self.wait();
                     self.store.snapshot(lsn, &bytes)?;
                 }
-                Piece::Release(before) => self.store.release(before)?,
+                DiskOperation::Release(before) => self.store.release(before)?,
             }
             tell(DiskEvent::Durable {
                 lsn: self.store.end(),
@@ -207,7 +209,7 @@ impl FaultyDisk {
         thread::sleep(Duration::from_millis(drawn_ms));
         if !self.slowed {
             self.slowed = true;
-            Report::Slowed.say();
+            NodeReport::Slowed.send_report();
         }
     }
 }

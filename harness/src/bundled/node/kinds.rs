@@ -6,13 +6,13 @@ use serde::de::{self, Deserialize, Deserializer, Visitor};
 
 /// The names of an enumeration's variants, in the order of their numbers, as its own deserialisation tells them.
 pub fn variant_names<'de, T: Deserialize<'de>>() -> &'static [&'static str] {
-    match T::deserialize(Probe) {
+    match T::deserialize(VariantProbe) {
         Err(Variants(names)) => names,
         Ok(_) => &[],
     }
 }
 
-struct Probe;
+struct VariantProbe;
 
 /// The probe ends with the names, as soon as they are known.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl de::Error for Variants {
     }
 }
 
-impl<'de> Deserializer<'de> for Probe {
+impl<'de> Deserializer<'de> for VariantProbe {
     type Error = Variants;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Variants> {

@@ -11,10 +11,10 @@ use perjury_systems::replica::{Event, Lsn, NodeId, Replica, RequestId};
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
-use super::config::{Clocks, Command, NodeAction, Report, Turn};
-use super::disk::{Disk, DiskEvent};
+use super::config::{ClockReadings, NextTurn, NodeAction, NodeCommand, NodeReport};
+use super::disk::{DiskEvent, DiskHandle};
 use super::peers::Peers;
-use super::protocol::{Mail, status_page};
+use super::protocol::{ProtocolInput, status_page};
 use super::server::ServerQuery;
 use super::trace::TraceFile;
 use super::{EXIT_DISK, log};
@@ -23,12 +23,12 @@ use super::{EXIT_DISK, log};
 type Ends = (u8, String);
 
 /// A node in lockstep, with the inputs and outputs that wait for their turn.
-pub(super) struct InStep<R: Replica> {
+pub(super) struct LockstepNode<R: Replica> {
     pub driver: Driver<R>,
     /// The outputs.
     pub out: Vec<Output<R>>,
     pub peers: Peers,
-    pub disk: Disk,
+    pub disk: DiskHandle,
     pub trace: Option<TraceFile>,
     pub incarnation: u64,
     messages: BTreeMap<NodeId, VecDeque<R::Message>>,
@@ -42,15 +42,15 @@ pub(super) struct InStep<R: Replica> {
     answered: u64,
 }
 
-impl<R: Replica> InStep<R> {
+impl<R: Replica> LockstepNode<R> {
     /// A node that has started: `out` is what it wants done then.
     pub fn new(
         driver: Driver<R>,
         out: Vec<Output<R>>,
-        (peers, disk, trace): (Peers, Disk, Option<TraceFile>),
+        (peers, disk, trace): (Peers, DiskHandle, Option<TraceFile>),
         incarnation: u64,
     ) -> Self {
-        InStep {
+        LockstepNode {
             driver,
             out,
             peers,
@@ -70,48 +70,50 @@ impl<R: Replica> InStep<R> {
     /// Takes its turns until it is told to stop, the first one being the one in which it `starts`.
     pub async fn run(
         &mut self,
-        starts: Turn,
-        mut inbox: mpsc::UnboundedReceiver<Mail<R>>,
+        starts: NextTurn,
+        mut inbox: mpsc::UnboundedReceiver<ProtocolInput<R>>,
     ) -> Result<(), Ends> {
         self.end_turn(starts)?;
         let mut next = None;
         while let Some(mail) = inbox.recv().await {
             match mail {
-                Mail::Command(Command::Turn(turn)) => next = Some(turn),
-                Mail::Command(Command::Stop) => break,
-                Mail::Command(_) => log("a node that is led in step only takes turns"),
+                ProtocolInput::Command(NodeCommand::Turn(turn)) => next = Some(turn),
+                ProtocolInput::Command(NodeCommand::Stop) => break,
+                ProtocolInput::Command(_) => log("a node that is led in step only takes turns"),
                 other => {
                     self.take_in(other)?;
                 }
             }
             if let Some(turn) = next.take_if(|turn| self.can_take(turn.what)) {
-                self.take(turn, &mut inbox).await?;
+                self.take_turn(turn, &mut inbox).await?;
             }
         }
         Ok(())
     }
 
     /// Lets what comes wait for its turn. Says up to where the log is durable, if that is news.
-    fn take_in(&mut self, mail: Mail<R>) -> Result<Option<Lsn>, Ends> {
+    fn take_in(&mut self, mail: ProtocolInput<R>) -> Result<Option<Lsn>, Ends> {
         match mail {
-            Mail::Frame(frame) => {
+            ProtocolInput::Frame(frame) => {
                 let from = self.messages.entry(frame.from).or_default();
                 from.extend(frame.message);
             }
-            Mail::Ask(ServerQuery::Request { request, answer }) => self.requests.push_back((request, answer)),
-            Mail::Ask(ServerQuery::Status { answer }) => {
+            ProtocolInput::Ask(ServerQuery::Request { request, answer }) => {
+                self.requests.push_back((request, answer))
+            }
+            ProtocolInput::Ask(ServerQuery::Status { answer }) => {
                 drop(answer.send(status_page(&self.driver, self.incarnation, 0)));
             }
-            Mail::Disk(DiskEvent::Failed(error)) => {
+            ProtocolInput::Disk(DiskEvent::Failed(error)) => {
                 return Err((EXIT_DISK, format!("the disk failed, so this node stops: {error}")));
             }
-            Mail::Disk(DiskEvent::Durable { lsn, idle }) => {
+            ProtocolInput::Disk(DiskEvent::Durable { lsn, idle }) => {
                 if idle {
                     self.disk.on_idle();
                 }
                 return Ok(idle.then_some(lsn));
             }
-            Mail::Command(_) => {}
+            ProtocolInput::Command(_) => {}
         }
         Ok(None)
     }
@@ -127,8 +129,12 @@ impl<R: Replica> InStep<R> {
         }
     }
 
-    async fn take(&mut self, turn: Turn, inbox: &mut mpsc::UnboundedReceiver<Mail<R>>) -> Result<(), Ends> {
-        let Clocks { monotonic, wall } = turn.clocks;
+    async fn take_turn(
+        &mut self,
+        turn: NextTurn,
+        inbox: &mut mpsc::UnboundedReceiver<ProtocolInput<R>>,
+    ) -> Result<(), Ends> {
+        let ClockReadings { monotonic, wall } = turn.clocks;
         let clocks = (monotonic, wall);
         match turn.what {
             NodeAction::Start => {}
@@ -169,7 +175,11 @@ impl<R: Replica> InStep<R> {
     }
 
     /// Makes what was written durable, up to `until`.
-    async fn sync(&mut self, until: Lsn, inbox: &mut mpsc::UnboundedReceiver<Mail<R>>) -> Result<(), Ends> {
+    async fn sync(
+        &mut self,
+        until: Lsn,
+        inbox: &mut mpsc::UnboundedReceiver<ProtocolInput<R>>,
+    ) -> Result<(), Ends> {
         let mut any = false;
         let later = |output: &Output<R>| matches!(output, Output::Write { lsn, .. } if *lsn > until);
         while let Some(output) = self.unsynced.front()
@@ -193,7 +203,7 @@ impl<R: Replica> InStep<R> {
     }
 
     /// Does what it wants done, as far as it gets, and says that it did.
-    fn end_turn(&mut self, turn: Turn) -> Result<(), Ends> {
+    fn end_turn(&mut self, turn: NextTurn) -> Result<(), Ends> {
         let effect = effect_hash(&self.out, self.driver.replica());
         if let Some(trace) = &mut self.trace {
             for output in &self.out {
@@ -226,12 +236,12 @@ impl<R: Replica> InStep<R> {
             }
         }
         self.peers.flush();
-        Report::Turned {
+        NodeReport::Turned {
             effect,
             sent: self.sent,
             answered: self.answered,
         }
-        .say();
+        .send_report();
         Ok(())
     }
 }

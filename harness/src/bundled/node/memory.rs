@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use perjury_systems::api::{Command, Failure, Response};
 use perjury_systems::context::Context;
-use perjury_systems::kv::{Store, at_the_end};
+use perjury_systems::kv::{KvStore, at_the_end};
 use perjury_systems::replica::{
     Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status,
 };
@@ -12,14 +12,14 @@ use perjury_systems::sessions::{Admission, Sessions};
 use serde::{Deserialize, Serialize};
 
 /// How many clients' last answers are kept for retries.
-const ANSWERS: usize = 4096;
+const CACHED_ANSWERS: usize = 4096;
 
 /// A store in memory. Every node stands for itself: with more than one, clients see as many stores.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub struct MemoryStore {
     me: NodeId,
     applied: u64,
-    store: Store,
+    store: KvStore,
     sessions: Sessions,
 }
 
@@ -27,7 +27,7 @@ pub struct Memory {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Nothing {}
 
-impl Replica for Memory {
+impl Replica for MemoryStore {
     type Message = Nothing;
     type Record = Nothing;
     type Timer = ();
@@ -52,10 +52,10 @@ impl Replica for Memory {
 
     fn recover(_: &Cluster, me: NodeId, _: Durable<Nothing>, cx: &mut Context<Self>) -> Self {
         cx.arm((), Duration::from_secs(3600));
-        Memory {
+        MemoryStore {
             me,
             applied: 0,
-            store: Store::default(),
+            store: KvStore::default(),
             sessions: Sessions::default(),
         }
     }
@@ -73,7 +73,7 @@ impl Replica for Memory {
                     Admission::New => {
                         let result = self.apply(command);
                         self.sessions
-                            .record(session, self.applied, result.clone(), ANSWERS);
+                            .record(session, self.applied, result.clone(), CACHED_ANSWERS);
                         result
                     }
                     Admission::Answered(result) => result,
@@ -111,7 +111,7 @@ impl Replica for Memory {
     }
 }
 
-impl Memory {
+impl MemoryStore {
     fn apply(&mut self, command: &Command) -> perjury_systems::sessions::Outcome {
         if let Some(reply) = self.store.read(command) {
             return Ok(reply);

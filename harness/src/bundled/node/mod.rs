@@ -29,8 +29,8 @@ pub mod storage;
 mod systems;
 mod trace;
 
-pub use config::{Clocks, Command, DiskCondition, NodeAction, NodeConfig, Report, Turn};
-pub use memory::Memory;
+pub use config::{ClockReadings, DiskCondition, NextTurn, NodeAction, NodeCommand, NodeConfig, NodeReport};
+pub use memory::MemoryStore;
 pub use peers::{FRAME_HEADER_BYTES, FRAME_VERSION, MAX_FRAME_BYTES};
 pub use systems::{message_kinds, names, validate};
 
@@ -50,11 +50,11 @@ pub const EXIT_START: u8 = 78;
 pub fn main() -> ExitCode {
     let mut line = String::new();
     if let Err(error) = std::io::stdin().lock().read_line(&mut line) {
-        return fail(EXIT_START, &format!("cannot read the configuration: {error}"));
+        return exit_with(EXIT_START, &format!("cannot read the configuration: {error}"));
     }
     match serde_json::from_str::<NodeConfig>(&line) {
         Ok(config) => systems::run(config),
-        Err(error) => fail(
+        Err(error) => exit_with(
             EXIT_START,
             &format!("the configuration on standard input is wrong: {error}"),
         ),
@@ -75,7 +75,7 @@ pub(crate) fn log(message: &str) {
     );
 }
 
-pub(crate) fn fail(code: u8, message: &str) -> ExitCode {
+pub(crate) fn exit_with(code: u8, message: &str) -> ExitCode {
     log(message);
     ExitCode::from(code)
 }

@@ -65,13 +65,13 @@ pub(super) struct Peers {
 }
 
 struct Queue {
-    shared: Arc<Shared>,
+    shared: Arc<SharedQueue>,
     /// Gathered in this turn of the protocol.
     fresh: Vec<u8>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct SharedQueue {
     waiting: Mutex<Vec<u8>>,
     more: Notify,
 }
@@ -82,7 +82,7 @@ impl Peers {
         let queues = addresses
             .iter()
             .map(|(&node, &address)| {
-                let shared = Arc::new(Shared::default());
+                let shared = Arc::new(SharedQueue::default());
                 tokio::spawn(deliver(address, Arc::clone(&shared)));
                 (
                     node,
@@ -103,20 +103,20 @@ impl Peers {
 
     /// Takes a message, with its stamp if it goes through a channel; it leaves with [`Peers::flush`].
     pub fn send(&mut self, to: NodeId, message: &impl Serialize, stamp: Option<Stamp>) {
-        self.put(to, stamp, |buffer| {
+        self.enqueue_frame(to, stamp, |buffer| {
             postcard::to_extend(message, buffer).expect("a message can be encoded into memory")
         });
     }
 
     /// Tells a peer of this end of the channel.
     pub fn greet_peer(&mut self, to: NodeId, stamp: Stamp) {
-        self.put(to, Some(stamp), |mut buffer| {
+        self.enqueue_frame(to, Some(stamp), |mut buffer| {
             buffer.push(GREETING);
             buffer
         });
     }
 
-    fn put(&mut self, to: NodeId, stamp: Option<Stamp>, encode: impl FnOnce(Vec<u8>) -> Vec<u8>) {
+    fn enqueue_frame(&mut self, to: NodeId, stamp: Option<Stamp>, encode: impl FnOnce(Vec<u8>) -> Vec<u8>) {
         let Some(queue) = self.queues.get_mut(&to) else {
             return;
         };
@@ -164,7 +164,7 @@ impl Peers {
 }
 
 /// Keeps one connection up and writes what waits for it.
-async fn deliver(address: SocketAddr, shared: Arc<Shared>) {
+async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
     let mut back_off = FIRST_BACK_OFF;
     let mut batch = Vec::new();
     loop {

@@ -16,13 +16,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::channel::{Arrival, Channel};
 use super::clock::NodeClock;
-use super::config::{Command, NodeConfig, Report};
-use super::disk::{Disk, DiskEvent};
-use super::lockstep::InStep;
+use super::config::{NodeCommand, NodeConfig, NodeReport};
+use super::disk::{DiskEvent, DiskHandle};
+use super::lockstep::LockstepNode;
 use super::peers::{self, Frame, Peers};
 use super::server::{self, ServerQuery};
 use super::trace::TraceFile;
-use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, fail, log, storage};
+use super::{EXIT_CORRUPT, EXIT_DISK, EXIT_START, exit_with, log, storage};
 use crate::bundled::http::status::StatusPage;
 
 /// The most mails of one turn, so that timers are not kept waiting.
@@ -32,31 +32,33 @@ const MAILS_PER_TURN: usize = 256;
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 
 /// How often requests that waited too long, or whose client is gone, are looked for.
-const SWEEP: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An input of the protocol's thread.
-pub(super) enum Mail<R: Replica> {
+pub(super) enum ProtocolInput<R: Replica> {
     Frame(Frame<R::Message>),
     Ask(ServerQuery),
     Disk(DiskEvent),
-    Command(Command),
+    Command(NodeCommand),
 }
 
 /// Runs a node of system `R` until it is killed.
 pub(super) fn run<R: Replica>(config: NodeConfig) -> ExitCode {
     if let Err(error) = R::validate(&config.cluster) {
-        return fail(EXIT_START, &error.0);
+        return exit_with(EXIT_START, &error.0);
     }
     let careless = R::starts_from_damaged_log(&config.cluster);
     let mut opened = match storage::open::<R::Record>(&config.data, careless) {
         Ok(opened) => opened,
-        Err(error @ storage::OpenError::Corrupt { .. }) => return fail(EXIT_CORRUPT, &error.to_string()),
-        Err(error) => return fail(EXIT_START, &error.to_string()),
+        Err(error @ storage::OpenError::Corrupt { .. }) => {
+            return exit_with(EXIT_CORRUPT, &error.to_string());
+        }
+        Err(error) => return exit_with(EXIT_START, &error.to_string()),
     };
     if !R::checks_records(&config.cluster)
         && let Err(error) = opened.accept_torn_record()
     {
-        return fail(EXIT_START, &error.to_string());
+        return exit_with(EXIT_START, &error.to_string());
     }
     log(&format!(
         "{} starts, incarnation {}: {} records up to position {}, snapshot at {}, {} torn bytes cut off",
@@ -69,11 +71,11 @@ pub(super) fn run<R: Replica>(config: NodeConfig) -> ExitCode {
     ));
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return fail(EXIT_START, &format!("cannot start: {error}")),
+        Err(error) => return exit_with(EXIT_START, &format!("cannot start: {error}")),
     };
     match runtime.block_on(serve::<R>(config, opened)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err((code, message)) => fail(code, &message),
+        Err((code, message)) => exit_with(code, &message),
     }
 }
 
@@ -90,15 +92,15 @@ async fn serve<R: Replica>(
     opened: storage::OpenedStorage<R::Record>,
 ) -> Result<(), (u8, String)> {
     let cannot = |what: &'static str| move |error: std::io::Error| (EXIT_START, format!("{what}: {error}"));
-    let (post, inbox) = mpsc::unbounded_channel::<Mail<R>>();
+    let (post, inbox) = mpsc::unbounded_channel::<ProtocolInput<R>>();
 
     let tell_disk = post.clone();
-    let disk = Disk::start(
+    let disk = DiskHandle::start(
         opened.store,
         config.disk,
         random_stream(&config, "disk"),
         move |event| {
-            let _ = tell_disk.send(Mail::Disk(event));
+            let _ = tell_disk.send(ProtocolInput::Disk(event));
         },
     )
     .map_err(cannot("cannot start the disk's thread"))?;
@@ -109,26 +111,26 @@ async fn serve<R: Replica>(
     let for_clients = TcpListener::bind(("127.0.0.1", 0))
         .await
         .map_err(cannot("cannot listen for clients"))?;
-    let report = Report::Ready {
+    let report = NodeReport::Ready {
         http: for_clients.local_addr().map_err(cannot("no address"))?.port(),
         peers: for_peers.local_addr().map_err(cannot("no address"))?.port(),
     };
     let tell = post.clone();
     tokio::spawn(peers::listen(for_peers, move |frame: Frame<R::Message>| {
-        tell.send(Mail::Frame(frame)).is_ok()
+        tell.send(ProtocolInput::Frame(frame)).is_ok()
     }));
     let ask = post.clone();
     tokio::spawn(server::serve(
         for_clients,
         config.me,
         Arc::new(move |question| {
-            let _ = ask.send(Mail::Ask(question));
+            let _ = ask.send(ProtocolInput::Ask(question));
         }),
     ));
     let obey = post.clone();
     std::thread::Builder::new()
         .name("control".into())
-        .spawn(move || listen_to_control(&|command| drop(obey.send(Mail::Command(command)))))
+        .spawn(move || listen_to_control(&|command| drop(obey.send(ProtocolInput::Command(command)))))
         .map_err(cannot("cannot start the control's thread"))?;
 
     let trace = config
@@ -152,15 +154,15 @@ async fn serve<R: Replica>(
     let rng = random_stream(&config, "node");
     let driver = Driver::<R>::recover(&config.cluster, config.me, opened.durable, rng, clocks, &mut out);
     let peers = Peers::start(config.me, &config.peers);
-    report.say();
+    report.send_report();
     if let Some(starts) = config.in_step {
         let parts = (peers, disk, trace);
-        let mut node = InStep::new(driver, out, parts, config.incarnation);
+        let mut node = LockstepNode::new(driver, out, parts, config.incarnation);
         return node.run(starts, inbox).await;
     }
     let channels = config.peers.keys().filter(|_| R::FIFO);
     let channels = channels.map(|peer| (*peer, Channel::new(config.incarnation)));
-    let mut node = Protocol {
+    let mut node = ProtocolThread {
         channels: channels.collect(),
         driver,
         clock,
@@ -184,7 +186,7 @@ fn machine_wall() -> Duration {
 }
 
 /// Reads commands until the input ends: then the control node is gone, and so is this process.
-fn listen_to_control(obey: &dyn Fn(Command)) {
+fn listen_to_control(obey: &dyn Fn(NodeCommand)) {
     for line in std::io::stdin().lines() {
         let Ok(line) = line else { break };
         match serde_json::from_str(&line) {
@@ -212,7 +214,7 @@ pub(super) fn status_page<R: Replica>(
     }
 }
 
-struct Protocol<R: Replica> {
+struct ProtocolThread<R: Replica> {
     driver: Driver<R>,
     clock: NodeClock,
     started: Instant,
@@ -220,7 +222,7 @@ struct Protocol<R: Replica> {
     peers: Peers,
     /// For a system that needs them.
     channels: BTreeMap<NodeId, Channel<R::Message>>,
-    disk: Disk,
+    disk: DiskHandle,
     trace: Option<TraceFile>,
     waiting: FxHashMap<u64, (oneshot::Sender<Response>, Instant)>,
     next_request: u64,
@@ -230,47 +232,53 @@ struct Protocol<R: Replica> {
     ignored_damage: bool,
 }
 
-impl<R: Replica> Protocol<R> {
-    async fn run(&mut self, mut inbox: mpsc::UnboundedReceiver<Mail<R>>) -> Result<(), (u8, String)> {
+impl<R: Replica> ProtocolThread<R> {
+    async fn run(
+        &mut self,
+        mut inbox: mpsc::UnboundedReceiver<ProtocolInput<R>>,
+    ) -> Result<(), (u8, String)> {
         let mut mails = Vec::with_capacity(MAILS_PER_TURN);
         loop {
             let real = self.started.elapsed();
-            let wait = self
-                .driver
-                .next_timer()
-                .map_or(SWEEP, |due| self.clock.real_time_until(real, due).min(SWEEP));
+            let wait = self.driver.next_timer().map_or(SWEEP_INTERVAL, |due| {
+                self.clock.real_time_until(real, due).min(SWEEP_INTERVAL)
+            });
             if !wait.is_zero() {
                 // A time-out is as good as a mail: the timers are looked at below.
                 let _ = tokio::time::timeout(wait, inbox.recv_many(&mut mails, MAILS_PER_TURN)).await;
             }
             for mail in mails.drain(..) {
                 match mail {
-                    Mail::Frame(frame) => self.receive(frame),
-                    Mail::Ask(ServerQuery::Request { request, answer }) => self.request(request, answer),
-                    Mail::Ask(ServerQuery::Status { answer }) => drop(answer.send(self.status())),
-                    Mail::Disk(DiskEvent::Durable { lsn, idle }) => {
+                    ProtocolInput::Frame(frame) => self.receive(frame),
+                    ProtocolInput::Ask(ServerQuery::Request { request, answer }) => {
+                        self.request(request, answer)
+                    }
+                    ProtocolInput::Ask(ServerQuery::Status { answer }) => drop(answer.send(self.status())),
+                    ProtocolInput::Disk(DiskEvent::Durable { lsn, idle }) => {
                         if idle {
                             self.disk.on_idle();
                         }
                         let clocks = self.clocks();
                         self.driver.on_durable(lsn, clocks, &mut self.out);
                     }
-                    Mail::Disk(DiskEvent::Failed(error)) => {
+                    ProtocolInput::Disk(DiskEvent::Failed(error)) => {
                         return Err((EXIT_DISK, format!("the disk failed, so this node stops: {error}")));
                     }
-                    Mail::Command(Command::Clock(bends)) => {
+                    ProtocolInput::Command(NodeCommand::Clock(bends)) => {
                         self.clock.set_fault(self.started.elapsed(), bends)
                     }
-                    Mail::Command(Command::Disk(ailment)) => self.disk.set_disk_fault(ailment),
-                    Mail::Command(Command::Crash(tail)) => self.disk.crash(tail),
-                    Mail::Command(Command::Turn(_)) => log("a node that goes its own way takes no turns"),
-                    Mail::Command(Command::Stop) => return self.carry_out(),
+                    ProtocolInput::Command(NodeCommand::Disk(ailment)) => self.disk.set_disk_fault(ailment),
+                    ProtocolInput::Command(NodeCommand::Crash(tail)) => self.disk.crash(tail),
+                    ProtocolInput::Command(NodeCommand::Turn(_)) => {
+                        log("a node that goes its own way takes no turns")
+                    }
+                    ProtocolInput::Command(NodeCommand::Stop) => return self.carry_out(),
                 }
             }
             let clocks = self.clocks();
             self.driver.fire_due_timers(clocks, &mut self.out);
             self.carry_out()?;
-            if self.swept.elapsed() >= SWEEP {
+            if self.swept.elapsed() >= SWEEP_INTERVAL {
                 self.expire_requests();
             }
         }

@@ -14,7 +14,7 @@ use super::storage::{Listing, RECORD, segment_path};
 
 /// A bit that was flipped.
 #[derive(Debug)]
-pub struct Flip {
+pub struct FlippedBit {
     path: PathBuf,
     offset: u64,
     mask: u8,
@@ -25,32 +25,32 @@ pub struct Flip {
 ///
 /// # Errors
 /// If the log cannot be read or written.
-pub fn flip_bit(directory: &Path, rng: &mut ChaCha8Rng) -> io::Result<Option<Flip>> {
+pub fn flip_bit(directory: &Path, rng: &mut ChaCha8Rng) -> io::Result<Option<FlippedBit>> {
     let mut records = needed_records(directory)?;
     records.pop();
     if records.is_empty() {
         return Ok(None);
     }
     let (path, begin, length) = records.swap_remove(rng.random_range(0..records.len()));
-    let flip = Flip {
+    let flip = FlippedBit {
         path,
         offset: begin + rng.random_range(0..length),
         mask: 1 << rng.random_range(0..8),
     };
-    flip.turn()?;
+    flip.toggle_bit()?;
     Ok(Some(flip))
 }
 
-impl Flip {
+impl FlippedBit {
     /// Flips the bit back.
     ///
     /// # Errors
     /// If the log cannot be read or written.
     pub fn undo(self) -> io::Result<()> {
-        self.turn()
+        self.toggle_bit()
     }
 
-    fn turn(&self) -> io::Result<()> {
+    fn toggle_bit(&self) -> io::Result<()> {
         let file = OpenOptions::new().read(true).write(true).open(&self.path)?;
         let mut byte = [0];
         file.read_exact_at(&mut byte, self.offset)?;

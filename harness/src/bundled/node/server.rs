@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-use crate::bundled::http::json::{self, Plain, PlainRef};
+use crate::bundled::http::json::{self, PlainRef, PlainValue};
 use crate::bundled::http::status::StatusPage;
 use crate::bundled::http::{CLIENT_HEADER, SEQUENCE_HEADER};
 
@@ -33,7 +33,7 @@ pub(crate) enum ServerQuery {
 }
 
 #[derive(Clone)]
-struct Gate {
+struct ServerState {
     me: NodeId,
     ask: Arc<dyn Fn(ServerQuery) + Send + Sync>,
 }
@@ -41,15 +41,15 @@ struct Gate {
 /// Serves clients.
 pub(crate) async fn serve(listener: TcpListener, me: NodeId, ask: Arc<dyn Fn(ServerQuery) + Send + Sync>) {
     let router = Router::new()
-        .route("/kv/{key}", get(read).put(write).delete(delete))
-        .route("/kv/{key}/cas", post(cas))
-        .route("/txn", post(txn))
+        .route("/kv/{key}", get(read).put(write).delete(handle_delete))
+        .route("/kv/{key}/cas", post(handle_cas))
+        .route("/txn", post(handle_txn))
         .route("/status", get(status))
         .route("/members", post(members))
-        .route("/leadership", post(leadership))
+        .route("/leadership", post(handle_leadership))
         .method_not_allowed_fallback(wrong_method)
         .fallback(wrong_path)
-        .with_state(Gate { me, ask });
+        .with_state(ServerState { me, ask });
     let listener = listener.tap_io(|stream| {
         // Without it a small answer may wait for an acknowledgement.
         let _ = stream.set_nodelay(true);
@@ -82,7 +82,7 @@ fn parse_options(query: Option<&str>) -> Result<RequestOptions, String> {
 }
 
 async fn read(
-    State(gate): State<Gate>,
+    State(gate): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -92,18 +92,18 @@ async fn read(
 }
 
 async fn write(
-    State(gate): State<Gate>,
+    State(gate): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Bytes,
 ) -> HttpResponse {
-    let command = parse::<Plain>(&body, "7").map(|Plain(value)| Command::Write { key, value });
+    let command = parse::<PlainValue>(&body, "7").map(|PlainValue(value)| Command::Write { key, value });
     gate.request_with_query(&headers, command, query).await
 }
 
-async fn delete(
-    State(gate): State<Gate>,
+async fn handle_delete(
+    State(gate): State<ServerState>,
     Path(key): Path<Arc<str>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -115,12 +115,12 @@ async fn delete(
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CasBody {
-    expected: Plain,
-    new: Plain,
+    expected: PlainValue,
+    new: PlainValue,
 }
 
-async fn cas(
-    State(gate): State<Gate>,
+async fn handle_cas(
+    State(gate): State<ServerState>,
     Path(key): Path<Arc<str>>,
     headers: HeaderMap,
     body: Bytes,
@@ -133,8 +133,8 @@ async fn cas(
     gate.request(&headers, command).await
 }
 
-async fn txn(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -> HttpResponse {
-    let command = parse::<Vec<Plain>>(&body, r#"[["read","x"],["write","y",1]]"#)
+async fn handle_txn(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+    let command = parse::<Vec<PlainValue>>(&body, r#"[["read","x"],["write","y",1]]"#)
         .and_then(|parts| json::parse_transaction(parts).map(Command::Txn));
     gate.request(&headers, command).await
 }
@@ -148,7 +148,7 @@ enum MembersBody {
     Replace { leaves: NodeId, joins: NodeId },
 }
 
-async fn members(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+async fn members(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
     let command = parse::<MembersBody>(
         &body,
         r#"{"join":4}, {"learn":4}, {"leave":4} or {"replace":{"leaves":4,"joins":5}}"#,
@@ -170,7 +170,7 @@ struct LeadershipBody {
     to: Option<NodeId>,
 }
 
-async fn leadership(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -> HttpResponse {
+async fn handle_leadership(State(gate): State<ServerState>, headers: HeaderMap, body: Bytes) -> HttpResponse {
     let body = if body.is_empty() {
         Ok(LeadershipBody::default())
     } else {
@@ -183,7 +183,7 @@ async fn leadership(State(gate): State<Gate>, headers: HeaderMap, body: Bytes) -
     .await
 }
 
-async fn status(State(gate): State<Gate>) -> HttpResponse {
+async fn status(State(gate): State<ServerState>) -> HttpResponse {
     let (answer, answered) = oneshot::channel();
     (gate.ask)(ServerQuery::Status { answer });
     match answered.await {
@@ -213,7 +213,7 @@ fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], example: &str) -> Result<T, Str
         .map_err(|error| format!("the body is not what is wanted here, such as {example}: {error}"))
 }
 
-fn session(headers: &HeaderMap) -> Result<Option<Session>, String> {
+fn parse_session(headers: &HeaderMap) -> Result<Option<Session>, String> {
     let number = |name: &str| {
         headers
             .get(name)
@@ -233,7 +233,7 @@ fn session(headers: &HeaderMap) -> Result<Option<Session>, String> {
     }
 }
 
-impl Gate {
+impl ServerState {
     async fn request(&self, headers: &HeaderMap, command: Result<Command, String>) -> HttpResponse {
         self.request_with_query(headers, command, None).await
     }
@@ -246,7 +246,7 @@ impl Gate {
     ) -> HttpResponse {
         let request = || -> Result<Request, String> {
             Ok(Request {
-                session: session(headers)?,
+                session: parse_session(headers)?,
                 command: command?,
                 wish: parse_options(query.as_deref())?,
             })

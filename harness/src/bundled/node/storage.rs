@@ -17,7 +17,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use perjury_systems::replica::{Durable, Lsn};
-use perjury_systems::wal::{self, End};
+use perjury_systems::wal::{self, SegmentEnd};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -69,7 +69,7 @@ pub struct OpenedStorage<Record> {
     /// For the replica.
     pub durable: Durable<Record>,
     /// For what it writes from now on.
-    pub store: Store,
+    pub store: LogWriter,
     /// Bytes of a torn last write that were cut off.
     pub torn_bytes: u64,
     /// Whether a planted mistake let damage pass.
@@ -96,9 +96,9 @@ impl<Record: Serialize> OpenedStorage<Record> {
     }
 }
 
-/// Writes to a node's directory. Nothing is durable before [`Store::sync`] returns.
+/// Writes to a node's directory. Nothing is durable before [`LogWriter::sync`] returns.
 #[derive(Debug)]
-pub struct Store {
+pub struct LogWriter {
     directory: PathBuf,
     segment: File,
     length: u64,
@@ -153,7 +153,7 @@ pub fn open<Record: DeserializeOwned>(
             let path = snapshot_path(directory, lsn);
             let bytes = fs::read(&path).map_err(io(&path))?;
             match wal::scan(&bytes, false) {
-                Ok((frames, End::Clean)) if frames.len() == 1 && frames[0].0 == lsn => {
+                Ok((frames, SegmentEnd::Clean)) if frames.len() == 1 && frames[0].0 == lsn => {
                     Some((lsn, frames[0].1.to_vec()))
                 }
                 _ => {
@@ -197,7 +197,7 @@ pub fn open<Record: DeserializeOwned>(
                     fs::remove_file(&path).map_err(io(&path))?;
                 }
                 let whole = wal::scan(&bytes[..damage.offset], false);
-                whole.map(|(frames, _)| (frames, End::Torn(damage.offset)))
+                whole.map(|(frames, _)| (frames, SegmentEnd::Torn(damage.offset)))
             }
             read => read,
         }
@@ -227,7 +227,7 @@ pub fn open<Record: DeserializeOwned>(
                 }
             }
         }
-        if let End::Torn(offset) = how {
+        if let SegmentEnd::Torn(offset) = how {
             torn_bytes = (bytes.len() - offset) as u64;
             if let Some([RECORD, record @ ..]) = bytes.get(offset + wal::HEADER_BYTES..) {
                 torn = postcard::from_bytes(record).ok();
@@ -247,7 +247,7 @@ pub fn open<Record: DeserializeOwned>(
         return Err(corrupt(directory, what));
     }
     let unmarked = newest > end;
-    let mut store = Store::create(directory, listing.segments, end).map_err(io(directory))?;
+    let mut store = LogWriter::create(directory, listing.segments, end).map_err(io(directory))?;
     if unmarked {
         store
             .mark_snapshot(newest)
@@ -311,7 +311,7 @@ impl Listing {
     }
 }
 
-impl Store {
+impl LogWriter {
     fn create(directory: &Path, mut firsts: Vec<Lsn>, end: Lsn) -> io::Result<Self> {
         let first = Lsn(end.0 + 1);
         // An incarnation begins its own segment, unless the one before wrote nothing into its last.
@@ -321,7 +321,7 @@ impl Store {
         let path = segment_path(directory, first);
         let segment = OpenOptions::new().create(true).append(true).open(path)?;
         sync_directory(directory)?;
-        Ok(Store {
+        Ok(LogWriter {
             directory: directory.to_owned(),
             segment,
             length: 0,

@@ -4,7 +4,7 @@ fn open(directory: &Path) -> OpenedStorage<u64> {
     super::open::<u64>(directory, false).expect("no damage")
 }
 
-fn write(store: &mut Store, values: &[u64]) {
+fn write(store: &mut LogWriter, values: &[u64]) {
     let mut bytes = Vec::new();
     let mut scratch = Vec::new();
     let mut lsn = store.end();

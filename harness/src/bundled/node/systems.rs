@@ -7,15 +7,15 @@ use perjury_systems::replica::{Cluster, ConfigError, Replica};
 use perjury_systems::with_system;
 
 use super::config::NodeConfig;
-use super::memory::Memory;
+use super::memory::MemoryStore;
 use super::protocol;
 
 /// As [`with_system!`], with the system that answers from memory.
 macro_rules! with_runnable {
     ($name:expr, $system:ident => $body:expr) => {
         match $name {
-            Memory::NAME => {
-                type $system = Memory;
+            MemoryStore::NAME => {
+                type $system = MemoryStore;
                 Some($body)
             }
             name => with_system!(name, $system => $body),
@@ -28,7 +28,7 @@ pub fn names() -> Vec<&'static str> {
     SYSTEMS
         .iter()
         .map(|system| system.name)
-        .chain([Memory::NAME])
+        .chain([MemoryStore::NAME])
         .collect()
 }
 
@@ -44,7 +44,7 @@ pub fn validate(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
 pub(super) fn run(config: NodeConfig) -> ExitCode {
     let system = config.system.clone();
     with_runnable!(&*system, R => protocol::run::<R>(config))
-        .unwrap_or_else(|| super::fail(super::EXIT_START, &unknown_system(&system).0))
+        .unwrap_or_else(|| super::exit_with(super::EXIT_START, &unknown_system(&system).0))
 }
 
 /// The names of a system's messages, by the numbers that their bytes begin with.

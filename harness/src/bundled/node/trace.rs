@@ -19,7 +19,7 @@ pub(super) struct TraceFile {
 }
 
 #[derive(Serialize)]
-struct Line<'a, T> {
+struct TraceLine<'a, T> {
     at: u64,
     trace: &'a T,
 }
@@ -34,7 +34,7 @@ impl TraceFile {
     }
 
     pub fn record(&mut self, at: Duration, trace: &impl Serialize) {
-        let line = Line {
+        let line = TraceLine {
             at: at.as_nanos() as u64,
             trace,
         };

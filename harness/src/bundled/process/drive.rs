@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use mio::Events;
 use perjury_nemesis::Node;
-use perjury_runner::{Action, Answer, Attempt, Input, Notice, Phase, View};
+use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
 use perjury_simulator::calls::conclude_failure;
 use perjury_systems::api::Failure;
 
-use super::nodes::Heard;
+use super::nodes::NodeNews;
 use super::{ProcessEnvironment, Tag};
 use crate::bundled::environment::Summary;
 use crate::bundled::http::client::OutgoingRequest;
@@ -17,12 +17,12 @@ use crate::bundled::http::{answer, request};
 use crate::event_loop::Step;
 
 /// Events taken from one poll.
-const EVENTS: usize = 1024;
+const MAX_EVENTS: usize = 1024;
 
 /// The error of an attempt at a node that is known not to run.
 const REFUSED: &str = "connection-refused";
 
-struct Drive<'a> {
+struct TestLoop<'a> {
     environment: ProcessEnvironment,
     listener: &'a mut dyn FnMut(&Notice),
     begin: Instant,
@@ -30,7 +30,7 @@ struct Drive<'a> {
     wake: Option<u64>,
     /// How far in the system's order each client has seen it.
     seen: BTreeMap<usize, u64>,
-    view: Option<View>,
+    view: Option<ClusterView>,
     finished: bool,
 }
 
@@ -41,7 +41,7 @@ impl ProcessEnvironment {
         if let Some(in_step) = self.in_step.take() {
             return self.run_in_step(in_step, step, listener);
         }
-        let mut drive = Drive {
+        let mut drive = TestLoop {
             environment: self,
             listener,
             begin: Instant::now(),
@@ -51,7 +51,7 @@ impl ProcessEnvironment {
             view: None,
             finished: false,
         };
-        let mut events = Events::with_capacity(EVENTS);
+        let mut events = Events::with_capacity(MAX_EVENTS);
         let mut actions = Vec::new();
         loop {
             // Only what is there now: an answer that is known at once may lead to another such, without end.
@@ -73,7 +73,7 @@ impl ProcessEnvironment {
     }
 }
 
-impl Drive<'_> {
+impl TestLoop<'_> {
     fn nanos(&self, now: Instant) -> u64 {
         (now - self.begin).as_nanos() as u64
     }
@@ -150,7 +150,7 @@ impl Drive<'_> {
                 token if token >= super::FIRST_CONNECTION => self.environment.connections.on_ready(event),
                 _ => {
                     for (node, heard) in self.environment.read_node_output(event.token()) {
-                        self.heard(node, heard);
+                        self.handle_news(node, heard);
                     }
                 }
             }
@@ -179,14 +179,14 @@ impl Drive<'_> {
         .min()
     }
 
-    fn heard(&mut self, node: Node, heard: Heard) {
-        if let Heard::Exited { asked: false, reason } = &heard {
+    fn handle_news(&mut self, node: Node, heard: NodeNews) {
+        if let NodeNews::Exited { asked: false, reason } = &heard {
             self.inputs.push_back(Input::NodeDied {
                 node,
                 reason: reason.clone(),
             });
         }
-        if let Heard::Exited { .. } = &heard {
+        if let NodeNews::Exited { .. } = &heard {
             self.environment.watch.on_gone(node);
         }
         self.environment.fault_heard(node, &heard);
@@ -199,7 +199,7 @@ impl Drive<'_> {
         for ended in self.environment.connections.take_finished() {
             match ended.tag {
                 Tag::Attempt { id, client, call } => {
-                    let (answer, position) = answer::conclude(&call, &ended.end);
+                    let (answer, position) = answer::interpret_response(&call, &ended.end);
                     if let Some(position) = position {
                         let seen = self.seen.entry(client).or_default();
                         *seen = position.max(*seen);

@@ -13,12 +13,12 @@ use perjury_simulator::lockstep::{Lockstep, LockstepEvent, Turn as Simulated, Tu
 use perjury_systems::replica::NodeId;
 
 use super::link::{Arrivals, HoldSchedule};
-use super::nodes::Heard;
+use super::nodes::NodeNews;
 use super::{ProcessEnvironment, Tag};
 use crate::bundled::environment::{LockstepResult, Summary};
-use crate::bundled::http::client::{End, OutgoingRequest};
+use crate::bundled::http::client::{OutgoingRequest, RequestEnd};
 use crate::bundled::http::{answer, request};
-use crate::bundled::node::{Clocks, NodeAction, Turn};
+use crate::bundled::node::{ClockReadings, NextTurn, NodeAction};
 use crate::event_loop::Step;
 
 /// How long a turn may take.
@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_micros(50);
 
 /// A run to be done again, and since when.
 #[derive(Debug)]
-pub(super) struct InStep {
+pub(super) struct LockstepRun {
     lockstep: Arc<Lockstep>,
     pub holding: Arc<HoldSchedule>,
     /// The names of the system's messages by their numbers.
@@ -39,7 +39,7 @@ pub(super) struct InStep {
     pub began: Duration,
 }
 
-impl InStep {
+impl LockstepRun {
     pub fn new(lockstep: Arc<Lockstep>, kinds: &'static [&'static str]) -> Self {
         let begin = Instant::now();
         let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
@@ -59,7 +59,7 @@ impl InStep {
                 times.push(begin + Duration::from_nanos(*at));
             }
         }
-        InStep {
+        LockstepRun {
             lockstep,
             holding: HoldSchedule::new(arrivals, begin),
             kinds,
@@ -71,19 +71,19 @@ impl InStep {
 
 /// The outputs of a node.
 #[derive(Debug, Default)]
-struct Life {
-    sent: Count,
-    answered: Count,
+struct NodeOutputs {
+    sent: IncarnationCount,
+    answered: IncarnationCount,
 }
 
 /// Counted in earlier incarnations, and in this one.
 #[derive(Debug, Default)]
-struct Count {
+struct IncarnationCount {
     before: u64,
     now: u64,
 }
 
-impl Count {
+impl IncarnationCount {
     fn total(&self) -> u64 {
         self.before + self.now
     }
@@ -98,7 +98,7 @@ type Stopped = String;
 
 struct LockstepReplay<'a> {
     environment: ProcessEnvironment,
-    in_step: InStep,
+    in_step: LockstepRun,
     step: Step<'a>,
     listener: &'a mut dyn FnMut(&Notice),
     actions: Vec<Action>,
@@ -110,7 +110,7 @@ struct LockstepReplay<'a> {
     seen: BTreeMap<usize, u64>,
     /// How many requests were sent: each has a connection of its own, since many are never answered.
     asked: u64,
-    lives: BTreeMap<Node, Life>,
+    lives: BTreeMap<Node, NodeOutputs>,
     /// How many answers have arrived.
     responses: u64,
     /// What was heard last.
@@ -126,7 +126,7 @@ impl ProcessEnvironment {
     /// The same as [`ProcessEnvironment::run`], of a run that is led in step.
     pub(super) fn run_in_step(
         self,
-        in_step: InStep,
+        in_step: LockstepRun,
         step: Step<'_>,
         listener: &mut dyn FnMut(&Notice),
     ) -> Summary {
@@ -156,10 +156,10 @@ impl ProcessEnvironment {
             }
             if conductor.environment.interrupter.take() {
                 // The runner says so; there is nothing to heal.
-                let _ = conductor.tell(*at, &Input::Interrupt, false);
+                let _ = conductor.feed_runner(*at, &Input::Interrupt, false);
                 break;
             }
-            if let Err(why) = conductor.follow(number, *at, cue) {
+            if let Err(why) = conductor.replay_event(number, *at, cue) {
                 let seconds = *at as f64 / 1e9;
                 conductor.led.stopped = Some(format!("at {seconds:.6} s {why}"));
                 break;
@@ -174,7 +174,7 @@ impl ProcessEnvironment {
 }
 
 impl LockstepReplay<'_> {
-    fn follow(&mut self, number: usize, at: u64, cue: &LockstepEvent) -> Result<(), Stopped> {
+    fn replay_event(&mut self, number: usize, at: u64, cue: &LockstepEvent) -> Result<(), Stopped> {
         let since = Duration::from_nanos(at);
         self.in_step.holding.set_now(self.in_step.begin + since);
         match cue {
@@ -185,16 +185,22 @@ impl LockstepReplay<'_> {
                 .nodes
                 .wipe(*node)
                 .map_err(|error| format!("the disk of {node} cannot be emptied: {error}")),
-            LockstepEvent::Input { input, replied } => self.tell(at, input, *replied),
+            LockstepEvent::Input { input, replied } => self.feed_runner(at, input, *replied),
         }
     }
 
-    fn turn(&self, number: usize, since: Duration, what: NodeAction, simulated: Option<&Simulated>) -> Turn {
+    fn turn(
+        &self,
+        number: usize,
+        since: Duration,
+        what: NodeAction,
+        simulated: Option<&Simulated>,
+    ) -> NextTurn {
         let (monotonic, wall) = simulated.map_or_else(Default::default, |simulated| simulated.clocks);
-        Turn {
+        NextTurn {
             // Traces of several nodes are put in order by it.
             at: self.in_step.began + since + Duration::from_nanos(number as u64),
-            clocks: Clocks { monotonic, wall },
+            clocks: ClockReadings { monotonic, wall },
             what,
             done: simulated.and_then(|simulated| simulated.done),
         }
@@ -236,7 +242,7 @@ impl LockstepReplay<'_> {
                     None => (Ok(request::encode_request(request)), Tag::Operator),
                 };
                 let bytes = bytes.map_err(|why| format!("{node} cannot be asked: {why}"))?;
-                self.ask(node, bytes, tag)?;
+                self.send_request(node, bytes, tag)?;
                 NodeAction::Request
             }
         };
@@ -280,7 +286,7 @@ impl LockstepReplay<'_> {
         Ok(())
     }
 
-    fn tell(&mut self, at: u64, input: &Input, replied: bool) -> Result<(), Stopped> {
+    fn feed_runner(&mut self, at: u64, input: &Input, replied: bool) -> Result<(), Stopped> {
         let mut input = input.clone();
         match &mut input {
             Input::Answer { attempt, answer } if replied => *answer = self.await_answer(*attempt)?,
@@ -304,7 +310,7 @@ impl LockstepReplay<'_> {
         Ok(())
     }
 
-    fn ask(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
+    fn send_request(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
         let address = self.environment.nodes.http_address(node);
         let address = address.ok_or_else(|| format!("{node} serves nobody"))?;
         self.asked += 1;
@@ -393,8 +399,8 @@ impl LockstepReplay<'_> {
             }
             for (node, heard) in self.environment.read_node_output(event.token()) {
                 match heard {
-                    Heard::Ready | Heard::Slowed | Heard::Crashing { .. } => {}
-                    Heard::Turned {
+                    NodeNews::Ready | NodeNews::Slowed | NodeNews::Crashing { .. } => {}
+                    NodeNews::Turned {
                         effect,
                         sent,
                         answered,
@@ -404,14 +410,14 @@ impl LockstepReplay<'_> {
                         life.sent.now = sent;
                         life.answered.now = answered;
                     }
-                    Heard::Exited { reason, .. } => self.exited = Some((node, reason)),
+                    NodeNews::Exited { reason, .. } => self.exited = Some((node, reason)),
                 }
             }
         }
         for ended in self.environment.connections.take_finished() {
-            self.responses += u64::from(matches!(ended.end, End::Response { .. }));
+            self.responses += u64::from(matches!(ended.end, RequestEnd::Response { .. }));
             if let Tag::Attempt { id, client, call } = ended.tag {
-                let (answer, position) = answer::conclude(&call, &ended.end);
+                let (answer, position) = answer::interpret_response(&call, &ended.end);
                 if let Some(position) = position {
                     let seen = self.seen.entry(client).or_default();
                     *seen = position.max(*seen);

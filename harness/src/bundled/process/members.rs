@@ -11,8 +11,8 @@ use serde::Deserialize;
 
 use super::Tag;
 use super::nodes::Nodes;
-use super::watch::Watch;
-use crate::bundled::http::client::{Connections, End, OutgoingRequest};
+use super::watch::StatusPoller;
+use crate::bundled::http::client::{Connections, OutgoingRequest, RequestEnd};
 use crate::bundled::http::request;
 
 /// How long a cluster may take to let a node go.
@@ -30,21 +30,21 @@ const EVERY: Duration = Duration::from_millis(100);
 const FIRST_LANE: u64 = 1 << 48;
 
 /// How often it is looked whether all members are there, once everything is healed.
-const REPAIR: Duration = Duration::from_millis(500);
+const REPAIR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Once everything is healed, members that are missing are asked back until all are there: a change that nobody heard of any
 /// more may be carried out in the end.
 #[derive(Debug)]
-pub(super) struct Repair {
+pub(super) struct MembershipRepair {
     since: Instant,
     next: Instant,
 }
 
-impl Repair {
+impl MembershipRepair {
     pub fn new(now: Instant) -> Self {
-        Repair {
+        MembershipRepair {
             since: now,
-            next: now + REPAIR,
+            next: now + REPAIR_INTERVAL,
         }
     }
 
@@ -54,11 +54,17 @@ impl Repair {
     }
 
     /// Asks a member back, if it is time to look and one is missing.
-    pub fn go_on(&mut self, now: Instant, nodes: &Nodes, watch: &Watch, connections: &mut Connections<Tag>) {
+    pub fn go_on(
+        &mut self,
+        now: Instant,
+        nodes: &Nodes,
+        watch: &StatusPoller,
+        connections: &mut Connections<Tag>,
+    ) {
         if now < self.next {
             return;
         }
-        self.next = now + REPAIR;
+        self.next = now + REPAIR_INTERVAL;
         let spokesman = watch.reconfiguration_target(nodes);
         let Some((asked, (voters, _))) =
             spokesman.and_then(|node| Some((node, watch.members_known_to(node, self.since)?)))
@@ -85,7 +91,7 @@ impl Repair {
 
 /// How far a change is.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum ChangeProgress {
     Waiting,
     /// With what was seen.
     Done(String),
@@ -95,7 +101,7 @@ pub(super) enum Progress {
 
 /// Nodes that leave, or join again, one after the other.
 #[derive(Debug)]
-pub(super) struct Change {
+pub(super) struct MembershipChange {
     fault: u32,
     leaving: bool,
     nodes: VecDeque<Node>,
@@ -120,9 +126,9 @@ struct Refusal {
     leader: Option<Node>,
 }
 
-impl Change {
+impl MembershipChange {
     pub fn new(fault: u32, nodes: &BTreeSet<Node>, leaving: bool, now: Instant) -> Self {
-        Change {
+        MembershipChange {
             fault,
             leaving,
             nodes: nodes.iter().copied().collect(),
@@ -147,25 +153,25 @@ impl Change {
     }
 
     /// Takes in an answer.
-    pub fn on_answered(&mut self, end: &End, now: Instant) {
+    pub fn on_answered(&mut self, end: &RequestEnd, now: Instant) {
         self.asking = false;
-        self.refused = matches!(end, End::Response { status: 400, .. });
+        self.refused = matches!(end, RequestEnd::Response { status: 400, .. });
         self.hint = None;
         self.next = now + EVERY;
         match end {
-            End::Response { status: 200, .. } => {
+            RequestEnd::Response { status: 200, .. } => {
                 self.nodes.pop_front();
                 self.next = now;
             }
-            End::Response { status, body } => {
+            RequestEnd::Response { status, body } => {
                 self.last = format!("status {status}");
                 if let Ok(refusal) = serde_json::from_slice::<Refusal>(body) {
                     self.hint = refusal.leader;
                     self.last = format!("{}: {}", refusal.error, refusal.message);
                 }
             }
-            End::NotSent(why) | End::Lost(why) => self.last = (*why).to_owned(),
-            End::TimedOut => self.last = "no answer in time".to_owned(),
+            RequestEnd::NotSent(why) | RequestEnd::Lost(why) => self.last = (*why).to_owned(),
+            RequestEnd::TimedOut => self.last = "no answer in time".to_owned(),
         }
     }
 
@@ -174,9 +180,9 @@ impl Change {
         &mut self,
         now: Instant,
         nodes: &Nodes,
-        watch: &Watch,
+        watch: &StatusPoller,
         connections: &mut Connections<Tag>,
-    ) -> Progress {
+    ) -> ChangeProgress {
         let spokesman = watch.reconfiguration_target(nodes);
         let members = spokesman.and_then(|node| watch.members_known_to(node, self.since));
         while let (Some(node), Some((voters, learners))) = (self.nodes.front(), &members)
@@ -193,7 +199,7 @@ impl Change {
         }
         let Some(&node) = self.nodes.front() else {
             let word = if self.leaving { "left" } else { "joined again" };
-            return Progress::Done(format!(
+            return ChangeProgress::Done(format!(
                 "{} {word} after {:.1} s",
                 self.names,
                 (now - self.since).as_secs_f64()
@@ -202,10 +208,10 @@ impl Change {
         if now >= self.deadline {
             let word = if self.leaving { "let go" } else { "let in again" };
             let limit = (self.deadline - self.since).as_secs();
-            return Progress::Failed(format!("{node} was not {word} within {limit} s: {}", self.last));
+            return ChangeProgress::Failed(format!("{node} was not {word} within {limit} s: {}", self.last));
         }
         if self.asking || now < self.next {
-            return Progress::Waiting;
+            return ChangeProgress::Waiting;
         }
         self.next = now + EVERY;
         if let Some(asked) = self.hint.take().or(spokesman)
@@ -227,6 +233,6 @@ impl Change {
                 tag: Tag::Member { fault: self.fault },
             });
         }
-        Progress::Waiting
+        ChangeProgress::Waiting
     }
 }

@@ -27,11 +27,11 @@ use perjury_workloads::Call;
 use crate::bundled::environment::{ClusterConfig, StartError, Summary};
 use crate::bundled::http::client::Connections;
 use crate::host::guard::Guard;
-use faults::Faults;
+use faults::ProcessFaults;
 use link::Links;
-use lockstep::InStep;
-use nodes::{Heard, Nodes};
-use watch::Watch;
+use lockstep::LockstepRun;
+use nodes::{NodeNews, Nodes};
+use watch::StatusPoller;
 
 const WAKER: Token = Token(0);
 
@@ -65,12 +65,12 @@ pub struct ProcessEnvironment {
     connections: Connections<Tag>,
     links: Links,
     nodes: Nodes,
-    watch: Watch,
-    faults: Faults,
+    watch: StatusPoller,
+    faults: ProcessFaults,
     guard: Option<Guard>,
     data: Option<PathBuf>,
     keep_data: bool,
-    in_step: Option<InStep>,
+    in_step: Option<LockstepRun>,
 }
 
 /// Interrupts a run from another thread, such as one that waits for Ctrl-C.
@@ -126,13 +126,13 @@ impl ProcessEnvironment {
             .then(|| crate::bundled::node::message_kinds(&config.setup.system));
         let leaderless = registry::find_system(&config.setup.system).is_some_and(|system| system.leaderless);
         let in_step = config.lockstep.take().map(|lockstep| {
-            InStep::new(
+            LockstepRun::new(
                 lockstep,
                 crate::bundled::node::message_kinds(&config.setup.system),
             )
         });
         let holding = in_step.as_ref().map(|in_step| &in_step.holding);
-        let links = Links::start(&all, config.setup.noise(), kinds, holding)
+        let links = Links::start(&all, config.setup.noise_seed(), kinds, holding)
             .map_err(|error| cannot("cannot start the links", error))?;
         let folder = config.folder.display().to_string();
         let keep_data = config.keep_data;
@@ -146,8 +146,8 @@ impl ProcessEnvironment {
             connections: Connections::new(registry, FIRST_CONNECTION),
             links,
             nodes,
-            watch: Watch::new(&all, leaderless),
-            faults: Faults::default(),
+            watch: StatusPoller::new(&all, leaderless),
+            faults: ProcessFaults::default(),
             guard: Some(guard),
             data: Some(data),
             keep_data,
@@ -181,7 +181,7 @@ impl ProcessEnvironment {
     }
 
     /// The nodes' data directories are in here while it lasts.
-    pub fn data(&self) -> Option<&std::path::Path> {
+    pub fn data_directory(&self) -> Option<&std::path::Path> {
         self.data.as_deref()
     }
 
@@ -214,11 +214,11 @@ impl ProcessEnvironment {
             for event in &events {
                 for (node, heard) in self.read_node_output(event.token()) {
                     match heard {
-                        Heard::Ready => waiting.retain(|other| *other != node),
-                        Heard::Exited { reason, .. } => {
+                        NodeNews::Ready => waiting.retain(|other| *other != node),
+                        NodeNews::Exited { reason, .. } => {
                             return Err(StartError(format!("{node} did not start: it {reason}")));
                         }
-                        Heard::Slowed | Heard::Crashing { .. } | Heard::Turned { .. } => {}
+                        NodeNews::Slowed | NodeNews::Crashing { .. } | NodeNews::Turned { .. } => {}
                     }
                 }
             }
@@ -237,8 +237,8 @@ impl ProcessEnvironment {
     }
 
     /// Reads the output of the node with this token, if it is a node's.
-    fn read_node_output(&mut self, token: Token) -> Vec<(Node, Heard)> {
-        let (Some(node), Some(guard)) = (self.nodes.of_token(token), &mut self.guard) else {
+    fn read_node_output(&mut self, token: Token) -> Vec<(Node, NodeNews)> {
+        let (Some(node), Some(guard)) = (self.nodes.node_of_token(token), &mut self.guard) else {
             return Vec::new();
         };
         self.nodes
@@ -263,12 +263,12 @@ impl ProcessEnvironment {
     /// The same, of a run that began at `begin`.
     fn stop_since(mut self, begin: Instant) -> Summary {
         self.last_look();
-        for node in self.nodes.up() {
+        for node in self.nodes.running_nodes() {
             self.nodes.ask_to_stop(node);
         }
         let deadline = Instant::now() + STOP_LIMIT;
         let mut events = Events::with_capacity(64);
-        while !self.nodes.up().is_empty()
+        while !self.nodes.running_nodes().is_empty()
             && let Some(left) = deadline.checked_duration_since(Instant::now())
             && self.wait(&mut events, Some(left)).is_ok()
         {

@@ -18,9 +18,11 @@ use perjury_systems::replica::NodeId;
 
 use super::link::Links;
 use crate::bundled::environment::ClusterConfig;
-use crate::bundled::node::clock::{Bends, Strobe};
-use crate::bundled::node::rot::{self, Flip};
-use crate::bundled::node::{Command, DiskCondition, EXIT_CORRUPT, EXIT_DISK, NodeConfig, Report, Turn};
+use crate::bundled::node::clock::{ClockSkew, Strobe};
+use crate::bundled::node::rot::{self, FlippedBit};
+use crate::bundled::node::{
+    DiskCondition, EXIT_CORRUPT, EXIT_DISK, NextTurn, NodeCommand, NodeConfig, NodeReport,
+};
 use crate::host::guard::Guard;
 use crate::host::spawn;
 use crate::subprocess;
@@ -34,7 +36,7 @@ const LAST_BYTES: u64 = 2048;
 
 /// News of a node.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum NodeNews {
     /// It serves.
     Ready,
     /// It has taken its turn, as a node that is led in step.
@@ -52,12 +54,12 @@ pub(super) enum Heard {
 pub(super) struct Nodes {
     config: ClusterConfig,
     data: PathBuf,
-    slots: BTreeMap<Node, Slot>,
+    slots: BTreeMap<Node, NodeSlot>,
 }
 
 /// A node, running or not.
 #[derive(Debug)]
-struct Slot {
+struct NodeSlot {
     running: Option<NodeProcess>,
     starts: u64,
     peers: BTreeMap<NodeId, SocketAddr>,
@@ -67,9 +69,9 @@ struct Slot {
     bends: BTreeMap<u32, ClockFault>,
     /// What is wrong with its disk, and what with its log.
     ailment: DiskCondition,
-    flip: Option<Flip>,
+    flip: Option<FlippedBit>,
     /// Its first turn, if it is led in step.
-    first_turn: Option<Turn>,
+    first_turn: Option<NextTurn>,
 }
 
 /// A node's process.
@@ -95,7 +97,7 @@ impl Nodes {
                     .into_iter()
                     .map(|(to, at)| (NodeId(to.0), at))
                     .collect();
-                let slot = Slot {
+                let slot = NodeSlot {
                     running: None,
                     starts: 0,
                     peers,
@@ -128,7 +130,7 @@ impl Nodes {
     }
 
     /// Those whose processes run, frozen or not.
-    pub fn up(&self) -> Vec<Node> {
+    pub fn running_nodes(&self) -> Vec<Node> {
         self.slots
             .iter()
             .filter(|(_, slot)| slot.running.is_some())
@@ -166,7 +168,7 @@ impl Nodes {
             system: self.config.setup.system.clone(),
             me: NodeId(node.0),
             cluster: self.config.setup.cluster(),
-            seed: self.config.setup.noise(),
+            seed: self.config.setup.noise_seed(),
             incarnation: slot.starts,
             data: self.data.join(node.to_string()),
             trace: self
@@ -208,13 +210,13 @@ impl Nodes {
     }
 
     /// The node that an event's token belongs to.
-    pub fn of_token(&self, token: Token) -> Option<Node> {
+    pub fn node_of_token(&self, token: Token) -> Option<Node> {
         let node = Node(u16::try_from(token.0.checked_sub(FIRST_TOKEN)?).ok()?);
         self.slots.contains_key(&node).then_some(node)
     }
 
     /// Reads what a node says.
-    pub fn listen(&mut self, node: Node, links: &Links, guard: &mut Guard) -> Vec<Heard> {
+    pub fn listen(&mut self, node: Node, links: &Links, guard: &mut Guard) -> Vec<NodeNews> {
         let mut heard = Vec::new();
         let log = self.log_path(node);
         let Some(slot) = self.slots.get_mut(&node) else {
@@ -236,29 +238,29 @@ impl Nodes {
         while let Some(end) = running.partial.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = running.partial.drain(..=end).collect();
             match serde_json::from_slice(&line) {
-                Ok(Report::Ready { http, peers }) => {
+                Ok(NodeReport::Ready { http, peers }) => {
                     running.http = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, http)));
                     links.set_target(node, Some(SocketAddr::from((Ipv4Addr::LOCALHOST, peers))));
                     if !slot.pauses.is_empty() {
                         send_signal(running, Signal::SIGSTOP);
                     }
-                    heard.push(Heard::Ready);
+                    heard.push(NodeNews::Ready);
                 }
-                Ok(Report::Crashing {
+                Ok(NodeReport::Crashing {
                     lost_records,
                     torn_bytes,
                 }) => {
-                    heard.push(Heard::Crashing {
+                    heard.push(NodeNews::Crashing {
                         lost_records,
                         torn_bytes,
                     });
                 }
-                Ok(Report::Slowed) => heard.push(Heard::Slowed),
-                Ok(Report::Turned {
+                Ok(NodeReport::Slowed) => heard.push(NodeNews::Slowed),
+                Ok(NodeReport::Turned {
                     effect,
                     sent,
                     answered,
-                }) => heard.push(Heard::Turned {
+                }) => heard.push(NodeNews::Turned {
                     effect,
                     sent,
                     answered,
@@ -281,7 +283,7 @@ impl Nodes {
                 Ok(status) => describe_exit(status, &log),
                 Err(error) => format!("nobody knows how: {error}"),
             };
-            heard.push(Heard::Exited {
+            heard.push(NodeNews::Exited {
                 asked: running.asked || expected_exit,
                 reason,
             });
@@ -307,7 +309,7 @@ impl Nodes {
         slot.downs.is_empty()
     }
 
-    /// Kills a node's process; [`Heard::Exited`] follows.
+    /// Kills a node's process; [`NodeNews::Exited`] follows.
     pub fn kill(&mut self, node: Node) {
         if let Some(running) = self.process_mut(node) {
             running.asked = true;
@@ -315,25 +317,25 @@ impl Nodes {
         }
     }
 
-    /// Tells a node to die in a moment; [`Heard::Crashing`] and [`Heard::Exited`] follow, unless it is frozen.
-    pub fn crash(&mut self, node: Node, command: Command) {
+    /// Tells a node to die in a moment; [`NodeNews::Crashing`] and [`NodeNews::Exited`] follow, unless it is frozen.
+    pub fn crash(&mut self, node: Node, command: NodeCommand) {
         if let Some(running) = self.process_mut(node) {
             running.asked = true;
-            tell(running, command);
+            send_command(running, command);
         }
     }
 
     /// Has a node start with this turn, and do nothing that it is not told.
-    pub fn starts_in_step(&mut self, node: Node, turn: Turn) {
+    pub fn starts_in_step(&mut self, node: Node, turn: NextTurn) {
         if let Some(slot) = self.slots.get_mut(&node) {
             slot.first_turn = Some(turn);
         }
     }
 
-    /// Tells a node what to do next; [`Heard::Turned`] follows.
-    pub fn take_turn(&mut self, node: Node, turn: Turn) {
+    /// Tells a node what to do next; [`NodeNews::Turned`] follows.
+    pub fn take_turn(&mut self, node: Node, turn: NextTurn) {
         if let Some(running) = self.process_mut(node) {
-            tell(running, Command::Turn(turn));
+            send_command(running, NodeCommand::Turn(turn));
         }
     }
 
@@ -342,9 +344,9 @@ impl Nodes {
         std::fs::remove_dir_all(self.data.join(node.to_string()))
     }
 
-    /// Tells a node to end by itself; [`Heard::Exited`] follows, unless it is frozen.
+    /// Tells a node to end by itself; [`NodeNews::Exited`] follows, unless it is frozen.
     pub fn ask_to_stop(&mut self, node: Node) {
-        self.crash(node, Command::Stop);
+        self.crash(node, NodeCommand::Stop);
     }
 
     /// Freezes a node's process; false if there is none.
@@ -382,7 +384,7 @@ impl Nodes {
         let bends = combine_clock_faults(slot.bends.values());
         slot.running
             .as_mut()
-            .is_some_and(|running| tell(running, Command::Clock(bends)))
+            .is_some_and(|running| send_command(running, NodeCommand::Clock(bends)))
     }
 
     /// This is wrong with a node's disk from now on.
@@ -392,7 +394,7 @@ impl Nodes {
         };
         slot.ailment = ailment;
         if let Some(running) = &mut slot.running {
-            tell(running, Command::Disk(ailment));
+            send_command(running, NodeCommand::Disk(ailment));
         }
     }
 
@@ -405,7 +407,7 @@ impl Nodes {
         let name = format!("disk/{}/{}", node.0, slot.starts);
         slot.flip = rot::flip_bit(
             &directory,
-            &mut perjury_nemesis::stream(self.config.setup.noise(), &name),
+            &mut perjury_nemesis::stream(self.config.setup.noise_seed(), &name),
         )?;
         Ok(slot.flip.is_some())
     }
@@ -413,7 +415,7 @@ impl Nodes {
     /// Flips it back. A node that started all the same has cut it off.
     pub fn flip_back(&mut self, node: Node) -> io::Result<()> {
         match self.slots.get_mut(&node) {
-            Some(slot) if slot.running.is_none() => slot.flip.take().map_or(Ok(()), Flip::undo),
+            Some(slot) if slot.running.is_none() => slot.flip.take().map_or(Ok(()), FlippedBit::undo),
             Some(slot) => {
                 slot.flip = None;
                 Ok(())
@@ -452,7 +454,7 @@ fn send_signal(running: &NodeProcess, signal: Signal) -> bool {
     i32::try_from(running.child.id()).is_ok_and(|pid| signal::kill(Pid::from_raw(pid), signal).is_ok())
 }
 
-fn tell(running: &mut NodeProcess, command: Command) -> bool {
+fn send_command(running: &mut NodeProcess, command: NodeCommand) -> bool {
     let Ok(mut line) = serde_json::to_string(&command) else {
         return false;
     };
@@ -462,8 +464,8 @@ fn tell(running: &mut NodeProcess, command: Command) -> bool {
 }
 
 /// Several bends at once: offsets and rates add up, the last strobe counts.
-fn combine_clock_faults<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> Bends {
-    bends.fold(Bends::default(), |mut all, bend| {
+fn combine_clock_faults<'a>(bends: impl Iterator<Item = &'a ClockFault>) -> ClockSkew {
+    bends.fold(ClockSkew::default(), |mut all, bend| {
         match *bend {
             ClockFault::Jump { offset_ms } => all.offset_ms = all.offset_ms.saturating_add(offset_ms),
             ClockFault::Drift { rate_ppm } => all.rate_ppm = all.rate_ppm.saturating_add(rate_ppm),

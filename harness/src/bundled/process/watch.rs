@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::Node;
-use perjury_runner::View;
+use perjury_runner::ClusterView;
 use perjury_systems::replica::{MutantCounts, Role};
 
 use super::Tag;
 use super::nodes::Nodes;
-use crate::bundled::http::client::{Connections, End, OutgoingRequest};
+use crate::bundled::http::client::{Connections, OutgoingRequest, RequestEnd};
 use crate::bundled::http::request;
 use crate::bundled::http::status::StatusPage;
 
 /// How often.
-const EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A page that takes longer is not there.
 const LIMIT: Duration = Duration::from_millis(250);
@@ -24,7 +24,7 @@ const LANE: u64 = u64::MAX;
 
 /// The latest status pages.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct StatusPoller {
     pages: BTreeMap<Node, NodeStatus>,
     leaderless: bool,
     next: Option<Instant>,
@@ -42,10 +42,10 @@ struct NodeStatus {
     wall_ahead_ms: i64,
 }
 
-impl Watch {
+impl StatusPoller {
     pub fn new(nodes: &[Node], leaderless: bool) -> Self {
         let pages = nodes.iter().map(|node| (*node, NodeStatus::default())).collect();
-        Watch {
+        StatusPoller {
             pages,
             leaderless,
             next: None,
@@ -61,7 +61,7 @@ impl Watch {
     /// Looks if it is time to.
     pub fn poll_if_due(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
         if self.next.is_none_or(|next| now >= next) {
-            self.next = Some(now + EVERY);
+            self.next = Some(now + POLL_INTERVAL);
             self.look_now(now, nodes, connections);
         }
     }
@@ -91,13 +91,13 @@ impl Watch {
     }
 
     /// Takes in what a look found.
-    pub fn on_page(&mut self, node: Node, end: &End, now: Instant) {
+    pub fn on_page(&mut self, node: Node, end: &RequestEnd, now: Instant) {
         let Some(seen) = self.pages.get_mut(&node) else {
             return;
         };
         seen.looking = false;
         seen.page = match end {
-            End::Response { status: 200, body } => serde_json::from_slice(body).ok(),
+            RequestEnd::Response { status: 200, body } => serde_json::from_slice(body).ok(),
             _ => None,
         };
         if let Some(page) = &seen.page {
@@ -117,7 +117,7 @@ impl Watch {
     }
 
     /// How the cluster looks.
-    pub fn view(&self, nodes: &Nodes) -> View {
+    pub fn view(&self, nodes: &Nodes) -> ClusterView {
         let leader = self
             .pages
             .iter()
@@ -125,9 +125,9 @@ impl Watch {
             .filter(|(_, status)| status.role == Role::Leader)
             .map(|(node, status)| (node, status.term))
             .max_by_key(|(node, term)| (*term, *node));
-        View {
+        ClusterView {
             leader,
-            up: nodes.up(),
+            up: nodes.running_nodes(),
         }
     }
 

@@ -8,13 +8,13 @@ use perjury_systems::api::Tag;
 use perjury_systems::observation::{Health, Observation};
 
 /// The most updates that are kept.
-const UPDATES: usize = 1_000;
+const MAX_UPDATES: usize = 1_000;
 /// About the most points of an update's curve.
-const POINTS: usize = 20;
+const MAX_POINTS: usize = 20;
 /// The most doubted nodes that are kept.
-const SUBJECTS: usize = 15;
+const MAX_SUBJECTS: usize = 15;
 /// No further node's doubts are kept once there are so many.
-const BELIEFS: usize = 5_000;
+const MAX_BELIEFS: usize = 5_000;
 
 /// When which node came to know what, in nanoseconds since the start.
 pub type Observed = (u64, Node, Observation);
@@ -32,14 +32,14 @@ pub fn condense(observations: &[Observed]) -> Option<GossipRecord> {
             }
         }
     }
-    let sample = updates.iter().step_by(updates.len().div_ceil(UPDATES).max(1));
+    let sample = updates.iter().step_by(updates.len().div_ceil(MAX_UPDATES).max(1));
     let spreads = sample.map(|&(key, began, tag)| {
         let mut nodes = BTreeSet::new();
         let first = holds[key]
             .iter()
             .filter(|(_, node, held)| *held >= tag && nodes.insert(*node));
         let mut reached: Vec<(u64, u16)> = first.map(|(at, ..)| began.max(*at)).zip(1..).collect();
-        let (all, step) = (reached.len() as u16, reached.len().div_ceil(POINTS) as u16);
+        let (all, step) = (reached.len() as u16, reached.len().div_ceil(MAX_POINTS) as u16);
         reached.retain(|(_, count)| *count == 1 || *count == all || count % step == 0);
         SpreadRecord {
             key: key.to_owned(),
@@ -50,8 +50,8 @@ pub fn condense(observations: &[Observed]) -> Option<GossipRecord> {
     let mut subjects = beliefs_by_subject(observations);
     subjects.sort_by_cached_key(|beliefs| !beliefs.iter().any(|belief| belief.failed));
     let (doubted, mut beliefs) = (subjects.len() as u64, Vec::new());
-    for of_subject in subjects.into_iter().take(SUBJECTS) {
-        if beliefs.len() < BELIEFS {
+    for of_subject in subjects.into_iter().take(MAX_SUBJECTS) {
+        if beliefs.len() < MAX_BELIEFS {
             beliefs.extend(of_subject);
         }
     }

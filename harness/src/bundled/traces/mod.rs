@@ -14,8 +14,8 @@ use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::Node;
 use perjury_results::{BreachRecord, Election, INVARIANTS, TracedStep};
 use perjury_simulator::datum::Datum;
-use perjury_simulator::story::{LOOKED_AT, prove_breach};
-use perjury_simulator::{Line, Setup};
+use perjury_simulator::story::{MAX_LOOKBACK, prove_breach};
+use perjury_simulator::{Setup, TranscriptLine};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::{NodeId, Replica};
 use perjury_systems::with_system;
@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 
 /// Everything that the traces of a run show.
 #[derive(Default)]
-pub struct Judgement {
+pub struct TraceJudgement {
     /// None for a system that has no invariants over traces.
     pub finding: Option<Finding>,
     /// The broken invariant, and the steps that prove it.
@@ -37,7 +37,7 @@ pub struct Judgement {
 
 /// A line of a trace file: a step, or a traitor's lie.
 #[derive(Deserialize)]
-struct Entry<T> {
+struct TraceEntry<T> {
     at: u64,
     trace: Option<T>,
     lie: Option<Datum>,
@@ -47,19 +47,19 @@ struct Entry<T> {
 ///
 /// # Errors
 /// If a trace cannot be read.
-pub fn judge(setup: &Setup, folder: &Path, began: Duration) -> io::Result<Judgement> {
+pub fn judge(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceJudgement> {
     with_system!(&setup.system, R => judge_as::<R>(setup, folder, began))
-        .unwrap_or_else(|| Ok(Judgement::default()))
+        .unwrap_or_else(|| Ok(TraceJudgement::default()))
 }
 
-fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Result<Judgement> {
-    let mut judgement = Judgement::default();
+fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Result<TraceJudgement> {
+    let mut judgement = TraceJudgement::default();
     let Some(mut judge) = R::judge(&setup.cluster()) else {
         return Ok(judgement);
     };
     let entries = read_traces::<R::Trace>(setup.options.nodes, folder, began)?;
     let mut broken = None;
-    for (place, &(node, Entry { at, ref trace, .. })) in entries.iter().enumerate() {
+    for (place, &(node, TraceEntry { at, ref trace, .. })) in entries.iter().enumerate() {
         let Some(trace) = trace else { continue };
         judgement
             .observed
@@ -80,7 +80,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
             ),
             steps => (
                 Verdict::Valid,
-                describe_unbroken(steps, "recorded steps", judge.measured().as_deref()),
+                describe_unbroken(steps, "recorded steps", judge.describe_measurements().as_deref()),
             ),
         };
         judgement.finding = Some(Finding::new(INVARIANTS, verdict, sentence, method(entries.len())));
@@ -88,7 +88,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
     };
     let first = match breach.subject {
         Some(_) => 0,
-        None if has_moment => end.saturating_sub(LOOKED_AT),
+        None if has_moment => end.saturating_sub(MAX_LOOKBACK),
         // Only the whole shows it: the last steps have nothing to do with it.
         None => end,
     };
@@ -101,7 +101,7 @@ fn judge_as<R: Replica>(setup: &Setup, folder: &Path, began: Duration) -> io::Re
                 .map(Datum::new)
                 .or_else(|| entry.lie.clone())?;
             let narration = entry.trace.as_ref().and_then(R::narrate);
-            Some(Line::of_step(event, entry.at, *node, step, narration))
+            Some(TranscriptLine::from_step(event, entry.at, *node, step, narration))
         });
     let record = BreachRecord {
         property: INVARIANTS.to_owned(),
@@ -120,7 +120,7 @@ pub fn describe_unbroken(count: u64, of: &str, measured: Option<&str>) -> String
 }
 
 /// The steps that prove a breach, as a run's folder keeps them.
-pub fn proving_steps(system: &str, lines: &[Line], breach: &Breach) -> Vec<TracedStep> {
+pub fn proving_steps(system: &str, lines: &[TranscriptLine], breach: &Breach) -> Vec<TracedStep> {
     let steps = prove_breach(system, lines, breach).into_iter();
     steps
         .map(|step| TracedStep {
@@ -136,8 +136,8 @@ fn read_traces<T: DeserializeOwned>(
     nodes: u16,
     folder: &Path,
     began: Duration,
-) -> io::Result<Vec<(Node, Entry<T>)>> {
-    let mut entries: Vec<(Node, Entry<T>)> = Vec::new();
+) -> io::Result<Vec<(Node, TraceEntry<T>)>> {
+    let mut entries: Vec<(Node, TraceEntry<T>)> = Vec::new();
     for node in (1..=nodes).map(Node) {
         let file = match File::open(folder.join(format!("{node}.trace.jsonl"))) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,

@@ -10,7 +10,7 @@ const EVERY_MS: u64 = 5;
 
 /// A limit on the memory of this process, and what it holds.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub struct MemoryMonitor {
     /// In bytes.
     pub limit: u64,
     began: Instant,
@@ -18,10 +18,10 @@ pub struct Memory {
     asked: Arc<(AtomicU64, AtomicU64)>,
 }
 
-impl Memory {
+impl MemoryMonitor {
     /// The limit that is given, or half of what is free.
     pub fn new(limit: Option<u64>) -> Self {
-        Memory {
+        MemoryMonitor {
             limit: limit.unwrap_or_else(|| free_bytes().map_or(u64::MAX, |free| free / 2)),
             began: Instant::now(),
             asked: Arc::default(),
@@ -29,27 +29,27 @@ impl Memory {
     }
 
     /// What this process holds, as of a few milliseconds ago; 0 where the system does not say.
-    pub fn held(&self) -> u64 {
+    pub fn used_bytes(&self) -> u64 {
         let (when, held) = &*self.asked;
         let now = self.began.elapsed().as_millis() as u64 + 1;
         let last = when.load(Ordering::Relaxed);
         if last == 0 || now >= last + EVERY_MS {
             when.store(now, Ordering::Relaxed);
-            held.store(resident().unwrap_or(0), Ordering::Relaxed);
+            held.store(resident_bytes().unwrap_or(0), Ordering::Relaxed);
         }
         held.load(Ordering::Relaxed)
     }
 
     /// Whether it holds more than it may.
     pub fn is_spent(&self) -> bool {
-        self.held() > self.limit
+        self.used_bytes() > self.limit
     }
 }
 
 /// An input that ends with an error when the memory is spent.
 pub struct MemoryLimitedInput<R> {
     pub input: R,
-    pub memory: Memory,
+    pub memory: MemoryMonitor,
 }
 
 impl<R: Read> Read for MemoryLimitedInput<R> {
@@ -68,7 +68,7 @@ fn read_kilobytes(file: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-fn resident() -> Option<u64> {
+fn resident_bytes() -> Option<u64> {
     Some(read_kilobytes("/proc/self/status", "VmRSS:")? * 1024)
 }
 
@@ -127,11 +127,11 @@ mod tests {
     fn an_input_ends_when_the_memory_is_spent() {
         let mut watched = MemoryLimitedInput {
             input: &b"text"[..],
-            memory: Memory::new(Some(1)),
+            memory: MemoryMonitor::new(Some(1)),
         };
         let mut text = String::new();
         let ended = watched.read_to_string(&mut text);
         // Where the system does not say what is held, nothing is spent.
-        assert_eq!(ended.is_err(), resident().is_some());
+        assert_eq!(ended.is_err(), resident_bytes().is_some());
     }
 }

@@ -19,16 +19,16 @@ use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord};
 use perjury_runner::exit;
 
-use super::{Outcome, Trouble, ci, execute};
+use super::{CommandError, Outcome, ci, execute};
 use args::CheckArgs;
-use memory::Memory;
-use source::{Source, Unread};
+use memory::MemoryMonitor;
+use source::{HistorySource, ReadError};
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
 pub fn check(args: &CheckArgs) -> Outcome {
     let how = CheckSettings::new(args)?;
     if args.report.is_some() && args.files.len() > 1 {
-        return Err(Trouble::Usage(
+        return Err(CommandError::Usage(
             "--report writes one page for one history: --store keeps a run with its report for each"
                 .to_owned(),
         ));
@@ -43,11 +43,11 @@ pub fn check(args: &CheckArgs) -> Outcome {
             writeln!(std::io::stdout().lock(), "{space}{}", file.display())?;
         }
         codes.push(match how.check(file) {
-            Err(Trouble::Usage(why)) => {
+            Err(CommandError::Usage(why)) => {
                 say!("error: {why}");
                 exit::USAGE
             }
-            Err(Trouble::Harness(why)) => {
+            Err(CommandError::Harness(why)) => {
                 say!("error: {why}");
                 exit::HARNESS
             }
@@ -61,9 +61,9 @@ pub fn check(args: &CheckArgs) -> Outcome {
 struct CheckSettings<'a> {
     args: &'a CheckArgs,
     question: Question,
-    transactions: transactions::Question,
+    transactions: transactions::TransactionOptions,
     format: Option<FileFormat>,
-    memory: Memory,
+    memory: MemoryMonitor,
 }
 
 /// The result for one file or run.
@@ -79,16 +79,16 @@ struct FileResult {
 }
 
 impl<'a> CheckSettings<'a> {
-    fn new(args: &'a CheckArgs) -> Result<Self, Trouble> {
-        fn parse_name<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, Trouble>
+    fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
+        fn parse_name<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, CommandError>
         where
             T::Err: std::fmt::Display,
         {
             name.map(|name| name.parse())
                 .transpose()
-                .map_err(|error: T::Err| Trouble::Usage(error.to_string()))
+                .map_err(|error: T::Err| CommandError::Usage(error.to_string()))
         }
-        let transactions = transactions::Question::new(args)?;
+        let transactions = transactions::TransactionOptions::new(args)?;
         let other = args.model.as_ref().filter(|_| transactions.model.is_none());
         Ok(CheckSettings {
             args,
@@ -100,15 +100,15 @@ impl<'a> CheckSettings<'a> {
                 keys: args.keys.map(Into::into),
             },
             format: parse_name(args.format.as_ref())?,
-            memory: Memory::new(args.memory_limit),
+            memory: MemoryMonitor::new(args.memory_limit),
         })
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let judged = match self.judge(Source::at_path(file)?) {
+        let judged = match self.judge(HistorySource::at_path(file)?) {
             Ok(judged) => judged,
-            Err(Unread::Trouble(trouble)) => return Err(trouble),
-            Err(Unread::TooLarge) => too_large(&self.memory),
+            Err(ReadError::Trouble(trouble)) => return Err(trouble),
+            Err(ReadError::TooLarge) => too_large(&self.memory),
         };
         if let Some(line) = judged.reading.torn {
             say!(
@@ -121,10 +121,10 @@ impl<'a> CheckSettings<'a> {
         out.flush()?;
         drop(out);
         let code = exit::worst(judged.findings.iter().map(code_of));
-        if self.keeps() {
+        if self.needs_history() {
             match record::store_judgement(self.args, file, judged, code) {
                 // A proven violation stands even if it cannot be stored.
-                Err(Trouble::Harness(why)) if code == exit::VIOLATION => say!("error: {why}"),
+                Err(CommandError::Harness(why)) if code == exit::VIOLATION => say!("error: {why}"),
                 kept => kept?,
             }
         }
@@ -132,18 +132,18 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// Whether somebody wants more than the verdict, which takes the whole history.
-    fn keeps(&self) -> bool {
+    fn needs_history(&self) -> bool {
         self.args.store.is_some() || self.args.report.is_some() || ci::is_enabled()
     }
 
-    fn judge(&self, source: Source) -> Result<FileResult, Unread> {
+    fn judge(&self, source: HistorySource) -> Result<FileResult, ReadError> {
         let began = Instant::now();
         let witness = self.args.witness;
-        if let Source::Files(files) = &source
-            && let ([file], false) = (&files[..], self.keeps())
+        if let HistorySource::Files(files) = &source
+            && let ([file], false) = (&files[..], self.needs_history())
             && let Some((found, format)) =
                 self.transactions
-                    .of_file(file, self.format, witness, &self.memory)?
+                    .judge_file(file, self.format, witness, &self.memory)?
         {
             let reading = Reading {
                 format: Some(format),
@@ -152,12 +152,12 @@ impl<'a> CheckSettings<'a> {
             return Ok(self.transaction_result(found, reading, None, began));
         }
         let (run, reading) = match source {
-            Source::Run(run) => {
-                let reading = source::of_run(&run, &self.memory)?;
+            HistorySource::Run(run) => {
+                let reading = source::read_run(&run, &self.memory)?;
                 (Some(run), reading)
             }
-            Source::Files(files) => {
-                let mut reading = source::of_files(&files, self.format, &self.memory)?;
+            HistorySource::Files(files) => {
+                let mut reading = source::read_files(&files, self.format, &self.memory)?;
                 if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
                     reading = *in_order;
                 }
@@ -165,26 +165,29 @@ impl<'a> CheckSettings<'a> {
             }
         };
         let record = match &run {
-            Some(run) if self.question.model.is_none() => Some(run.test().map_err(Trouble::from)?),
+            Some(run) if self.question.model.is_none() => Some(run.read_test().map_err(CommandError::from)?),
             _ => None,
         };
         let promised = record.filter(|record| !record.is_recorded());
         let asked = self.transactions.model.is_some() || self.transactions.level.is_some();
         if promised.is_none() || asked {
             let began = Instant::now();
-            if let Some(found) = self.transactions.of_reading(&reading, witness)? {
+            if let Some(found) = self.transactions.judge_reading(&reading, witness)? {
                 return Ok(self.transaction_result(found, reading, run, began));
             }
         }
         let options = Options {
-            budget: self.budget(),
+            budget: self.build_budget(),
             linearizations: self.args.witness,
             levels: true,
             ..Options::default()
         };
         let began = Instant::now();
         let (findings, read_as) = match promised {
-            Some(record) => (self.as_promised(&record, &reading, &options)?, ReadAs::default()),
+            Some(record) => (
+                self.judge_as_promised(&record, &reading, &options)?,
+                ReadAs::default(),
+            ),
             None => match judging::judge(&reading, &self.question, &options) {
                 Ok(Judgement { finding, read_as }) => (vec![finding], read_as),
                 Err(why) => (vec![undecided(&reading, &why.to_string())], ReadAs::default()),
@@ -226,24 +229,24 @@ impl<'a> CheckSettings<'a> {
     }
 
     /// What one history may cost.
-    fn budget(&self) -> Budget {
+    fn build_budget(&self) -> Budget {
         let memory = self.memory.clone();
         let usual = budget_within(self.args.check_limit);
         let bytes = usual.bytes.min(memory.limit);
         usual
             .with_bytes(bytes)
-            .within_memory(memory.limit, move || memory.held())
+            .within_memory(memory.limit, move || memory.used_bytes())
     }
 
     /// Judges a run's history by what its system promised to the clients of its workload.
-    fn as_promised(
+    fn judge_as_promised(
         &self,
         record: &TestRecord,
         reading: &Reading,
         options: &Options,
-    ) -> Result<Vec<Finding>, Trouble> {
+    ) -> Result<Vec<Finding>, CommandError> {
         if self.args.initial.is_some() || self.args.nil_read.is_some() {
-            return Err(Trouble::Usage(
+            return Err(CommandError::Usage(
                 "--initial and --nil-read need --model: without it, a run is checked against what its system promised"
                     .to_owned(),
             ));
@@ -253,12 +256,12 @@ impl<'a> CheckSettings<'a> {
 }
 
 /// A value as it is given on a command line. What begins as JSON does is meant as JSON.
-fn parse_value(text: &str) -> Result<Value, Trouble> {
+fn parse_value(text: &str) -> Result<Value, CommandError> {
     match serde_json::from_str(text) {
         Ok(value) => Ok(value),
-        Err(error) if text.trim_start().starts_with(['{', '[', '"']) => {
-            Err(Trouble::Usage(format!("--initial {text}: invalid JSON: {error}")))
-        }
+        Err(error) if text.trim_start().starts_with(['{', '[', '"']) => Err(CommandError::Usage(format!(
+            "--initial {text}: invalid JSON: {error}"
+        ))),
         Err(_) => Ok(Value::from(text)),
     }
 }
@@ -288,7 +291,7 @@ fn undecided(reading: &Reading, why: &str) -> Finding {
     .with_evidence(reading.history.operations.len() as u64, Vec::new())
 }
 
-fn too_large(memory: &Memory) -> FileResult {
+fn too_large(memory: &MemoryMonitor) -> FileResult {
     let reading = Reading::default();
     let why = format!(
         "the history does not fit into {} MiB of memory; --memory-limit allows more",

@@ -8,7 +8,7 @@ use perjury_checker::{Finding, History, Verdict};
 
 use super::FileResult;
 use super::args::CheckArgs;
-use crate::cli::Trouble;
+use crate::cli::CommandError;
 
 /// Prints what a file or a run came to.
 pub fn print_judgement(
@@ -16,7 +16,7 @@ pub fn print_judgement(
     file: &Path,
     judged: &FileResult,
     args: &CheckArgs,
-) -> Result<(), Trouble> {
+) -> Result<(), CommandError> {
     let read_as = judged.read_as.to_string();
     for (place, finding) in judged.findings.iter().enumerate() {
         if args.json {
@@ -25,7 +25,7 @@ pub fn print_judgement(
             if place > 0 {
                 writeln!(out)?;
             }
-            show(out, finding, judged.took)?;
+            print_finding(out, finding, judged.took)?;
             show_orders(out, finding, &judged.reading.history)?;
         }
         let ordered = !finding.linearizations.is_empty() || !judged.order.is_empty();
@@ -54,8 +54,8 @@ fn render_json(
     file: &Path,
     judged: &FileResult,
     args: &CheckArgs,
-) -> Result<serde_json::Value, Trouble> {
-    let encode = |error: serde_json::Error| Trouble::Harness(error.to_string());
+) -> Result<serde_json::Value, CommandError> {
+    let encode = |error: serde_json::Error| CommandError::Harness(error.to_string());
     let mut json = serde_json::to_value(finding).map_err(encode)?;
     let read_as = serde_json::to_value(&judged.read_as).map_err(encode)?;
     if let Some(fields) = json.as_object_mut() {
@@ -69,7 +69,7 @@ fn render_json(
     Ok(json)
 }
 
-fn show(out: &mut impl Write, finding: &Finding, took: Duration) -> std::io::Result<()> {
+fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std::io::Result<()> {
     writeln!(
         out,
         "{}: {}. {}",

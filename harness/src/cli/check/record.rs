@@ -5,15 +5,20 @@ use std::time::Duration;
 
 use perjury_checker::Event;
 use perjury_results::{
-    Evidence, Machine, SCHEMA, Store, TestRecord, Timestamp, VerdictRecord, report, run_id,
+    Evidence, MachineRecord, RunStore, SCHEMA, TestRecord, Timestamp, VerdictRecord, report, run_id,
 };
 
 use super::FileResult;
 use super::args::CheckArgs;
-use crate::cli::{Trouble, ci, repeat, verdict};
+use crate::cli::{CommandError, ci, repeat, verdict};
 
 /// Keeps a judged history, as far as that was asked for.
-pub fn store_judgement(args: &CheckArgs, file: &Path, judged: FileResult, code: u8) -> Result<(), Trouble> {
+pub fn store_judgement(
+    args: &CheckArgs,
+    file: &Path,
+    judged: FileResult,
+    code: u8,
+) -> Result<(), CommandError> {
     let FileResult {
         findings,
         reading,
@@ -24,7 +29,7 @@ pub fn store_judgement(args: &CheckArgs, file: &Path, judged: FileResult, code: 
     let test = match &run {
         // Of a run, its own record tells what it was.
         Some(run) => {
-            let (now, test) = (Timestamp::now(), run.test()?);
+            let (now, test) = (Timestamp::now(), run.read_test()?);
             TestRecord {
                 id: run_id(test.seed, now),
                 started_at: now,
@@ -34,12 +39,12 @@ pub fn store_judgement(args: &CheckArgs, file: &Path, judged: FileResult, code: 
         }
         None => record(args, file),
     };
-    let verdict = verdict::of_findings(&test, findings, code, took);
+    let verdict = verdict::record_findings(&test, findings, code, took);
     let evidence = match &run {
         Some(run) => Evidence {
             test,
             verdict: Some(verdict.clone()),
-            ..run.evidence()?
+            ..run.read_evidence()?
         },
         None => Evidence {
             test,
@@ -58,7 +63,7 @@ pub fn store_judgement(args: &CheckArgs, file: &Path, judged: FileResult, code: 
     .with_client_names();
     ci::publish_run(&evidence);
     if let Some(path) = &args.report {
-        let trouble = |why: String| Trouble::Harness(format!("{}: {why}", path.display()));
+        let trouble = |why: String| CommandError::Harness(format!("{}: {why}", path.display()));
         let page = report::render(&evidence).map_err(|error| trouble(error.to_string()))?;
         std::fs::write(path, page).map_err(|error| trouble(error.to_string()))?;
         say!("report: {}", path.display());
@@ -75,13 +80,13 @@ fn write(
     test: &TestRecord,
     verdict: &VerdictRecord,
     events: Vec<Event>,
-) -> Result<std::path::PathBuf, Trouble> {
-    let mut writer = Store::at(store).create(test)?;
+) -> Result<std::path::PathBuf, CommandError> {
+    let mut writer = RunStore::at(store).create(test)?;
     for event in &events {
         writer.write_event(event)?;
     }
     let folder = writer.finish(verdict)?;
-    folder.write_reports(&folder.evidence()?)?;
+    folder.write_reports(&folder.read_evidence()?)?;
     Ok(folder.path().to_owned())
 }
 
@@ -98,7 +103,7 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
         workload: args.model.clone().unwrap_or_else(|| "as recorded".to_owned()),
         environment: TestRecord::RECORDED.to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: Machine::here(),
+        machine: MachineRecord::here(),
         started_at: now,
         command: rerun_command(args, file),
         ..TestRecord::default()
@@ -109,7 +114,7 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
 fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     let mut line = format!(
         "{} {}",
-        repeat::program("check"),
+        repeat::program_invocation("check"),
         repeat::shell_quote(&file.display().to_string())
     );
     let mut add = |name: &str, value: Option<String>| {

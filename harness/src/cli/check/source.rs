@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use perjury_checker::formats::{self, FileFormat, FormatError, Reading};
 use perjury_results::RunFolder;
 
-use super::memory::{Memory, MemoryLimitedInput};
-use crate::cli::{Trouble, export};
+use super::memory::{MemoryLimitedInput, MemoryMonitor};
+use crate::cli::{CommandError, export};
 
 /// A source of a history.
-pub enum Source {
+pub enum HistorySource {
     /// A run of perjury.
     Run(RunFolder),
     /// A history in one file, or in one for each client.
@@ -24,21 +24,21 @@ const OF_JEPSEN: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 /// How much of a file is read at a time, in bytes.
 const PIECE_BYTES: usize = 1 << 18;
 
-impl Source {
+impl HistorySource {
     /// Finds out what a path names, and says so where it is not the path itself.
-    pub fn at_path(path: &Path) -> Result<Self, Trouble> {
+    pub fn at_path(path: &Path) -> Result<Self, CommandError> {
         if !path.is_dir() {
             return Ok(match export::run_at(path)? {
-                Some(run) => Source::Run(run),
-                None => Source::Files(vec![path.to_owned()]),
+                Some(run) => HistorySource::Run(run),
+                None => HistorySource::Files(vec![path.to_owned()]),
             });
         }
         if path.join("test.json").exists() {
-            return Ok(Source::Run(RunFolder::at(path)));
+            return Ok(HistorySource::Run(RunFolder::at(path)));
         }
         if let Some(name) = OF_JEPSEN.into_iter().find(|name| path.join(name).exists()) {
             say!("{}: a run of Jepsen; {name} is taken", path.display());
-            return Ok(Source::Files(vec![path.join(name)]));
+            return Ok(HistorySource::Files(vec![path.join(name)]));
         }
         let clients = clients_of_etcd(path);
         if !clients.is_empty() {
@@ -47,14 +47,14 @@ impl Source {
                 path.display(),
                 clients.len()
             );
-            return Ok(Source::Files(clients));
+            return Ok(HistorySource::Files(clients));
         }
         let why = if path.join("test.jepsen").exists() {
             "only test.jepsen is there, which only Jepsen reads: let it write history.edn or history.txt"
         } else {
             "this folder is no run: it has neither test.json nor history.edn"
         };
-        Err(Trouble::Usage(format!("{}: {why}", path.display())))
+        Err(CommandError::Usage(format!("{}: {why}", path.display())))
     }
 }
 
@@ -72,23 +72,23 @@ fn clients_of_etcd(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Why a history was not read.
-pub enum Unread {
+pub enum ReadError {
     /// It is wrong, or not there.
-    Trouble(Trouble),
+    Trouble(CommandError),
     /// It is too large.
     TooLarge,
 }
 
-impl From<Trouble> for Unread {
-    fn from(trouble: Trouble) -> Self {
-        Unread::Trouble(trouble)
+impl From<CommandError> for ReadError {
+    fn from(trouble: CommandError) -> Self {
+        ReadError::Trouble(trouble)
     }
 }
 
 /// Reads the history of a run, in which nothing has to be guessed, unless it is one from elsewhere.
-pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
+pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<Reading, ReadError> {
     let file = run.history();
-    if run.test().is_ok_and(|test| test.is_recorded()) {
+    if run.read_test().is_ok_and(|test| test.is_recorded()) {
         let reading = read(&[&file], memory, |input| {
             formats::open(input, Some(FileFormat::Jsonl))
         })?;
@@ -107,7 +107,11 @@ pub fn of_run(run: &RunFolder, memory: &Memory) -> Result<Reading, Unread> {
 }
 
 /// Reads a history that anything recorded.
-pub fn of_files(files: &[PathBuf], format: Option<FileFormat>, memory: &Memory) -> Result<Reading, Unread> {
+pub fn read_files(
+    files: &[PathBuf],
+    format: Option<FileFormat>,
+    memory: &MemoryMonitor,
+) -> Result<Reading, ReadError> {
     let own = |file: &PathBuf| {
         let folder = file.parent()?;
         let in_run = file.file_name()? == "history.jsonl" && folder.join("test.json").exists();
@@ -117,29 +121,29 @@ pub fn of_files(files: &[PathBuf], format: Option<FileFormat>, memory: &Memory) 
         && let Some(run) = own(file)
         && format.is_none_or(|format| format == FileFormat::Jsonl)
     {
-        return of_run(&run, memory);
+        return read_run(&run, memory);
     }
     let files: Vec<&PathBuf> = files.iter().collect();
     read(&files, memory, |input| formats::open(input, format))
 }
 
 /// Opens a file, or standard input.
-pub fn open_input(file: &Path) -> Result<Box<dyn Read>, Trouble> {
+pub fn open_input(file: &Path) -> Result<Box<dyn Read>, CommandError> {
     if file == Path::new("-") {
         return Ok(Box::new(io::stdin()));
     }
     let opened = File::open(file);
     Ok(Box::new(opened.map_err(|error| {
-        Trouble::Usage(format!("{}: {error}", file.display()))
+        CommandError::Usage(format!("{}: {error}", file.display()))
     })?))
 }
 
 /// Reads files one behind the other.
 pub fn read<T>(
     files: &[&PathBuf],
-    memory: &Memory,
+    memory: &MemoryMonitor,
     reader: impl FnOnce(BufReader<MemoryLimitedInput<Box<dyn Read>>>) -> Result<T, FormatError>,
-) -> Result<T, Unread> {
+) -> Result<T, ReadError> {
     let mut input: Box<dyn Read> = Box::new(io::empty());
     for file in files {
         let next = open_input(file)?;
@@ -155,13 +159,13 @@ pub fn read<T>(
     let read = reader(BufReader::with_capacity(PIECE_BYTES, watched));
     read.map_err(|error| {
         if memory.is_spent() {
-            return Unread::TooLarge;
+            return ReadError::TooLarge;
         }
         let FormatError { line, problem, mend } = error;
         let file = files
             .first()
             .map(|file| file.display().to_string())
             .unwrap_or_default();
-        Unread::Trouble(Trouble::Usage(format!("{file}:{line}: {problem} ({mend})")))
+        ReadError::Trouble(CommandError::Usage(format!("{file}:{line}: {problem} ({mend})")))
     })
 }

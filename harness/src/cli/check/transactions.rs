@@ -13,9 +13,9 @@ use perjury_checker::transactions::{
 use perjury_checker::{Finding, History};
 
 use super::args::CheckArgs;
-use super::memory::Memory;
-use super::source::{Unread, open_input, read};
-use crate::cli::Trouble;
+use super::memory::MemoryMonitor;
+use super::source::{ReadError, open_input, read};
+use crate::cli::CommandError;
 
 /// The check of a file of transactions.
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ pub struct TransactionCheck {
 const HEAD_BYTES: u64 = 1 << 16;
 
 /// The user's choices for a check of transactions.
-pub struct Question {
+pub struct TransactionOptions {
     /// The model, if it is one of transactions.
     pub model: Option<TransactionModel>,
     pub level: Option<Level>,
@@ -51,20 +51,20 @@ pub struct TransactionResult {
     pub order: Vec<String>,
 }
 
-impl Question {
-    pub fn new(args: &CheckArgs) -> Result<Self, Trouble> {
+impl TransactionOptions {
+    pub fn new(args: &CheckArgs) -> Result<Self, CommandError> {
         let model: Option<TransactionModel> = args.model.as_deref().and_then(|name| name.parse().ok());
         let level = args.transactions.isolation.as_deref().map(str::parse::<Level>);
         let level = level
             .transpose()
-            .map_err(|error| Trouble::Usage(error.to_string()))?;
+            .map_err(|error| CommandError::Usage(error.to_string()))?;
         let leveled = [TransactionModel::ListAppend, TransactionModel::RwRegister];
         if level.is_some() && args.model.is_some() && !model.is_some_and(|model| leveled.contains(&model)) {
-            return Err(Trouble::Usage(
+            return Err(CommandError::Usage(
                 "--isolation goes with the models list-append and rw-register".to_owned(),
             ));
         }
-        Ok(Question {
+        Ok(TransactionOptions {
             model,
             level,
             overdrafts: args.transactions.overdrafts,
@@ -75,13 +75,13 @@ impl Question {
 
     /// Judges a file straight from its bytes, which takes little memory; none if it holds something else, or needs the
     /// general reader.
-    pub fn of_file(
+    pub fn judge_file(
         &self,
         file: &PathBuf,
         format: Option<FileFormat>,
         witness: bool,
-        memory: &Memory,
-    ) -> Result<Option<(TransactionResult, FileFormat)>, Unread> {
+        memory: &MemoryMonitor,
+    ) -> Result<Option<(TransactionResult, FileFormat)>, ReadError> {
         if self.elsewhere || file == Path::new("-") || !file.is_file() {
             return Ok(None);
         }
@@ -89,7 +89,7 @@ impl Question {
         open_input(file)?
             .take(HEAD_BYTES)
             .read_to_end(&mut head)
-            .map_err(Trouble::from)?;
+            .map_err(CommandError::from)?;
         let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
             .filter(|detected| format.is_none_or(|format| format == *detected));
         let (Some(model), Some(detected)) = (self.model.or_else(|| recognise_content(&head)), detected)
@@ -107,12 +107,16 @@ impl Question {
     }
 
     /// Judges a file in every order that it leaves open; none if it holds something else.
-    pub fn of_reading(&self, reading: &Reading, witness: bool) -> Result<Option<TransactionResult>, Trouble> {
-        let Some(mut found) = self.of_history(&reading.history, witness)? else {
+    pub fn judge_reading(
+        &self,
+        reading: &Reading,
+        witness: bool,
+    ) -> Result<Option<TransactionResult>, CommandError> {
+        let Some(mut found) = self.judge_history(&reading.history, witness)? else {
             return Ok(None);
         };
         if let Some(in_order) = &reading.in_order
-            && let Some(strict) = self.of_history(&in_order.history, witness)?
+            && let Some(strict) = self.judge_history(&in_order.history, witness)?
         {
             found.finding = reconcile_orders(reading, found.finding, strict.finding);
             found.order = strict.order;
@@ -121,13 +125,17 @@ impl Question {
     }
 
     /// Judges a history; none if it holds something else.
-    fn of_history(&self, history: &History, witness: bool) -> Result<Option<TransactionResult>, Trouble> {
+    fn judge_history(
+        &self,
+        history: &History,
+        witness: bool,
+    ) -> Result<Option<TransactionResult>, CommandError> {
         if self.elsewhere {
             return Ok(None);
         }
         let Some(model) = self.model.or_else(|| transactions_of(history)) else {
             return match self.level {
-                Some(_) => Err(Trouble::Usage(
+                Some(_) => Err(CommandError::Usage(
                     "--isolation: there are no transactions".to_owned(),
                 )),
                 None => Ok(None),
@@ -150,10 +158,10 @@ impl Question {
         }))
     }
 
-    fn is_fitting(&self, model: TransactionModel) -> Result<(), Trouble> {
+    fn is_fitting(&self, model: TransactionModel) -> Result<(), CommandError> {
         match self.superfluous {
             false => Ok(()),
-            true => Err(Trouble::Usage(format!(
+            true => Err(CommandError::Usage(format!(
                 "--initial and --nil-read say nothing about {model}: everything begins empty"
             ))),
         }
@@ -164,7 +172,7 @@ impl Question {
         model: TransactionModel,
         all: &Transactions,
         witness: bool,
-    ) -> Result<TransactionResult, Trouble> {
+    ) -> Result<TransactionResult, CommandError> {
         self.is_fitting(model)?;
         if model == TransactionModel::LongFork {
             return Ok(TransactionResult {

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Instant;
 
 use perjury_generals::planted::{PLANTED, PlantedBug};
-use perjury_generals::{Campaign, Messages, Tally};
+use perjury_generals::{AgreementTally, Campaign, MessageKind};
 use perjury_nemesis::catalogue::TRAITORS;
 use perjury_runner::exit;
 
@@ -12,10 +12,10 @@ use super::{AGREEMENTS, Protocol, run_once};
 use crate::cli::args::{HuntArgs, MatrixArgs, TestArgs};
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
-use crate::cli::{Outcome, Trouble, parse, repeat};
+use crate::cli::{CommandError, Outcome, parse, repeat};
 
 /// Agreements of a hunt, where no limit is given.
-const HUNTED: u64 = 100_000;
+const DEFAULT_AGREEMENTS: u64 = 100_000;
 
 /// Tries many agreements. What breaks a promise is kept as a run.
 pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
@@ -25,7 +25,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
         "swarm" => TRAITORS.to_owned(),
         other => other.to_owned(),
     };
-    let otherwise = args.limit.map_or(HUNTED, |_| 1_000_000_000);
+    let otherwise = args.limit.map_or(DEFAULT_AGREEMENTS, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
     let mut test: TestArgs = parse::parse_options("")?;
     test.system = protocol.name.to_owned();
@@ -66,7 +66,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     };
     let planted: Vec<&PlantedBug> = PLANTED.iter().filter(wanted).collect();
     if planted.is_empty() {
-        return Err(Trouble::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "{} has no such planted bug; see `perjury list mutants`",
             protocol.name
         )));
@@ -92,7 +92,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
         accused |= subject.is_none() && row.found > 0;
         missed += u32::from(subject.is_some() && row.found == 0);
         if args.json {
-            writeln!(out, "{}", row.json())?;
+            writeln!(out, "{}", row.to_json())?;
         } else {
             writeln!(out, "{}", markdown_row(&row.cells()))?;
         }
@@ -132,8 +132,8 @@ struct GeneralsRow {
 impl GeneralsRow {
     fn of(args: &MatrixArgs, protocol: &Protocol, planted: Option<&'static PlantedBug>, first: u64) -> Self {
         let usual = match protocol.messages {
-            Messages::Oral => (7, 2),
-            Messages::Signed => (5, 2),
+            MessageKind::Oral => (7, 2),
+            MessageKind::Signed => (5, 2),
         };
         let generals = planted.map_or(usual, |planted| (planted.generals, planted.traitors));
         let mut row = GeneralsRow {
@@ -164,7 +164,7 @@ impl GeneralsRow {
         row
     }
 
-    fn add(&mut self, tally: &Tally) {
+    fn add(&mut self, tally: &AgreementTally) {
         self.found += u32::from(tally.failed > 0);
         self.agreements += tally.agreements;
         self.failed += tally.failed;
@@ -206,7 +206,7 @@ impl GeneralsRow {
         ]
     }
 
-    fn json(&self) -> serde_json::Value {
+    fn to_json(&self) -> serde_json::Value {
         serde_json::json!({
             "system": self.protocol,
             "mutant": self.planted.map(|planted| planted.info.name),

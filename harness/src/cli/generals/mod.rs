@@ -13,17 +13,18 @@ use perjury_checker::{Finding, Verdict, Witness};
 use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_generals::rules::Mistake;
 use perjury_generals::{
-    Agreement, Campaign, Condition, Counterexample, Messages, Outcome as Agreed, Strategy, Tally,
+    Agreement, AgreementOutcome as Agreed, AgreementTally, Campaign, Condition, Counterexample, MessageKind,
+    Strategy,
 };
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_results::{AgreementRecord, MutantSeen, SCHEMA, Store, TestRecord, TriedRecord};
+use perjury_results::{AgreementRecord, MutantSeen, RunStore, SCHEMA, TestRecord, TriedRecord};
 use perjury_runner::{Summary, exit};
 use perjury_systems::skeleton::settings::Setting;
 
 use super::args::TestArgs;
 use super::interrupt::InterruptGuard;
 use super::runs::print_verdict;
-use super::{Outcome, Trouble, repeat, spec, verdict};
+use super::{CommandError, Outcome, repeat, spec, verdict};
 
 /// A protocol for generals.
 #[derive(Debug)]
@@ -34,7 +35,7 @@ pub struct Protocol {
     pub about: &'static str,
     /// What it promises, in a few words.
     pub promise: &'static str,
-    messages: Messages,
+    messages: MessageKind,
 }
 
 /// The protocols for generals.
@@ -43,13 +44,13 @@ pub const PROTOCOLS: [Protocol; 2] = [
         name: "om",
         about: "the Byzantine generals with oral messages, OM(m): m + 1 synchronous rounds, and traitors who lie",
         promise: "agreement with fewer traitors than a third",
-        messages: Messages::Oral,
+        messages: MessageKind::Oral,
     },
     Protocol {
         name: "sm",
         about: "the Byzantine generals with signed messages, SM(m): nobody can change what another one signed",
         promise: "agreement with any number of traitors",
-        messages: Messages::Signed,
+        messages: MessageKind::Signed,
     },
 ];
 
@@ -114,8 +115,8 @@ fn campaign(
     args: &TestArgs,
     protocol: &Protocol,
     seed: u64,
-) -> Result<(Campaign, Option<&'static PlantedBug>), Trouble> {
-    let usage = |problem: String| Trouble::Usage(problem);
+) -> Result<(Campaign, Option<&'static PlantedBug>), CommandError> {
+    let usage = |problem: String| CommandError::Usage(problem);
     if !args.traitors.is_empty() {
         return Err(usage(format!(
             "{} tries every set of traitors, so --traitor does not apply: use --set traitors=N and --set strategy=NAME",
@@ -130,10 +131,10 @@ fn campaign(
         .collect();
     let generals = args
         .nodes
-        .unwrap_or(planted.map_or(spec::NODES, |planted| planted.generals));
+        .unwrap_or(planted.map_or(spec::DEFAULT_NODES, |planted| planted.generals));
     let bears = match protocol.messages {
-        Messages::Oral => (usize::from(generals) - 1) / 3,
-        Messages::Signed => usize::from(generals).saturating_sub(2),
+        MessageKind::Oral => (usize::from(generals) - 1) / 3,
+        MessageKind::Signed => usize::from(generals).saturating_sub(2),
     };
     let number = |name: &str, value: &str, most: u64| match value.parse::<u64>() {
         Ok(number) if (1..=most).contains(&number) => Ok(number),
@@ -159,7 +160,7 @@ fn campaign(
         }
     };
     let strategies = match settings.remove("strategy") {
-        Some(name) => vec![strategy(name, protocol)?],
+        Some(name) => vec![parse_strategy(name, protocol)?],
         None => Vec::new(),
     };
     let vector = match settings.remove("vector") {
@@ -197,25 +198,30 @@ fn campaign(
     }
 }
 
-fn find_planted_bug(args: &TestArgs, protocol: &Protocol) -> Result<Option<&'static PlantedBug>, Trouble> {
+fn find_planted_bug(
+    args: &TestArgs,
+    protocol: &Protocol,
+) -> Result<Option<&'static PlantedBug>, CommandError> {
     let Some(name) = &args.mutant else { return Ok(None) };
     let name = spec::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
     let planted = PLANTED.iter().find(|planted| planted.info.name == name);
     planted.map(Some).ok_or_else(|| {
-        Trouble::Usage(format!(
+        CommandError::Usage(format!(
             "there is no planted bug {name}; `perjury list mutants` has them"
         ))
     })
 }
 
-fn strategy(name: &str, protocol: &Protocol) -> Result<Strategy, Trouble> {
-    let strategy: Strategy = name.parse().map_err(Trouble::Usage)?;
-    let signed = protocol.messages == Messages::Signed;
-    if Strategy::of(signed).any(|works| works == strategy) {
+fn parse_strategy(name: &str, protocol: &Protocol) -> Result<Strategy, CommandError> {
+    let strategy: Strategy = name.parse().map_err(CommandError::Usage)?;
+    let signed = protocol.messages == MessageKind::Signed;
+    if Strategy::applicable_to(signed).any(|works| works == strategy) {
         return Ok(strategy);
     }
-    let others: Vec<String> = Strategy::of(signed).map(|works| works.to_string()).collect();
-    Err(Trouble::Usage(format!(
+    let others: Vec<String> = Strategy::applicable_to(signed)
+        .map(|works| works.to_string())
+        .collect();
+    Err(CommandError::Usage(format!(
         "traitors cannot follow {name} in {}; they can: {}",
         protocol.name,
         others.join(", ")
@@ -231,7 +237,7 @@ fn run_once(
     over: &dyn Fn() -> bool,
 ) -> Outcome {
     let record = record(args, protocol, campaign, planted)?;
-    let writer = Store::at(&args.store.dir).create(&record)?;
+    let writer = RunStore::at(&args.store.dir).create(&record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
@@ -241,7 +247,7 @@ fn run_once(
     let took = began.elapsed();
     drop(armed);
     let interrupted = stopped.load(Ordering::SeqCst);
-    let findings = findings(&tally);
+    let findings = build_findings(&tally);
     let invalid = findings.iter().any(|finding| finding.verdict == Verdict::Invalid);
     let (verdict, exit_code) = match (invalid, interrupted) {
         (true, _) => (Verdict::Invalid, exit::VIOLATION),
@@ -269,7 +275,7 @@ fn run_once(
         writer.folder().write_agreement(&shown)?;
     }
     let folder = writer.finish(&verdict)?;
-    let evidence = folder.evidence()?;
+    let evidence = folder.read_evidence()?;
     folder.write_reports(&evidence)?;
     print_verdict(&folder, &evidence, args.json)?;
     Ok(exit_code)
@@ -280,7 +286,7 @@ fn record(
     protocol: &Protocol,
     campaign: &Campaign,
     planted: Option<&PlantedBug>,
-) -> Result<TestRecord, Trouble> {
+) -> Result<TestRecord, CommandError> {
     let like_any = TestArgs {
         system: "raft".to_owned(),
         nemesis: vec!["none".to_owned()],
@@ -307,7 +313,7 @@ fn record(
     }
     let mut line = format!(
         "{} --system {} --nemesis {nemesis} --nodes {}",
-        repeat::program("test"),
+        repeat::program_invocation("test"),
         protocol.name,
         campaign.generals
     );
@@ -326,7 +332,7 @@ fn record(
     Ok(record)
 }
 
-fn findings(tally: &Tally) -> Vec<Finding> {
+fn build_findings(tally: &AgreementTally) -> Vec<Finding> {
     let finding = |condition: Condition| {
         let broken = tally.broken.iter().find(|broken| broken.condition == condition);
         let verdict = if broken.is_some() {
@@ -342,17 +348,17 @@ fn findings(tally: &Tally) -> Vec<Finding> {
             format!("broken in {} of {} agreements", broken.times, tally.agreements)
         });
         Finding::new(condition.name().to_owned(), verdict, sentence, method)
-            .with_evidence(0, broken.map(witness).into_iter().collect())
+            .with_evidence(0, broken.map(build_witness).into_iter().collect())
     };
     Condition::ALL.map(finding).into()
 }
 
-fn witness(broken: &Counterexample) -> Witness {
+fn build_witness(broken: &Counterexample) -> Witness {
     Witness::from_story(broken.story())
 }
 
 /// The agreement that the report shows: the smallest that failed, or one that held.
-fn agreement_to_show(tally: &Tally) -> Option<AgreementRecord> {
+fn agreement_to_show(tally: &AgreementTally) -> Option<AgreementRecord> {
     let (agreement, strategy, outcome): (&Agreement, Option<Strategy>, &Agreed) = match tally.broken.first() {
         Some(broken) => (&broken.agreement, broken.strategy, &broken.outcome),
         None => tally

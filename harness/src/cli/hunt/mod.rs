@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use perjury_runner::{Options, exit};
 use perjury_simulator::{
-    Campaign, Distinct, Effort, FailedRun, Setup, Shard, Swarm, Tally, all_marks, group_failures,
+    Campaign, FailedRun, FailureGroup, Setup, Shard, ShrinkBudget, Swarm, Tally, all_marks, group_failures,
 };
 use perjury_systems::registry;
 use serde::{Deserialize, Serialize};
@@ -17,14 +17,14 @@ use serde::{Deserialize, Serialize};
 use super::args::{DrawArgs, HuntArgs};
 use super::execute::PreparedTest;
 use super::interrupt::{InterruptGuard, is_interrupted};
-use super::shards::{self, Kind, ShardWriter};
+use super::shards::{self, ShardKind, ShardWriter};
 use super::store::StoreArg;
 use super::test::record_run;
-use super::{Outcome, Trouble, ci, generals, repeat, run_file, spec, test_record};
+use super::{CommandError, Outcome, ci, generals, repeat, run_file, spec, test_record};
 pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
-const EFFORT: Effort = Effort {
+const EFFORT: ShrinkBudget = ShrinkBudget {
     events: 300_000,
     noises: 1,
 };
@@ -33,7 +33,7 @@ const EFFORT: Effort = Effort {
 const TELL_EVERY: Duration = Duration::from_secs(2);
 
 /// Runs at most, where no limit is given.
-const RUNS: u64 = 1_000;
+const DEFAULT_RUNS: u64 = 1_000;
 
 /// The options that a hunt's result depends on.
 #[derive(Serialize, Deserialize)]
@@ -47,7 +47,7 @@ struct HuntOptions {
 }
 
 impl HuntOptions {
-    fn campaign(&self, jobs: u16) -> Result<Campaign, Trouble> {
+    fn campaign(&self, jobs: u16) -> Result<Campaign, CommandError> {
         let campaign = Campaign {
             swarm: build_swarm(&self.drawn)?,
             first_seed: self.seed,
@@ -58,7 +58,7 @@ impl HuntOptions {
         };
         campaign
             .validate()
-            .map_err(|error| Trouble::Usage(error.to_string()))?;
+            .map_err(|error| CommandError::Usage(error.to_string()))?;
         Ok(campaign)
     }
 }
@@ -73,7 +73,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let options = HuntOptions {
         drawn: args.drawn.clone(),
         seed: first_seed,
-        runs: args.runs.or(args.limit.is_none().then_some(RUNS)),
+        runs: args.runs.or(args.limit.is_none().then_some(DEFAULT_RUNS)),
         keep_going: args.keep_going,
     };
     let campaign = options.campaign(args.jobs)?;
@@ -82,7 +82,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         runs => say!("up to {runs} runs, seeds from {first_seed}"),
     }
     let shard = args.part.shard.unwrap_or(Shard::WHOLE);
-    let create = |shard| ShardWriter::create(&args.store, Kind::Hunt, shard, serde_json::json!(options));
+    let create = |shard| ShardWriter::create(&args.store, ShardKind::Hunt, shard, serde_json::json!(options));
     let mut writer = args.part.shard.map(create).transpose()?;
     let mut names = shard::MarkNames::default();
     let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs in progress"))?;
@@ -102,10 +102,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         }
         if told.elapsed() >= every {
             told = Instant::now();
-            tell_progress(&line(tally, &all, began.elapsed()));
+            print_progress(&format_line(tally, &all, began.elapsed()));
         }
     })
-    .map_err(|error| Trouble::Usage(error.to_string()))?;
+    .map_err(|error| CommandError::Usage(error.to_string()))?;
     end_progress();
     shards::finish(writer, &|| {
         if shard.share_of(campaign.runs) == 0 {
@@ -126,7 +126,7 @@ fn report_campaign(
     as_json: bool,
 ) -> Outcome {
     let all: Vec<&str> = all_marks(&options.drawn.system).map(|mark| mark.name).collect();
-    say!("{}", line(tally, &all, elapsed));
+    say!("{}", format_line(tally, &all, elapsed));
     let unreached = tally.unreached_marks(all.iter().copied());
     if !unreached.is_empty() {
         let unreached: Vec<&str> = unreached.into_iter().collect();
@@ -149,9 +149,9 @@ fn report_campaign(
         say!("grouping {} failed runs", tally.found.len());
         let stop = || is_interrupted();
         group_failures(&tally.found, !options.drawn.black_box, EFFORT, &stop)
-            .map_err(|error| Trouble::Usage(error.to_string()))?
+            .map_err(|error| CommandError::Usage(error.to_string()))?
     } else {
-        let alone = |found: &FailedRun| Distinct {
+        let alone = |found: &FailedRun| FailureGroup {
             found: found.clone(),
             shape: Vec::new(),
             runs: tally.properties[&found.property()],
@@ -167,7 +167,7 @@ fn report_campaign(
     for kind in &kinds {
         kept.push(store_failure(&options.drawn, store, &kind.found));
     }
-    let took = line(tally, &all, elapsed);
+    let took = format_line(tally, &all, elapsed);
     let overspent = tally.costs.overspent.join("\n");
     ci::add(&match tally.found.len() {
         0 if !overspent.is_empty() => format!("### hunt: too much was spent\n\n{overspent}\n\n{took}\n"),
@@ -176,10 +176,10 @@ fn report_campaign(
     });
     let mut out = std::io::stdout().lock();
     if as_json {
-        writeln!(out, "{}", json(tally, &kinds, &kept))?;
+        writeln!(out, "{}", to_json(tally, &kinds, &kept))?;
     } else {
         for (kind, kept) in kinds.iter().zip(&kept) {
-            tell(&mut out, &kind.found)?;
+            print_failure(&mut out, &kind.found)?;
             if !kind.shape.is_empty() {
                 let (shape, runs) = (kind.shape.join(", "), kind.runs);
                 writeln!(out, "  needs: {shape} ({runs} of the failed runs)")?;
@@ -187,7 +187,11 @@ fn report_campaign(
             writeln!(out, "  again: {}", kept.again)?;
             if let Some((id, folder)) = &kept.run {
                 let store = store.as_given();
-                writeln!(out, "  smaller: {} {id}{store}", repeat::program("shrink"))?;
+                writeln!(
+                    out,
+                    "  smaller: {} {id}{store}",
+                    repeat::program_invocation("shrink")
+                )?;
                 writeln!(out, "  kept in {}", folder.display())?;
             }
         }
@@ -212,7 +216,7 @@ fn report_campaign(
 }
 
 /// What runs are drawn from.
-pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, Trouble> {
+pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, CommandError> {
     let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     let workload = spec::choose_workload(&args.system, args.workload.as_deref(), &settings, None)?;
     let mut options = Options::default();
@@ -235,7 +239,7 @@ pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, Trouble> {
 }
 
 /// On a terminal, progress stays on one line.
-fn tell_progress(line: &str) {
+fn print_progress(line: &str) {
     if std::io::stderr().is_terminal() {
         let _ = write!(std::io::stderr().lock(), "\r\x1b[K{line}");
     } else {
@@ -249,7 +253,7 @@ fn end_progress() {
     }
 }
 
-fn line(tally: &Tally, all: &[&str], took: Duration) -> String {
+fn format_line(tally: &Tally, all: &[&str], took: Duration) -> String {
     let reached = all.len() - tally.unreached_marks(all.iter().copied()).len();
     let seconds = took.as_secs_f64();
     // Shards that did not finish have not recorded their time.
@@ -273,7 +277,7 @@ fn line(tally: &Tally, all: &[&str], took: Duration) -> String {
     )
 }
 
-fn tell(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()> {
+fn print_failure(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()> {
     writeln!(
         out,
         "seed {}: after {:.1} s of virtual time",
@@ -307,11 +311,13 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
             Some((record.id, run.folder.path().to_owned()))
         }
         // What was found is told all the same.
-        Err(Trouble::Usage(why) | Trouble::Harness(why) | Trouble::Unkept { problem: why, .. }) => {
+        Err(
+            CommandError::Usage(why) | CommandError::Harness(why) | CommandError::Unkept { problem: why, .. },
+        ) => {
             say!("cannot keep the run of seed {}: {why}", found.seed);
             None
         }
-        Err(Trouble::Gone) => None,
+        Err(CommandError::Gone) => None,
     };
     StoredFailure { run, again }
 }
@@ -319,7 +325,7 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
 /// The command that runs one seed of the campaign again.
 pub fn rerun_command(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     let mut words = vec![
-        format!("{} {seed}", repeat::program("replay")),
+        format!("{} {seed}", repeat::program_invocation("replay")),
         format!("--system {}", args.system),
     ];
     if !args.nemesis.is_empty() {
@@ -345,7 +351,7 @@ pub fn rerun_command(args: &DrawArgs, seed: u64, hash: Option<&str>) -> String {
     words.join(" ")
 }
 
-fn json(tally: &Tally, kinds: &[Distinct], kept: &[StoredFailure]) -> serde_json::Value {
+fn to_json(tally: &Tally, kinds: &[FailureGroup], kept: &[StoredFailure]) -> serde_json::Value {
     let found: Vec<_> = kinds
         .iter()
         .zip(kept)

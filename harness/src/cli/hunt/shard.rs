@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{HuntOptions, report_campaign};
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{MergeArgs, ShardSet};
-use crate::cli::{Outcome, Trouble};
+use crate::cli::{CommandError, Outcome};
 
 /// A run in a shard's file. The names of its marks would be most of the line, so each is written only once in a file.
 #[derive(Serialize, Deserialize)]
@@ -74,7 +74,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let mut files: BTreeMap<u32, (u64, MarkNames)> = BTreeMap::new();
     for record in shards.into_records() {
         let (shard, line) = record?;
-        let refuse = |problem: String| Trouble::Usage(format!("shard {shard}: {problem}"));
+        let refuse = |problem: String| CommandError::Usage(format!("shard {shard}: {problem}"));
         let (index, names) = files.entry(shard.number()).or_default();
         let run = names
             .decode(line)

@@ -5,9 +5,9 @@ pub mod simulation;
 
 use perjury_systems::replica::MutantInfo;
 
-use super::args::{Environment, MatrixArgs};
-use super::shards::{Kind, ShardWriter};
-use super::{Outcome, Trouble, generals, spec};
+use super::args::{EnvironmentArg, MatrixArgs};
+use super::shards::{ShardKind, ShardWriter};
+use super::{CommandError, Outcome, generals, spec};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
 pub fn matrix_command(args: &MatrixArgs) -> Outcome {
@@ -29,7 +29,7 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
             "{} has no such planted bug; see `perjury list mutants`",
             args.system
         );
-        return Err(Trouble::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
     let first = args.part.choose_seed(args.seed)?;
     say!(
@@ -38,18 +38,18 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
         args.campaigns
     );
     match args.env {
-        Environment::Process => processes::hunt(args, &mutants, first),
-        Environment::Sim => simulation::hunt(args, &systems, &mutants, first),
+        EnvironmentArg::Process => processes::hunt(args, &mutants, first),
+        EnvironmentArg::Sim => simulation::hunt(args, &systems, &mutants, first),
     }
 }
 
 /// Creates the shard's file, if this is a shard.
 fn create_writer(
     args: &MatrixArgs,
-    kind: Kind,
+    kind: ShardKind,
     mutants: &[&MutantInfo],
     seed: u64,
-) -> Result<Option<ShardWriter>, Trouble> {
+) -> Result<Option<ShardWriter>, CommandError> {
     let text = |duration| humantime::format_duration(duration).to_string();
     let options = serde_json::json!({
         "system": args.system,

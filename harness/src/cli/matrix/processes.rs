@@ -18,14 +18,14 @@ use serde::{Deserialize, Serialize};
 use super::create_writer;
 use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
-use crate::cli::shards::{self, Kind, MergeArgs, ShardSet};
+use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
-use crate::cli::{Outcome, Trouble, repeat};
+use crate::cli::{CommandError, Outcome, repeat};
 use crate::host::spawn;
 
 /// The result of one run.
 #[derive(Debug, Serialize, Deserialize)]
-struct Cell {
+struct MatrixCell {
     seed: u64,
     outcome: RunOutcome,
     /// What proved it: a property, or a failure of the system.
@@ -42,7 +42,7 @@ struct MutantRow {
     mutant: String,
     id: String,
     difficulty: String,
-    cells: Vec<Cell>,
+    cells: Vec<MatrixCell>,
 }
 
 /// The output of `perjury test --json`.
@@ -55,13 +55,13 @@ struct PrintedRun {
 /// Runs every planted bug with its own workload and nemesis, and prints a table. Exits 0 if each was found at least
 /// once, 2 if not.
 pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> Outcome {
-    let mut writer = create_writer(args, Kind::ProcessMatrix, mutants, first)?;
+    let mut writer = create_writer(args, ShardKind::ProcessMatrix, mutants, first)?;
     let ours = (0..mutants.len()).filter(|row| args.part.shard.is_none_or(|shard| shard.contains(*row)));
     let mutants: Vec<_> = ours.map(|row| mutants[row]).collect();
     let jobs: Vec<(usize, u64)> = (0..u64::from(args.campaigns))
         .flat_map(|run| (0..mutants.len()).map(move |mutant| (mutant, first.wrapping_add(run))))
         .collect();
-    let rows = Mutex::new(mutants.iter().map(row).collect::<Vec<_>>());
+    let rows = Mutex::new(mutants.iter().map(build_row).collect::<Vec<_>>());
     let trouble = Mutex::new(None);
     let next = AtomicUsize::new(0);
     let running = RunningTests::default();
@@ -80,7 +80,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
                         // One that was cut short says nothing of what it did not find.
                         Ok(cell) if cell.found.is_none() && is_interrupted() => {}
                         Ok(cell) => {
-                            say!("{}", line(mutants[mutant], &cell));
+                            say!("{}", format_line(mutants[mutant], &cell));
                             lock(&rows)[mutant].cells.push(cell);
                         }
                         Err(error) => {
@@ -114,7 +114,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let rows = shards
         .into_records()
         .map(|record| Ok(record?.1))
-        .collect::<Result<Vec<MutantRow>, Trouble>>()?;
+        .collect::<Result<Vec<MutantRow>, CommandError>>()?;
     print_conclusion(&rows, args.json, args.page.as_deref())
 }
 
@@ -147,7 +147,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-fn row(mutant: &&'static MutantInfo) -> MutantRow {
+fn build_row(mutant: &&'static MutantInfo) -> MutantRow {
     MutantRow {
         mutant: mutant.name.to_owned(),
         id: mutant.id.to_owned(),
@@ -156,7 +156,12 @@ fn row(mutant: &&'static MutantInfo) -> MutantRow {
     }
 }
 
-fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &RunningTests) -> Result<Cell, Trouble> {
+fn run(
+    args: &MatrixArgs,
+    mutant: &MutantInfo,
+    seed: u64,
+    running: &RunningTests,
+) -> Result<MatrixCell, CommandError> {
     let mut command = spawn::this_program(None)?;
     command.args([
         "test",
@@ -192,7 +197,7 @@ fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &RunningTests
     read?;
     let failed = |what: &str| {
         let told = String::from_utf8_lossy(&stderr);
-        Trouble::Harness(format!("{} with seed {seed}: {what}\n{told}", mutant.name))
+        CommandError::Harness(format!("{} with seed {seed}: {what}\n{told}", mutant.name))
     };
     let last = stdout
         .lines()
@@ -203,10 +208,10 @@ fn run(args: &MatrixArgs, mutant: &MutantInfo, seed: u64, running: &RunningTests
     let verdict = printed
         .verdict
         .ok_or_else(|| failed("the run came to no verdict"))?;
-    Ok(cell(&printed.test, &verdict))
+    Ok(build_cell(&printed.test, &verdict))
 }
 
-fn cell(test: &TestRecord, verdict: &VerdictRecord) -> Cell {
+fn build_cell(test: &TestRecord, verdict: &VerdictRecord) -> MatrixCell {
     let witnesses = verdict.violation().map(|finding| {
         let clients = finding
             .witnesses
@@ -239,7 +244,7 @@ fn cell(test: &TestRecord, verdict: &VerdictRecord) -> Cell {
     });
     let found = witnesses.or(failures);
     let seen = verdict.mutant.unwrap_or_default();
-    Cell {
+    MatrixCell {
         seed: test.seed,
         outcome: verdict.outcome,
         evidence_s: found.as_ref().and_then(|(_, at)| *at).map(|at| at as f64 / 1e9),
@@ -249,7 +254,7 @@ fn cell(test: &TestRecord, verdict: &VerdictRecord) -> Cell {
     }
 }
 
-fn line(mutant: &MutantInfo, cell: &Cell) -> String {
+fn format_line(mutant: &MutantInfo, cell: &MatrixCell) -> String {
     let found = cell.found.as_deref().unwrap_or("not found");
     let when = cell
         .evidence_s
@@ -272,7 +277,7 @@ const HEADS: [&str; 7] = [
 ];
 
 /// A table in Markdown, or an object a line; and a page, if one is wanted.
-fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(), Trouble> {
+fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(), CommandError> {
     let mut out = std::io::stdout().lock();
     if json {
         for row in rows {
@@ -296,7 +301,7 @@ fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(),
 
 /// A row of the table.
 fn row_cells(row: &MutantRow) -> Vec<String> {
-    let found: Vec<&Cell> = row.cells.iter().filter(|cell| cell.found.is_some()).collect();
+    let found: Vec<&MatrixCell> = row.cells.iter().filter(|cell| cell.found.is_some()).collect();
     let mut seconds: Vec<f64> = found.iter().filter_map(|cell| cell.evidence_s).collect();
     seconds.sort_by(f64::total_cmp);
     let when = seconds
@@ -310,7 +315,7 @@ fn row_cells(row: &MutantRow) -> Vec<String> {
     } else {
         format!(" ({})", how.join(", "))
     };
-    let sum = |count: fn(&Cell) -> u64| row.cells.iter().map(count).sum::<u64>().to_string();
+    let sum = |count: fn(&MatrixCell) -> u64| row.cells.iter().map(count).sum::<u64>().to_string();
     vec![
         format!("`{}`", row.mutant),
         row.id.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use perjury_runner::{Options, exit};
-use perjury_simulator::{Kind, Matrix, MatrixRow, Setup, Sighting};
+use perjury_simulator::{FirstFailure, Matrix, MatrixRow, Setup, ViolationKind};
 use perjury_systems::registry::System;
 use perjury_systems::replica::MutantInfo;
 
@@ -15,12 +15,12 @@ use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardSet};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
-use crate::cli::{Outcome, Trouble, spec};
+use crate::cli::{CommandError, Outcome, spec};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
     let _armed = InterruptGuard::new(|| say!("interrupted: waiting for the runs that are under way"))?;
-    let mut writer = create_writer(args, shards::Kind::Matrix, mutants, seed)?;
+    let mut writer = create_writer(args, shards::ShardKind::Matrix, mutants, seed)?;
     // Rows are dealt out across systems.
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
     let mut out = std::io::stdout().lock();
@@ -55,10 +55,10 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
                 writer.append(row);
             }
             if printed.is_ok() {
-                printed = print(&mut out, row, args.json);
+                printed = print_row(&mut out, row, args.json);
             }
         });
-        rows.extend(hunted.map_err(|error| Trouble::Usage(error.to_string()))?);
+        rows.extend(hunted.map_err(|error| CommandError::Usage(error.to_string()))?);
         printed?;
     }
     shards::finish(writer, &|| print_conclusion(&rows, args.page.as_deref()))
@@ -69,13 +69,13 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     let rows = shards
         .into_records()
         .map(|record| Ok(record?.1))
-        .collect::<Result<Vec<MatrixRow>, Trouble>>()?;
+        .collect::<Result<Vec<MatrixRow>, CommandError>>()?;
     let mut out = std::io::stdout().lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
     }
     for row in &rows {
-        print(&mut out, row, args.json)?;
+        print_row(&mut out, row, args.json)?;
     }
     print_conclusion(&rows, args.page.as_deref())
 }
@@ -88,7 +88,9 @@ fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
     for line in &summary {
         say!("{line}");
     }
-    let accused = correct.iter().any(|row| row.found() + row.count_convicted() > 0);
+    let accused = correct
+        .iter()
+        .any(|row| row.count_found() + row.count_convicted() > 0);
     for row in &correct {
         say!("{}", describe_acquittal(row));
     }
@@ -102,7 +104,7 @@ fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
         exit::VIOLATION
     } else if is_interrupted() {
         exit::INTERRUPTED
-    } else if planted.iter().all(|row| row.found() > 0) {
+    } else if planted.iter().all(|row| row.count_found() > 0) {
         exit::VALID
     } else {
         exit::UNKNOWN
@@ -131,7 +133,7 @@ const HEADS: [&str; 14] = [
     "by a schedule",
 ];
 
-fn print(out: &mut impl Write, row: &MatrixRow, json: bool) -> std::io::Result<()> {
+fn print_row(out: &mut impl Write, row: &MatrixRow, json: bool) -> std::io::Result<()> {
     if json {
         serde_json::to_writer(&mut *out, row)?;
         writeln!(out)?;
@@ -149,15 +151,15 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
         .unwrap_or_else(|| format!("correct {}", row.system));
     let core = if row.core { " ★" } else { "" };
     let campaigns = row.attempts.len();
-    let first: Vec<&Sighting> = row
+    let first: Vec<&FirstFailure> = row
         .attempts
         .iter()
         .filter_map(|attempt| attempt.watched.sightings.first())
         .collect();
-    let history: Vec<&Sighting> = row
+    let history: Vec<&FirstFailure> = row
         .attempts
         .iter()
-        .filter_map(|attempt| attempt.unwatched.of(Kind::History))
+        .filter_map(|attempt| attempt.unwatched.first_failure(ViolationKind::History))
         .collect();
     let by: Vec<String> = row
         .properties()
@@ -198,8 +200,8 @@ fn row_cells(row: &MatrixRow) -> Vec<String> {
 }
 
 /// Runs, simulated seconds and CPU seconds, as three cells.
-fn cost_cells(sightings: &[&Sighting]) -> [String; 3] {
-    let cell = |digits: usize, number: fn(&Sighting) -> f64| {
+fn cost_cells(sightings: &[&FirstFailure]) -> [String; 3] {
+    let cell = |digits: usize, number: fn(&FirstFailure) -> f64| {
         let mut numbers: Vec<f64> = sightings.iter().map(|one| number(one)).collect();
         numbers.sort_by(f64::total_cmp);
         match (numbers.get(numbers.len() / 2), numbers.last()) {
@@ -222,7 +224,7 @@ fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
         .filter(|(_, rows)| !rows.is_empty())
         .map(|(which, rows)| {
             // By chance in nine of ten campaigns at least, and with what schedules show besides.
-            let mostly = |holds: &dyn Fn(&perjury_simulator::Attempt) -> bool, kind: Option<Kind>| {
+            let mostly = |holds: &dyn Fn(&perjury_simulator::CampaignResult) -> bool, kind: Option<ViolationKind>| {
                 let by_chance = |row: &MatrixRow| {
                     let times = row.attempts.iter().filter(|attempt| holds(attempt)).count();
                     10 * times >= 9 * row.attempts.len()
@@ -241,8 +243,8 @@ fn describe_summary(rows: &[&MatrixRow]) -> Vec<String> {
                 None,
             );
             let convicted = mostly(
-                &|attempt| attempt.unwatched.of(Kind::History).is_some(),
-                Some(Kind::History),
+                &|attempt| attempt.unwatched.first_failure(ViolationKind::History).is_some(),
+                Some(ViolationKind::History),
             );
             format!(
                 "{which}: of {} planted bugs, chance found {} in at least {} of {campaigns} campaigns, {} of them within 10 \

@@ -14,7 +14,7 @@ use perjury_results::{Evidence, TestRecord};
 use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
-use super::args::{ALL_SYSTEMS, Environment, TestArgs};
+use super::args::{ALL_SYSTEMS, EnvironmentArg, TestArgs};
 use super::execute::{PreparedTest, promise_of};
 use super::expect::ExpectArg;
 use super::feasible::NetworkArg;
@@ -22,7 +22,7 @@ use super::interrupt::is_interrupted;
 use super::parse::{duration, setting};
 use super::store::StoreArg;
 use super::test::{StoredRun, record_run};
-use super::{Outcome, Trouble, check, foreign, repeat, spec};
+use super::{CommandError, Outcome, check, foreign, repeat, spec};
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
@@ -34,7 +34,7 @@ pub struct ProbeArgs {
     /// Environment that the nodes run in: sim for bundled systems and process for others, if not given. Latencies in
     /// simulation are those of its network, not of this machine.
     #[arg(long, env = "PERJURY_ENV", value_enum)]
-    pub env: Option<Environment>,
+    pub env: Option<EnvironmentArg>,
     /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(3..=15))]
     pub nodes: Option<u16>,
@@ -113,13 +113,13 @@ pub(super) struct ProbeRow {
 pub fn probe_command(args: &ProbeArgs) -> Outcome {
     if !(SHORTEST_PHASE..=LONGEST_PHASE).contains(&args.phase) {
         let why = "--phase is between 2s and 1h: in less time even a correct system may not recover";
-        return Err(Trouble::Usage(why.to_owned()));
+        return Err(CommandError::Usage(why.to_owned()));
     }
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
     let all = args.system == ALL_SYSTEMS;
     if all && (args.mutant.is_some() || args.expect.is_some() || !args.settings.is_empty()) {
         let why = "--mutant, --expect and --set need one system: name it with --system";
-        return Err(Trouble::Usage(why.to_owned()));
+        return Err(CommandError::Usage(why.to_owned()));
     }
     let mut rows = Vec::new();
     for candidate in candidates(args)? {
@@ -171,7 +171,7 @@ fn choose_workload(system: &System) -> Option<&'static str> {
 }
 
 /// The probes to run: the one that was asked for, or every bundled system with its variants.
-fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
+fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, CommandError> {
     if args.system != ALL_SYSTEMS {
         return Ok(vec![args.clone()]);
     }
@@ -203,7 +203,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, Trouble> {
     Ok(candidates)
 }
 
-fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, Trouble> {
+fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
     let record = record(args, seed)?;
     let ready = PreparedTest::new(&record)?;
     let promise = promise_of(&record);
@@ -214,13 +214,14 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, Trouble> {
         ..
     } = record_run(&record, ready, &args.store, args.check_limit, true)?;
     if let Some(trouble) = summary.trouble.first() {
-        return Err(Trouble::Harness(trouble.clone()));
+        return Err(CommandError::Harness(trouble.clone()));
     }
     if record.workload == "probe-add" {
         evidence.history = perjury_workloads::probe::additions_as_writes(evidence.history);
     }
-    let partition = find_partition(&evidence)
-        .ok_or_else(|| Trouble::Harness("the partition did not take hold, or was not mended".to_owned()))?;
+    let partition = find_partition(&evidence).ok_or_else(|| {
+        CommandError::Harness("the partition did not take hold, or was not mended".to_owned())
+    })?;
     let options = CheckOptions {
         budget: check::budget_within(args.check_limit),
         ..CheckOptions::default()
@@ -253,17 +254,17 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, Trouble> {
 }
 
 /// The test that a probe is.
-fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, Trouble> {
+fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, CommandError> {
     let workload = registry::find_system(&args.system)
         .and_then(choose_workload)
         .unwrap_or("probe");
     let (env, nodes) = match foreign::find(&args.system, &args.settings)? {
-        Some(description) => (Environment::Process, description.nodes()),
-        None => (Environment::Sim, spec::NODES),
+        Some(description) => (EnvironmentArg::Process, description.nodes()),
+        None => (EnvironmentArg::Sim, spec::DEFAULT_NODES),
     };
     let (env, nodes) = (args.env.unwrap_or(env), args.nodes.unwrap_or(nodes));
     if nodes < 3 {
-        return Err(Trouble::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "a probe needs a majority and a minority, so 3 nodes or more, and {} has {nodes}",
             args.system
         )));
@@ -319,7 +320,7 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
 fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
     let mut words = vec![format!(
         "{} --system {}",
-        repeat::program("probe"),
+        repeat::program_invocation("probe"),
         repeat::shell_quote(&args.system)
     )];
     if let Some(env) = args.env {

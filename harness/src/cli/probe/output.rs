@@ -25,7 +25,7 @@ impl ProbeRow {
             .iter()
             .map(|(name, value)| format!(" {name}={value}"));
         let mut settings: String = settings.collect();
-        if self.nodes != super::spec::NODES {
+        if self.nodes != super::spec::DEFAULT_NODES {
             settings += &format!(", {} nodes", self.nodes);
         }
         if self.isolate {
@@ -51,7 +51,7 @@ fn format_time(ns: u64) -> String {
     format!("{number} {unit}")
 }
 
-fn percent(served: &Served) -> String {
+fn format_percent(served: &Served) -> String {
     match served.asked {
         0 => "–".to_owned(),
         _ if served.answered == served.asked => "100 %".to_owned(),
@@ -59,14 +59,14 @@ fn percent(served: &Served) -> String {
     }
 }
 
-fn median(served: &Served) -> String {
+fn format_median(served: &Served) -> String {
     match served.answered {
         0 => "–".to_owned(),
         _ => format_time(served.median_ns),
     }
 }
 
-fn stale(stretch: &Stretch) -> String {
+fn format_stale(stretch: &Stretch) -> String {
     match stretch.stale {
         0 => "0".to_owned(),
         some => format!("{some}, by up to {}", format_time(stretch.behind_ns)),
@@ -117,7 +117,11 @@ pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<
         let during = |phase| probed.stretches.iter().filter(move |one| one.phase == phase);
         let served = |stretch: Option<&Stretch>| {
             stretch.map_or(String::new(), |stretch| {
-                format!("{}, {}", percent(&stretch.reads), percent(&stretch.writes))
+                format!(
+                    "{}, {}",
+                    format_percent(&stretch.reads),
+                    format_percent(&stretch.writes)
+                )
             })
         };
         let mut cut = during(Phase::Partitioned);
@@ -139,7 +143,7 @@ pub fn render_table(out: &mut impl Write, rows: &[ProbeRow]) -> std::io::Result<
             describe_agreement(probed),
             describe_sessions(probed),
             healthy.map_or(String::new(), |one| {
-                format!("{}, {}", median(&one.reads), median(&one.writes))
+                format!("{}, {}", format_median(&one.reads), format_median(&one.writes))
             }),
         ];
         writeln!(out, "{}", markdown_row(&cells))?;
@@ -163,11 +167,11 @@ pub fn render_details(out: &mut impl Write, row: &ProbeRow) -> std::io::Result<(
             [
                 stretch.phase.to_string(),
                 stretch.side.clone(),
-                percent(&stretch.reads),
-                median(&stretch.reads),
-                stale(stretch),
-                percent(&stretch.writes),
-                median(&stretch.writes),
+                format_percent(&stretch.reads),
+                format_median(&stretch.reads),
+                format_stale(stretch),
+                format_percent(&stretch.writes),
+                format_median(&stretch.writes),
             ]
         })
         .collect();
@@ -215,7 +219,7 @@ fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
     let during = |phase| probed.stretches.iter().filter(move |one| one.phase == phase);
     if let Some(healthy) = during(Phase::Healthy).next() {
         let stale: u64 = during(Phase::Healthy).map(|one| one.stale).sum();
-        let (read, write) = (median(&healthy.reads), median(&healthy.writes));
+        let (read, write) = (format_median(&healthy.reads), format_median(&healthy.writes));
         writeln!(
             out,
             "while healthy (PACELC): a read took {read}, a write {write}; stale reads: {stale}"
@@ -228,7 +232,7 @@ fn write_base(out: &mut impl Write, probed: &Probed) -> std::io::Result<()> {
             all.asked += served.asked;
             all.answered += served.answered;
         }
-        shares.push(format!("{} {}", lag.phase, percent(&all)));
+        shares.push(format!("{} {}", lag.phase, format_percent(&all)));
         lags.push(format!(
             "{} {}",
             lag.phase,

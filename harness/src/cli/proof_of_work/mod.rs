@@ -11,10 +11,10 @@ use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use perjury_nemesis::stream;
 use perjury_runner::exit;
 
-use super::{Outcome, Trouble, repeat};
+use super::{CommandError, Outcome, repeat};
 
 /// A measurement that is further than this from what it should be is no accident.
-const DEVIATIONS: f64 = 5.0;
+const MAX_DEVIATIONS: f64 = 5.0;
 
 /// The options of `proof-of-work`.
 #[derive(Debug, Args)]
@@ -33,11 +33,11 @@ pub struct ProofOfWorkArgs {
     pub runs: u32,
     /// Measure again in a network in which a block takes so long to the other honest miners, in mean intervals between two
     /// blocks.
-    #[arg(long, env = "PERJURY_DELAY", value_name = "INTERVALS", default_value_t = 0.0, value_parser = intervals)]
+    #[arg(long, env = "PERJURY_DELAY", value_name = "INTERVALS", default_value_t = 0.0, value_parser = parse_intervals)]
     pub delay: f64,
     /// Measure again in a network that is parted in two halves for so long after the payment, in mean intervals between two
     /// blocks.
-    #[arg(long, env = "PERJURY_PARTITION", value_name = "INTERVALS", default_value_t = 0.0, value_parser = intervals)]
+    #[arg(long, env = "PERJURY_PARTITION", value_name = "INTERVALS", default_value_t = 0.0, value_parser = parse_intervals)]
     pub partition: f64,
     /// Seed from which everything is drawn; drawn itself if not given.
     #[arg(long, env = "PERJURY_SEED")]
@@ -50,7 +50,7 @@ pub struct ProofOfWorkArgs {
     pub json: bool,
 }
 
-fn intervals(text: &str) -> Result<f64, String> {
+fn parse_intervals(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(number) if (0.0..=1_000.0).contains(&number) => Ok(number),
         _ => Err("a number from 0 to 1000 is needed".to_owned()),
@@ -107,13 +107,13 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
                 let share = f64::from(percent) / 100.0;
                 let measure_in = |network: &Network| {
                     let mut rng = stream(seed, &format!("race/{percent}"));
-                    chances(args.runs, || race(network, share, &mut rng))
+                    measure_chances(args.runs, || race(network, share, &mut rng))
                 };
                 let mut rng = stream(seed, &format!("punctual/{percent}"));
                 Measurement {
                     percent,
                     undisturbed: measure_in(&Network::PERFECT),
-                    punctual: chances(args.runs, || punctual_race(share, &mut rng)),
+                    punctual: measure_chances(args.runs, || punctual_race(share, &mut rng)),
                     disturbed: (network != Network::PERFECT).then(|| measure_in(&network)),
                 }
             })
@@ -122,10 +122,10 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         let joined = running.into_iter().map(|thread| thread.join());
         joined.collect::<Result<_, _>>()
     })
-    .map_err(|_| Trouble::Harness("a measurement panicked".to_owned()))?;
+    .map_err(|_| CommandError::Harness("a measurement panicked".to_owned()))?;
     if let Some(path) = &args.picture {
         std::fs::write(path, picture::draw(&all))
-            .map_err(|error| Trouble::Harness(format!("cannot write {}: {error}", path.display())))?;
+            .map_err(|error| CommandError::Harness(format!("cannot write {}: {error}", path.display())))?;
     }
     let furthest = |row: fn(&Measurement) -> Chances, formula: fn(f64, u32) -> f64| {
         let off = all
@@ -138,10 +138,10 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
     let punctual = furthest(|measured| measured.punctual, formula::nakamoto);
     let mut out = std::io::stdout().lock();
     if args.json {
-        let json = json(args, seed, &all, (exact, nakamoto, punctual));
+        let json = to_json(args, seed, &all, (exact, nakamoto, punctual));
         writeln!(out, "{json}")?;
     } else {
-        table(&mut out, &all, &describe_disturbance(&network))?;
+        write_table(&mut out, &all, &describe_disturbance(&network))?;
         writeln!(
             out,
             "\nWithout disturbance, what was measured is at most {exact:.1} standard deviations away from the exact formula, \
@@ -149,14 +149,14 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
              With punctual honest blocks, which Nakamoto's formula assumes, it is at most {punctual:.1} away from that."
         )?;
     }
-    Ok(if exact.max(punctual) > DEVIATIONS {
+    Ok(if exact.max(punctual) > MAX_DEVIATIONS {
         exit::VIOLATION
     } else {
         exit::VALID
     })
 }
 
-fn chances(runs: u32, mut race: impl FnMut() -> [bool; CONFIRMATIONS]) -> Chances {
+fn measure_chances(runs: u32, mut race: impl FnMut() -> [bool; CONFIRMATIONS]) -> Chances {
     let mut undone = [0_u32; CONFIRMATIONS];
     for _ in 0..runs {
         for (count, undone) in undone.iter_mut().zip(race()) {
@@ -178,7 +178,7 @@ fn describe_disturbance(network: &Network) -> String {
     words.join(", ")
 }
 
-fn table(out: &mut impl Write, all: &[Measurement], disturbance: &str) -> std::io::Result<()> {
+fn write_table(out: &mut impl Write, all: &[Measurement], disturbance: &str) -> std::io::Result<()> {
     let width = disturbance.len().max("Nakamoto".len());
     write!(out, "{:5}  {:width$}", "share", "")?;
     for confirmations in 1..=CONFIRMATIONS {
@@ -207,7 +207,7 @@ fn table(out: &mut impl Write, all: &[Measurement], disturbance: &str) -> std::i
     Ok(())
 }
 
-fn json(
+fn to_json(
     args: &ProofOfWorkArgs,
     seed: u64,
     all: &[Measurement],
@@ -248,7 +248,7 @@ mod tests {
             disturbed: Some([0.25; CONFIRMATIONS]),
         };
         let mut out = Vec::new();
-        table(&mut out, &[measured], "delay 0.1").expect("written");
+        write_table(&mut out, &[measured], "delay 0.1").expect("written");
         let text = String::from_utf8(out).expect("text");
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 6, "{text}");

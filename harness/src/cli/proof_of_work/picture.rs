@@ -13,7 +13,7 @@ const RIGHT: f64 = 64.0;
 const TOP: f64 = 44.0;
 const BOTTOM: f64 = 46.0;
 /// The lowest power of ten that is drawn.
-const LOWEST: f64 = -4.0;
+const MIN_EXPONENT: f64 = -4.0;
 
 const STYLE: &str = "\
 svg { background: #fff; font: 12px system-ui, sans-serif; } text { fill: #1b1d21; } .grid { stroke: #dfe0da; } \
@@ -28,13 +28,15 @@ fn x(confirmations: usize) -> f64 {
 }
 
 fn y(chance: f64) -> f64 {
-    let power = chance.max(1e-9).log10().max(LOWEST);
-    TOP + (HEIGHT - TOP - BOTTOM) * power / LOWEST
+    let power = chance.max(1e-9).log10().max(MIN_EXPONENT);
+    TOP + (HEIGHT - TOP - BOTTOM) * power / MIN_EXPONENT
 }
 
 /// The points of a line that are not below the picture.
 fn visible_points(chances: Chances) -> impl Iterator<Item = (f64, f64)> {
-    let seen = (1..).zip(chances).filter(|(_, chance)| chance.log10() >= LOWEST);
+    let seen = (1..)
+        .zip(chances)
+        .filter(|(_, chance)| chance.log10() >= MIN_EXPONENT);
     seen.map(|(confirmations, chance)| (x(confirmations), y(chance)))
 }
 
@@ -46,7 +48,7 @@ pub(super) fn draw(all: &[Measurement]) -> String {
          <style>{STYLE}</style>\n"
     );
     // Nothing can go wrong where a string is written to.
-    let _ = frame(&mut svg, all.iter().any(|measured| measured.disturbed.is_some()));
+    let _ = draw_frame(&mut svg, all.iter().any(|measured| measured.disturbed.is_some()));
     for measured in all {
         let _ = lines(&mut svg, measured);
     }
@@ -54,7 +56,7 @@ pub(super) fn draw(all: &[Measurement]) -> String {
     svg
 }
 
-fn frame(svg: &mut String, disturbed: bool) -> std::fmt::Result {
+fn draw_frame(svg: &mut String, disturbed: bool) -> std::fmt::Result {
     let (bottom, right) = (HEIGHT - BOTTOM, WIDTH - RIGHT);
     for (power, label) in [
         (0, "100 %"),

@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 
 use crate::cli::interrupt::is_interrupted;
 use crate::cli::store::StoreArg;
-use crate::cli::{Trouble, repeat};
+use crate::cli::{CommandError, repeat};
 
 /// The ending of the files' names.
 pub const SUFFIX: &str = ".shard.jsonl";
@@ -30,7 +30,7 @@ const BATCH: usize = 64;
 /// The command that a shard belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum ShardKind {
     /// `hunt`: a record is a run.
     Hunt,
     /// `matrix` in simulation: a record is a row.
@@ -44,7 +44,7 @@ pub enum Kind {
 pub struct Header {
     /// The version of the program.
     pub perjury: String,
-    pub command: Kind,
+    pub command: ShardKind,
     pub shard: Shard,
     /// All options that the result depends on.
     pub options: Json,
@@ -70,11 +70,20 @@ pub struct ShardWriter {
 
 impl ShardWriter {
     /// Creates the file, in a folder that only shards of the same campaign share.
-    pub fn create(store: &StoreArg, command: Kind, shard: Shard, options: Json) -> Result<Self, Trouble> {
+    pub fn create(
+        store: &StoreArg,
+        command: ShardKind,
+        shard: Shard,
+        options: Json,
+    ) -> Result<Self, CommandError> {
         let (number, count) = shard.into();
         let mut hasher = DefaultHasher::new();
         hasher.write(format!("{command:?} {count} {options}").as_bytes());
-        let name = if command == Kind::Hunt { "hunt" } else { "matrix" };
+        let name = if command == ShardKind::Hunt {
+            "hunt"
+        } else {
+            "matrix"
+        };
         let campaign = format!("{name}-{}-{:08x}", options["seed"], hasher.finish() as u32);
         let folder = store.dir.join(super::FOLDER).join(campaign);
         let path = folder.join(format!("{number}-of-{count}{SUFFIX}"));
@@ -89,7 +98,7 @@ impl ShardWriter {
         let file = std::fs::create_dir_all(&folder)
             .and_then(|()| File::create(&path))
             .and_then(|file| write_line(&file, &header).map(|()| file))
-            .map_err(|error| Trouble::Harness(format!("{}: {error}", path.display())))?;
+            .map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))?;
         Ok(ShardWriter {
             path,
             file,
@@ -124,7 +133,7 @@ impl ShardWriter {
         say!("this shard's result: {}", self.path.display());
         say!(
             "once all are there: {} {}",
-            repeat::program("merge"),
+            repeat::program_invocation("merge"),
             repeat::shell_quote(&folder)
         );
         true
@@ -151,30 +160,30 @@ pub struct ShardReader {
 }
 
 /// An error in a shard's file.
-pub fn invalid_file(path: &Path, problem: impl Display) -> Trouble {
-    Trouble::Usage(format!("{}: {problem}", path.display()))
+pub fn invalid_file(path: &Path, problem: impl Display) -> CommandError {
+    CommandError::Usage(format!("{}: {problem}", path.display()))
 }
 
 /// The lines of a file that are not blank.
-struct Lines<'a> {
+struct NonBlankLines<'a> {
     path: &'a Path,
     reader: BufReader<File>,
     position: (u64, u64),
 }
 
-impl<'a> Lines<'a> {
-    fn open(path: &'a Path, position: (u64, u64)) -> Result<Self, Trouble> {
+impl<'a> NonBlankLines<'a> {
+    fn open(path: &'a Path, position: (u64, u64)) -> Result<Self, CommandError> {
         let mut file = File::open(path).map_err(|error| invalid_file(path, error))?;
         file.seek(SeekFrom::Start(position.0))
             .map_err(|error| invalid_file(path, error))?;
-        Ok(Lines {
+        Ok(NonBlankLines {
             path,
             reader: BufReader::new(file),
             position,
         })
     }
 
-    fn read(&mut self) -> Result<Option<String>, Trouble> {
+    fn read(&mut self) -> Result<Option<String>, CommandError> {
         loop {
             let mut line = Vec::new();
             let bytes = self
@@ -194,8 +203,8 @@ impl<'a> Lines<'a> {
 
 impl ShardReader {
     /// Reads header and footer, and counts the records. None for an empty file, left by a shard that died at once.
-    pub fn open(path: &Path) -> Result<Option<Self>, Trouble> {
-        let mut lines = Lines::open(path, (0, 0))?;
+    pub fn open(path: &Path) -> Result<Option<Self>, CommandError> {
+        let mut lines = NonBlankLines::open(path, (0, 0))?;
         let Some(first) = lines.read()? else {
             return Ok(None);
         };
@@ -245,15 +254,15 @@ impl ShardReader {
     }
 
     /// Reads the next record; one must remain.
-    pub fn read<T: DeserializeOwned>(&mut self) -> Result<T, Trouble> {
+    pub fn read<T: DeserializeOwned>(&mut self) -> Result<T, CommandError> {
         let (number, line) = self.read_line()?;
         serde_json::from_str(&line)
             .map_err(|error| invalid_file(&self.path, format!("line {number} is damaged: {error}")))
     }
 
-    fn read_line(&mut self) -> Result<(u64, String), Trouble> {
+    fn read_line(&mut self) -> Result<(u64, String), CommandError> {
         if self.batch.is_empty() {
-            let mut lines = Lines::open(&self.path, self.position)?;
+            let mut lines = NonBlankLines::open(&self.path, self.position)?;
             while self.batch.len() < BATCH
                 && let Some(line) = lines.read()?
             {

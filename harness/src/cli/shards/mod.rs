@@ -10,8 +10,8 @@ use perjury_runner::exit;
 use perjury_simulator::Shard;
 
 use super::store::StoreArg;
-use super::{Outcome, Trouble, repeat};
-pub use file::{Kind, ShardWriter};
+use super::{CommandError, Outcome, repeat};
+pub use file::{ShardKind, ShardWriter};
 pub use set::ShardSet;
 
 /// The folder in the store that shards write to.
@@ -31,9 +31,9 @@ pub struct ShardArg {
 
 impl ShardArg {
     /// The first seed of the campaign. Shards cannot draw it: each would draw another.
-    pub fn choose_seed(self, given: Option<u64>) -> Result<u64, Trouble> {
+    pub fn choose_seed(self, given: Option<u64>) -> Result<u64, CommandError> {
         if given.is_none() && self.shard.is_some() {
-            return Err(Trouble::Usage(
+            return Err(CommandError::Usage(
                 "--shard needs --seed, the same for every shard".to_owned(),
             ));
         }
@@ -41,9 +41,9 @@ impl ShardArg {
     }
 
     /// Refuses the option for a system that the simulator does not run.
-    pub fn refuse_option(self, system: &str) -> Result<(), Trouble> {
+    pub fn refuse_option(self, system: &str) -> Result<(), CommandError> {
         match self.shard {
-            Some(_) => Err(Trouble::Usage(format!(
+            Some(_) => Err(CommandError::Usage(format!(
                 "a campaign of {system} is a single run, which --shard cannot divide"
             ))),
             None => Ok(()),

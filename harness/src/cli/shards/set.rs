@@ -7,8 +7,8 @@ use std::time::Duration;
 use perjury_simulator::Shard;
 use serde::de::DeserializeOwned;
 
-use super::file::{Header, Kind, SUFFIX, ShardReader, invalid_file};
-use crate::cli::Trouble;
+use super::file::{Header, SUFFIX, ShardKind, ShardReader, invalid_file};
+use crate::cli::CommandError;
 
 /// The files of a campaign, one for each shard that left any.
 pub struct ShardSet {
@@ -19,7 +19,7 @@ pub struct ShardSet {
 
 impl ShardSet {
     /// Opens these files, and those in these folders. Of two copies of a shard the more complete one counts.
-    pub fn open(paths: &[PathBuf]) -> Result<Self, Trouble> {
+    pub fn open(paths: &[PathBuf]) -> Result<Self, CommandError> {
         let mut files = BTreeSet::new();
         for path in paths {
             if path.is_dir() {
@@ -36,7 +36,7 @@ impl ShardSet {
             if let Some(other) = readers.values().next()
                 && let Some(difference) = find_difference(&other.header, &reader.header)
             {
-                return Err(Trouble::Usage(format!(
+                return Err(CommandError::Usage(format!(
                     "{} and {} are of different campaigns ({difference}); name the folder or the files of one",
                     other.path.display(),
                     file.display()
@@ -53,7 +53,7 @@ impl ShardSet {
         }
         let Some(header) = readers.values().next().map(|reader| reader.header.clone()) else {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
-            return Err(Trouble::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "no results of shards in {}; `hunt --shard` and `matrix --shard` write *{SUFFIX} into their store",
                 paths.join(", ")
             )));
@@ -66,14 +66,15 @@ impl ShardSet {
     }
 
     /// The command that wrote them.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ShardKind {
         self.header.command
     }
 
     /// The options of the campaign.
-    pub fn options<T: DeserializeOwned>(&self) -> Result<T, Trouble> {
-        serde_json::from_str(&self.header.options.to_string())
-            .map_err(|error| Trouble::Usage(format!("the options in the shards' files are damaged: {error}")))
+    pub fn options<T: DeserializeOwned>(&self) -> Result<T, CommandError> {
+        serde_json::from_str(&self.header.options.to_string()).map_err(|error| {
+            CommandError::Usage(format!("the options in the shards' files are damaged: {error}"))
+        })
     }
 
     /// The time that the slowest complete shard took.
@@ -102,7 +103,9 @@ impl ShardSet {
     }
 
     /// The records of all shards, in the order in which one machine would have made them.
-    pub fn into_records<T: DeserializeOwned>(mut self) -> impl Iterator<Item = Result<(Shard, T), Trouble>> {
+    pub fn into_records<T: DeserializeOwned>(
+        mut self,
+    ) -> impl Iterator<Item = Result<(Shard, T), CommandError>> {
         self.readers.retain(|reader| reader.remaining > 0);
         std::iter::from_fn(move || {
             let mut reader = self.readers.pop_front()?;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::operations::OPERATIONS;
 use super::read::find_nearest;
-use super::{Action, Description, Expression, Group, Problem, Problems, Text};
+use super::{DescribedRequest, Description, Expression, LocatedTemplate, Problem, Problems, ProcessGroup};
 
 /// The names that a node's templates can use besides ports, groups and settings.
 const NODE_NAMES: &[&str] = &["name", "index", "data", "shared", "all", "others"];
@@ -23,7 +23,7 @@ const FUNCTIONS: &[&str] = &["range", "dict", "namespace", "debug"];
 /// Checks a description, and finds its ports.
 pub fn check(description: &mut Description) -> Result<(), Problems> {
     let mut problems = find_ports(description);
-    let checker = Checker {
+    let checker = Validator {
         description,
         problems: Vec::new(),
     };
@@ -68,7 +68,7 @@ fn find_ports(description: &mut Description) -> Vec<Problem> {
 }
 
 /// The templates of a kind of process.
-fn check_templates(group: &Group) -> impl Iterator<Item = &Text> {
+fn check_templates(group: &ProcessGroup) -> impl Iterator<Item = &LocatedTemplate> {
     let actions = [&group.ready, &group.leader].into_iter().flatten();
     std::iter::once(&group.start)
         .chain(group.files.iter().flat_map(|(path, text)| [path, text]))
@@ -78,7 +78,7 @@ fn check_templates(group: &Group) -> impl Iterator<Item = &Text> {
 }
 
 /// What a kind of process calls `{{ NAME.listen }}`, or `{{ NAME.port }}`, and on which line.
-fn check_ports(group: &Group, part: &str) -> BTreeMap<String, usize> {
+fn check_ports(group: &ProcessGroup, part: &str) -> BTreeMap<String, usize> {
     let mut ports = BTreeMap::new();
     for text in check_templates(group) {
         for name in text.template.names() {
@@ -95,7 +95,7 @@ fn check_ports(group: &Group, part: &str) -> BTreeMap<String, usize> {
 }
 
 /// Whether a text says what to take if this name is not there.
-fn has_default(text: &Text, name: &str) -> bool {
+fn has_default(text: &LocatedTemplate, name: &str) -> bool {
     let source = text.template.source();
     source.match_indices(name).any(|(at, _)| {
         let rest = source[at + name.len()..].trim_start();
@@ -105,13 +105,13 @@ fn has_default(text: &Text, name: &str) -> bool {
     })
 }
 
-struct Checker<'a> {
+struct Validator<'a> {
     description: &'a Description,
     problems: Vec<Problem>,
 }
 
-impl Checker<'_> {
-    fn wrong(&mut self, line: Option<usize>, what: String) {
+impl Validator<'_> {
+    fn add_problem(&mut self, line: Option<usize>, what: String) {
         self.problems.push(self.description.problem_at(line, what));
     }
 
@@ -123,14 +123,14 @@ impl Checker<'_> {
                 self.check_names(text, Some(group), &[], &mut used);
                 if description.is_remote() && text.template.names().contains("shared") {
                     let what = "{{ shared }} is a directory for all nodes, and hosts have none in common; use `file` or `copy`";
-                    self.wrong(Some(text.line), what.to_owned());
+                    self.add_problem(Some(text.line), what.to_owned());
                 }
             }
             for action in [&group.ready, &group.leader].into_iter().flatten() {
                 self.check_meaning(&action.text.key, action.meaning.as_ref(), action.text.line);
             }
             if group.start.template.source().trim().is_empty() {
-                self.wrong(Some(group.start.line), "`start` names no program".to_owned());
+                self.add_problem(Some(group.start.line), "`start` names no program".to_owned());
             }
         }
         let clients = &description.clients;
@@ -139,7 +139,7 @@ impl Checker<'_> {
             self.check_names(text, None, &[], &mut used);
         }
         for (key, action) in &clients.operations {
-            self.operation(key, action, &mut used);
+            self.check_operation(key, action, &mut used);
         }
         for (key, expression) in [
             ("ok", &clients.ok),
@@ -150,7 +150,7 @@ impl Checker<'_> {
         }
         if clients.driver.is_none() && clients.operations.is_empty() {
             let what = "[client] gives no operation; add:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
-            self.wrong(None, what.to_owned());
+            self.add_problem(None, what.to_owned());
         }
         self.client_port();
         self.problems
@@ -164,13 +164,13 @@ impl Checker<'_> {
         for name in description.settings.keys() {
             if !used.contains(name) {
                 let what = format!("--set {name}=… changes nothing: no template has {{{{ {name} }}}}");
-                self.wrong(None, what);
+                self.add_problem(None, what);
             }
         }
         self.problems
     }
 
-    fn operation(&mut self, key: &str, action: &Action, used: &mut BTreeSet<String>) {
+    fn check_operation(&mut self, key: &str, action: &DescribedRequest, used: &mut BTreeSet<String>) {
         let Some(asked) = OPERATIONS.iter().find(|asked| asked.key == key) else {
             return;
         };
@@ -186,14 +186,14 @@ impl Checker<'_> {
                     "`{key}` does not say {{{{ {name} }}}}; it could be: {key} = {}",
                     asked.example
                 );
-                self.wrong(Some(action.text.line), what);
+                self.add_problem(Some(action.text.line), what);
             }
         }
         if says("version") && self.description.clients.version.is_none() {
             let what = format!(
                 "`{key}` needs the version that a read tells; add: version = \"headers.etag\", or where it stands in the answer"
             );
-            self.wrong(Some(action.text.line), what);
+            self.add_problem(Some(action.text.line), what);
         }
     }
 
@@ -207,7 +207,7 @@ impl Checker<'_> {
                     meant.map_or(String::new(), |meant| format!(" (did you mean {meant}?)")),
                     ANSWER_NAMES.join(", ")
                 );
-                self.wrong(Some(line).filter(|line| *line > 0), what);
+                self.add_problem(Some(line).filter(|line| *line > 0), what);
             }
         }
     }
@@ -215,8 +215,8 @@ impl Checker<'_> {
     /// Every name that a text uses has to mean something.
     fn check_names(
         &mut self,
-        text: &Text,
-        group: Option<&Group>,
+        text: &LocatedTemplate,
+        group: Option<&ProcessGroup>,
         more: &[&str],
         used: &mut BTreeSet<String>,
     ) {
@@ -245,21 +245,21 @@ impl Checker<'_> {
                     && !all_ports().any(|port| port == second)
                     && !["name", "index"].contains(&second)
                 {
-                    self.no_port(text, second);
+                    self.report_missing_port(text, second);
                 }
             } else if !port && !has_default(text, first) {
-                self.no_port(text, first);
+                self.report_missing_port(text, first);
             }
         }
         for name in text.template.inner_names() {
             let first = name.split('.').next().unwrap_or(name);
             if !all_ports().any(|port| port == first) && !["name", "index", "data"].contains(&first) {
-                self.no_port(text, first);
+                self.report_missing_port(text, first);
             }
         }
     }
 
-    fn no_port(&mut self, text: &Text, name: &str) {
+    fn report_missing_port(&mut self, text: &LocatedTemplate, name: &str) {
         let description = self.description;
         let ports = description.groups.iter().flat_map(|group| &group.ports);
         let known = ports.map(String::as_str).chain(NODE_NAMES.iter().copied());
@@ -275,7 +275,7 @@ impl Checker<'_> {
                 text.key
             ),
         };
-        self.wrong(Some(text.line), what);
+        self.add_problem(Some(text.line), what);
     }
 
     /// Clients have to know which port to ask.
@@ -297,7 +297,7 @@ impl Checker<'_> {
                          {{ http.port }} if it takes only a number"
                     .to_owned(),
             };
-            self.wrong(None, what);
+            self.add_problem(None, what);
         }
     }
 }
@@ -341,7 +341,7 @@ impl Description {
     }
 }
 
-impl Group {
+impl ProcessGroup {
     /// The port that a process of this kind is asked by.
     pub(crate) fn main_port(&self) -> Option<&str> {
         main_port(self.ports.iter().map(String::as_str).collect())

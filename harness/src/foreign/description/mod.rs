@@ -65,7 +65,7 @@ impl std::error::Error for Problems {}
 
 /// A template with its place in the file.
 #[derive(Clone, Debug)]
-pub struct Text {
+pub struct LocatedTemplate {
     /// The key that it stands under: `start`.
     pub key: String,
     /// The line on which it begins.
@@ -76,14 +76,14 @@ pub struct Text {
 
 /// A request, and the meaning of its answer.
 #[derive(Clone, Debug)]
-pub struct Action {
+pub struct DescribedRequest {
     /// `METHOD /path body`; otherwise a program under `[node]`, a statement under `[client]`.
-    pub text: Text,
+    pub text: LocatedTemplate,
     /// The meaning of the answer; none for what its kind usually means.
     pub meaning: Option<Expression>,
 }
 
-impl Action {
+impl DescribedRequest {
     /// Whether it is a request by HTTP, and not a program or a statement.
     pub fn is_http(&self) -> bool {
         crate::foreign::protocol::http::is_http(self.text.template.source())
@@ -92,7 +92,7 @@ impl Action {
 
 /// A kind of process; each runs at most once on a node.
 #[derive(Clone, Debug)]
-pub struct Group {
+pub struct ProcessGroup {
     /// Its name; `node` where there is only one.
     pub name: String,
     /// The line on which it begins.
@@ -100,32 +100,32 @@ pub struct Group {
     /// On how many nodes it runs, the first ones; none for all.
     pub count: Option<u16>,
     /// Starts it; the same again after a kill.
-    pub start: Text,
+    pub start: LocatedTemplate,
     /// Files that are written before the first start: path and content.
-    pub files: Vec<(Text, Text)>,
+    pub files: Vec<(LocatedTemplate, LocatedTemplate)>,
     /// A program that runs once before the first start.
-    pub init: Option<Text>,
+    pub init: Option<LocatedTemplate>,
     /// Lines that are carried out once for the cluster, when all listen.
-    pub setup: Option<Text>,
+    pub setup: Option<LocatedTemplate>,
     /// Whether it is ready.
-    pub ready: Option<Action>,
+    pub ready: Option<DescribedRequest>,
     /// Whether it leads, or who does.
-    pub leader: Option<Action>,
+    pub leader: Option<DescribedRequest>,
     /// Its ports, by name.
     pub ports: BTreeSet<String>,
 }
 
 /// How clients ask.
 #[derive(Clone, Debug, Default)]
-pub struct Clients {
+pub struct ClientDescription {
     /// Where, with the protocol.
-    pub url: Option<Text>,
+    pub url: Option<LocatedTemplate>,
     /// The headers of each request.
-    pub headers: Vec<(String, Text)>,
+    pub headers: Vec<(String, LocatedTemplate)>,
     /// A program that carries operations out.
-    pub driver: Option<Text>,
+    pub driver: Option<LocatedTemplate>,
     /// Lines that are carried out once through the clients' protocol.
-    pub setup: Option<Text>,
+    pub setup: Option<LocatedTemplate>,
     /// Whether an answer is one at all.
     pub ok: Option<Expression>,
     /// Whether the operation surely was not carried out.
@@ -135,7 +135,7 @@ pub struct Clients {
     /// A file with certificates to trust.
     pub certificate: Option<String>,
     /// The operations by their names.
-    pub operations: BTreeMap<String, Action>,
+    pub operations: BTreeMap<String, DescribedRequest>,
 }
 
 /// A system that we did not write.
@@ -158,9 +158,9 @@ pub struct Description {
     /// How long it may take to start, and to serve again.
     pub patience: Option<Duration>,
     /// The kinds of processes, in the order in which they are started.
-    pub groups: Vec<Group>,
+    pub groups: Vec<ProcessGroup>,
     /// How clients ask.
-    pub clients: Clients,
+    pub clients: ClientDescription,
     /// Where nodes run.
     pub placement: Placement,
     /// The settings given by `--set`.
@@ -168,10 +168,10 @@ pub struct Description {
 }
 
 /// How many nodes there are if nobody says.
-pub const NODES: u16 = 3;
+pub const DEFAULT_NODES: u16 = 3;
 
 /// How long a system may take to start if its file does not say.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Description {
     /// Reads and checks a description. `file` is what it is called in messages.
@@ -214,7 +214,7 @@ impl Description {
         let most = self.groups.iter().filter_map(|group| group.count).max();
         let all = self.groups.iter().any(|group| group.count.is_none());
         let usual = match self.placement.hosts.len() {
-            0 => NODES,
+            0 => DEFAULT_NODES,
             hosts => hosts as u16,
         };
         most.map_or(usual, |most| if all { most.max(usual) } else { most })
@@ -268,7 +268,7 @@ impl Description {
     }
 
     /// Whether a leader can be told.
-    pub fn tells_leader(&self) -> bool {
+    pub fn reports_leader(&self) -> bool {
         self.groups.iter().any(|group| group.leader.is_some())
     }
 }

@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 
 use minijinja::Value;
 
-use super::{Description, Problem, Text};
-use crate::remote::{Launcher, Target};
+use super::{Description, LocatedTemplate, Problem};
+use crate::remote::{HostTarget, Launcher};
 
 /// The keys; they stand before the first table.
 pub(super) const KEYS: &[&str] = &["hosts", "ssh", "exec", "addresses", "copy"];
@@ -17,9 +17,9 @@ pub struct Placement {
     /// The host of each node.
     pub hosts: Vec<String>,
     /// The command that stands for `ssh`.
-    pub ssh: Option<Text>,
+    pub ssh: Option<LocatedTemplate>,
     /// The command that runs another on a node's host, in place of SSH.
-    pub exec: Option<Text>,
+    pub exec: Option<LocatedTemplate>,
     /// The address of each node.
     pub addresses: Vec<Ipv4Addr>,
     /// Files and folders to copy to each host.
@@ -36,7 +36,7 @@ impl Description {
     ///
     /// # Errors
     /// If the keys contradict each other, or name too few hosts.
-    pub fn targets(&self, nodes: u16) -> Result<Vec<Target>, Problem> {
+    pub fn targets(&self, nodes: u16) -> Result<Vec<HostTarget>, Problem> {
         let Placement {
             hosts,
             ssh,
@@ -66,7 +66,7 @@ impl Description {
         (1..=usize::from(nodes)).map(|index| self.target(index)).collect()
     }
 
-    fn target(&self, index: usize) -> Result<Target, Problem> {
+    fn target(&self, index: usize) -> Result<HostTarget, Problem> {
         let placement = &self.placement;
         let node = format!("n{index}");
         let host = placement.hosts.get(index - 1).unwrap_or(&node);
@@ -79,7 +79,7 @@ impl Description {
         context.insert("host".into(), host.as_str().into());
         context.insert("index".into(), index.into());
         let context = Value::from_pairs(context);
-        let words = |text: &Text| {
+        let words = |text: &LocatedTemplate| {
             let problem = |why: &str| self.problem_at(Some(text.line), format!("`{}`: {why}", text.key));
             let line = text.template.fill(&context).map_err(|why| problem(&why))?;
             shlex::split(&line)
@@ -91,7 +91,7 @@ impl Description {
             (None, Some(ssh)) => Launcher::Ssh(words(ssh)?, host.clone()),
             (None, None) => Launcher::Ssh(vec!["ssh".to_owned()], host.clone()),
         };
-        Ok(Target {
+        Ok(HostTarget {
             name: host.clone(),
             launcher,
             address: placement.addresses.get(index - 1).copied(),

@@ -9,7 +9,10 @@ use toml::de::{DeString, DeTable, DeValue};
 
 use super::operations::OPERATIONS;
 use super::placement::{self, Placement};
-use super::{Action, Clients, Description, Expression, Group, Problem, Problems, Template, Text};
+use super::{
+    ClientDescription, DescribedRequest, Description, Expression, LocatedTemplate, Problem, Problems,
+    ProcessGroup, Template,
+};
 
 type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
 type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
@@ -40,7 +43,7 @@ pub(crate) const PROMISES: &[(&str, Promise)] = &[
 
 /// Reads a description; what belongs together is checked later.
 pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Problems> {
-    let mut reader = Reader {
+    let mut reader = DescriptionReader {
         file,
         text,
         problems: Vec::new(),
@@ -48,12 +51,12 @@ pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Proble
     let table = match DeTable::parse(text) {
         Ok(table) => table,
         Err(error) => {
-            let line = error.span().map(|span| reader.line(span.start));
-            reader.wrong(line, error.message().to_owned());
+            let line = error.span().map(|span| reader.line_at(span.start));
+            reader.add_problem(line, error.message().to_owned());
             return Err(Problems(reader.problems));
         }
     };
-    let description = reader.description(folder, table.get_ref());
+    let description = reader.read_description(folder, table.get_ref());
     match description {
         Some(description) if reader.problems.is_empty() => Ok(description),
         _ => {
@@ -66,18 +69,18 @@ pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Proble
     }
 }
 
-struct Reader<'t> {
+struct DescriptionReader<'t> {
     file: &'t str,
     text: &'t str,
     problems: Vec<Problem>,
 }
 
-impl Reader<'_> {
-    fn line(&self, offset: usize) -> usize {
+impl DescriptionReader<'_> {
+    fn line_at(&self, offset: usize) -> usize {
         self.text[..offset.min(self.text.len())].matches('\n').count() + 1
     }
 
-    fn wrong(&mut self, line: Option<usize>, what: String) {
+    fn add_problem(&mut self, line: Option<usize>, what: String) {
         self.problems.push(Problem {
             file: self.file.to_owned(),
             line,
@@ -94,20 +97,20 @@ impl Reader<'_> {
             Some(meant) => format!("{of} has no key `{name}`; did you mean `{meant}`?"),
             None => format!("{of} has no key `{name}`; it has {}", known.join(", ")),
         };
-        self.wrong(Some(self.line(key.span().start)), what);
+        self.add_problem(Some(self.line_at(key.span().start)), what);
     }
 
-    fn description(&mut self, folder: &Path, table: &DeTable<'_>) -> Option<Description> {
+    fn read_description(&mut self, folder: &Path, table: &DeTable<'_>) -> Option<Description> {
         let (mut about, mut install) = (String::new(), None);
         let mut placement = Placement::default();
         let (mut groups, mut clients) = (None, None);
         for (key, item) in table {
             match &**key.get_ref() {
-                "about" => about = self.word(key, item)?,
-                "install" => install = Some(self.word(key, item)?),
-                "hosts" => placement.hosts = self.hosts(key, item)?,
-                "ssh" => placement.ssh = self.template(key, item),
-                "exec" => placement.exec = self.template(key, item),
+                "about" => about = self.read_word(key, item)?,
+                "install" => install = Some(self.read_word(key, item)?),
+                "hosts" => placement.hosts = self.read_hosts(key, item)?,
+                "ssh" => placement.ssh = self.read_template(key, item),
+                "exec" => placement.exec = self.read_template(key, item),
                 "addresses" => {
                     placement.addresses =
                         self.read_list(key, item, r#"IPv4 addresses: ["10.0.0.1", "10.0.0.2"]"#)?
@@ -120,11 +123,11 @@ impl Reader<'_> {
         }
         if groups.is_none() {
             let what = "it does not say how a node is started; add:\n  [node]\n  start = \"./program --listen {{ http.listen }} --data {{ data }} --peers {{ all.http }}\"";
-            self.wrong(None, what.to_owned());
+            self.add_problem(None, what.to_owned());
         }
         if clients.is_none() {
             let what = "it does not say how clients ask; add:\n  [client]\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
-            self.wrong(None, what.to_owned());
+            self.add_problem(None, what.to_owned());
         }
         let (groups, patience) = groups??;
         let (clients, promise) = clients??;
@@ -147,22 +150,26 @@ impl Reader<'_> {
         })
     }
 
-    fn nodes(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<(Vec<Group>, Option<Duration>)> {
-        let table = self.table(key, item)?;
+    fn nodes(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+    ) -> Option<(Vec<ProcessGroup>, Option<Duration>)> {
+        let table = self.read_table(key, item)?;
         let named = |(key, item): &(Key<'_, '_>, Item<'_, '_>)| {
             item.get_ref().is_table() && &**key.get_ref() != "file"
         };
         let (mut patience, mut count) = (None, None);
-        let mut groups: Vec<(usize, Option<Group>)> = Vec::new();
+        let mut groups: Vec<(usize, Option<ProcessGroup>)> = Vec::new();
         if table.iter().any(|entry| named(&entry)) {
             for (key, item) in table {
                 if named(&(key, item)) {
-                    let table = self.table(key, item)?;
-                    let line = self.line(key.span().start);
-                    let group = self.group(key.get_ref().as_ref(), line, table, &mut patience);
+                    let table = self.read_table(key, item)?;
+                    let line = self.line_at(key.span().start);
+                    let group = self.read_group(key.get_ref().as_ref(), line, table, &mut patience);
                     groups.push((key.span().start, group));
                 } else if &**key.get_ref() == "patience" {
-                    patience = self.duration(key, item);
+                    patience = self.read_duration(key, item);
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
@@ -171,16 +178,16 @@ impl Reader<'_> {
                     let name = &**key.get_ref();
                     let what =
                         format!("`{name}` belongs to one kind of process here: move it under [node.NAME]");
-                    self.wrong(Some(self.line(key.span().start)), what);
+                    self.add_problem(Some(self.line_at(key.span().start)), what);
                 }
             }
         } else {
-            let line = self.line(key.span().start);
-            groups.push((0, self.group("node", line, table, &mut patience)));
+            let line = self.line_at(key.span().start);
+            groups.push((0, self.read_group("node", line, table, &mut patience)));
         }
         // A table is sorted by its keys; processes are started in the file's order.
         groups.sort_by_key(|(place, _)| *place);
-        let groups: Option<Vec<Group>> = groups.into_iter().map(|(_, group)| group).collect();
+        let groups: Option<Vec<ProcessGroup>> = groups.into_iter().map(|(_, group)| group).collect();
         let mut groups = groups?;
         for group in &mut groups {
             group.count = group.count.or(count);
@@ -188,32 +195,32 @@ impl Reader<'_> {
         Some((groups, patience))
     }
 
-    fn group(
+    fn read_group(
         &mut self,
         name: &str,
         line: usize,
         table: &DeTable<'_>,
         patience: &mut Option<Duration>,
-    ) -> Option<Group> {
+    ) -> Option<ProcessGroup> {
         let (mut count, mut start, mut init, mut setup) = (None, None, None, None);
         let (mut ready, mut leader, mut files) = (None, None, Vec::new());
         for (key, item) in table {
             match &**key.get_ref() {
                 "count" => count = self.count(key, item),
-                "start" => start = self.template(key, item),
-                "init" => init = self.template(key, item),
-                "setup" => setup = self.template(key, item),
+                "start" => start = self.read_template(key, item),
+                "init" => init = self.read_template(key, item),
+                "setup" => setup = self.read_template(key, item),
                 "ready" => ready = self.read_action(key, item),
                 "leader" => leader = self.read_action(key, item),
                 "patience" => {
-                    let long = self.duration(key, item);
+                    let long = self.read_duration(key, item);
                     *patience = (*patience).max(long);
                 }
                 "file" => {
-                    for (path, content) in self.table(key, item)? {
-                        let line = self.line(path.span().start);
+                    for (path, content) in self.read_table(key, item)? {
+                        let line = self.line_at(path.span().start);
                         let path = self.parse("file", line, path.get_ref());
-                        files.extend(path.zip(self.template(key, content)));
+                        files.extend(path.zip(self.read_template(key, content)));
                     }
                 }
                 _ => self.report_unknown_key(key, "a node", NODE),
@@ -221,9 +228,9 @@ impl Reader<'_> {
         }
         if start.is_none() && !table.contains_key("start") {
             let what = "it does not say how a node is started; add: start = \"./program --listen {{ http.listen }} --data {{ data }}\"";
-            self.wrong(Some(line), what.to_owned());
+            self.add_problem(Some(line), what.to_owned());
         }
-        Some(Group {
+        Some(ProcessGroup {
             name: name.to_owned(),
             line,
             count,
@@ -237,23 +244,27 @@ impl Reader<'_> {
         })
     }
 
-    fn clients(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<(Clients, Option<Promise>)> {
-        let mut clients = Clients::default();
+    fn clients(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+    ) -> Option<(ClientDescription, Option<Promise>)> {
+        let mut clients = ClientDescription::default();
         let mut promise = None;
-        for (key, item) in self.table(key, item)? {
+        for (key, item) in self.read_table(key, item)? {
             let name = &**key.get_ref();
             match name {
-                "url" => clients.url = self.template(key, item),
-                "driver" => clients.driver = self.template(key, item),
-                "setup" => clients.setup = self.template(key, item),
-                "ok" => clients.ok = self.expression(key, item),
-                "fail" => clients.fail = self.expression(key, item),
-                "version" => clients.version = self.expression(key, item),
-                "certificate" => clients.certificate = self.word(key, item),
+                "url" => clients.url = self.read_template(key, item),
+                "driver" => clients.driver = self.read_template(key, item),
+                "setup" => clients.setup = self.read_template(key, item),
+                "ok" => clients.ok = self.read_expression(key, item),
+                "fail" => clients.fail = self.read_expression(key, item),
+                "version" => clients.version = self.read_expression(key, item),
+                "certificate" => clients.certificate = self.read_word(key, item),
                 "promises" => promise = self.promise(key, item),
                 "headers" => {
-                    for (header, text) in self.table(key, item)? {
-                        let text = self.template(key, text);
+                    for (header, text) in self.read_table(key, item)? {
+                        let text = self.read_template(key, text);
                         clients
                             .headers
                             .extend(text.map(|text| (header.get_ref().to_string(), text)));
@@ -275,23 +286,23 @@ impl Reader<'_> {
         Some((clients, promise))
     }
 
-    fn table<'a, 'i>(&mut self, key: Key<'_, '_>, item: Item<'a, 'i>) -> Option<&'a DeTable<'i>> {
+    fn read_table<'a, 'i>(&mut self, key: Key<'_, '_>, item: Item<'a, 'i>) -> Option<&'a DeTable<'i>> {
         let table = item.get_ref().as_table();
         if table.is_none() {
             let name = &**key.get_ref();
-            self.wrong(
-                Some(self.line(key.span().start)),
+            self.add_problem(
+                Some(self.line_at(key.span().start)),
                 format!("`{name}` is a table: write [{name}]"),
             );
         }
         table
     }
 
-    fn word(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<String> {
+    fn read_word(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<String> {
         let word = item.get_ref().as_str();
         if word.is_none() {
             let what = format!("`{}` takes a text in quotes", &**key.get_ref());
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         word.map(str::to_owned)
     }
@@ -315,16 +326,16 @@ impl Reader<'_> {
         let list: Option<Vec<T>> = items.and_then(|items| items.iter().map(parse).collect());
         if list.is_none() {
             let what = format!("`{}` takes a list of {expected}", &**key.get_ref());
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         list
     }
 
-    fn hosts(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Vec<String>> {
+    fn read_hosts(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Vec<String>> {
         let hosts = self.read_list(key, item, r#"names: ["a", "user@b"]"#)?;
         if hosts.len() > 15 {
-            self.wrong(
-                Some(self.line(item.span().start)),
+            self.add_problem(
+                Some(self.line_at(item.span().start)),
                 "`hosts` names at most 15".to_owned(),
             );
         }
@@ -339,41 +350,41 @@ impl Reader<'_> {
         });
         if number.is_none() {
             let what = format!("`{}` is a number from 1 to 15", &**key.get_ref());
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         number
     }
 
-    fn duration(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Duration> {
-        let word = self.word(key, item)?;
+    fn read_duration(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Duration> {
+        let word = self.read_word(key, item)?;
         let duration = humantime::parse_duration(&word).ok();
         if duration.is_none() {
             let what = format!("{word:?} is no duration: write it as \"30s\" or \"2m\"");
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         duration
     }
 
     fn promise(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Promise> {
-        let word = self.word(key, item)?;
+        let word = self.read_word(key, item)?;
         let known = PROMISES.iter().find(|(name, _)| *name == word);
         if known.is_none() {
             let names: Vec<&str> = PROMISES.iter().map(|(name, _)| *name).collect();
             let what = format!("no promise is called {word:?}; there are: {}", names.join(", "));
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
         }
         known.map(|(_, promise)| *promise)
     }
 
-    fn template(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Text> {
-        let source = self.word(key, item)?;
-        let line = self.line(item.span().start);
+    fn read_template(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<LocatedTemplate> {
+        let source = self.read_word(key, item)?;
+        let line = self.line_at(item.span().start);
         self.parse(key.get_ref().as_ref(), line, &source)
     }
 
-    fn parse(&mut self, key: &str, line: usize, source: &str) -> Option<Text> {
+    fn parse(&mut self, key: &str, line: usize, source: &str) -> Option<LocatedTemplate> {
         match Template::parse(source) {
-            Ok(template) => Some(Text {
+            Ok(template) => Some(LocatedTemplate {
                 key: key.to_owned(),
                 line,
                 template,
@@ -381,29 +392,29 @@ impl Reader<'_> {
             Err(error) => {
                 let line = line + error.line().unwrap_or(1).saturating_sub(1);
                 let what = format!("`{key}`: {}", super::template::explain(&error));
-                self.wrong(Some(line), what);
+                self.add_problem(Some(line), what);
                 None
             }
         }
     }
 
-    fn expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
-        let source = self.word(key, item)?;
+    fn read_expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
+        let source = self.read_word(key, item)?;
         match Expression::parse(&source) {
             Ok(expression) => Some(expression),
             Err(error) => {
                 let what = format!("`{}`: {}", &**key.get_ref(), super::template::explain(&error));
-                self.wrong(Some(self.line(item.span().start)), what);
+                self.add_problem(Some(self.line_at(item.span().start)), what);
                 None
             }
         }
     }
 
     /// An action, or one with what its answer means.
-    fn read_action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Action> {
+    fn read_action(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<DescribedRequest> {
         let Some(pair) = item.get_ref().as_array() else {
-            return Some(Action {
-                text: self.template(key, item)?,
+            return Some(DescribedRequest {
+                text: self.read_template(key, item)?,
                 meaning: None,
             });
         };
@@ -413,12 +424,12 @@ impl Reader<'_> {
                 "`{}` is an action, or a list of two: [action, what the answer means]",
                 &**key.get_ref()
             );
-            self.wrong(Some(self.line(item.span().start)), what);
+            self.add_problem(Some(self.line_at(item.span().start)), what);
             return None;
         };
-        Some(Action {
-            text: self.template(key, text)?,
-            meaning: Some(self.expression(key, meaning)?),
+        Some(DescribedRequest {
+            text: self.read_template(key, text)?,
+            meaning: Some(self.read_expression(key, meaning)?),
         })
     }
 }

@@ -11,17 +11,18 @@ use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
 /// Fills templates in: what is not there is an error, not an empty word.
 static TEMPLATES: LazyLock<Environment<'static>> =
-    LazyLock::new(|| environment(UndefinedBehavior::SemiStrict));
+    LazyLock::new(|| build_environment(UndefinedBehavior::SemiStrict));
 
 /// Takes answers apart: what is not there is nothing.
-static ANSWERS: LazyLock<Environment<'static>> = LazyLock::new(|| environment(UndefinedBehavior::Chainable));
+static ANSWERS: LazyLock<Environment<'static>> =
+    LazyLock::new(|| build_environment(UndefinedBehavior::Chainable));
 
-fn environment(undefined: UndefinedBehavior) -> Environment<'static> {
+fn build_environment(undefined: UndefinedBehavior) -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(undefined);
     environment.add_filter("each", expand_for_each);
     environment.add_filter("b64", |value: &Value| BASE64.encode(text_of(value)));
-    environment.add_filter("unb64", unb64);
+    environment.add_filter("unb64", decode_base64);
     environment
 }
 
@@ -167,7 +168,7 @@ pub fn text_of(value: &Value) -> String {
     }
 }
 
-fn unb64(value: &Value) -> Result<Value, Error> {
+fn decode_base64(value: &Value) -> Result<Value, Error> {
     if value.is_undefined() || value.is_none() {
         return Ok(value.clone());
     }

@@ -10,13 +10,13 @@ use std::time::Duration;
 use minijinja::Value;
 use perjury_nemesis::Node;
 
-use super::meaning::{Asker, Outcome, interpret_answer};
-use super::message::{ACCEPTS, ASK, Hello, Raw, Request, Response, SETUP, Welcome};
+use super::meaning::{DescribedClient, RequestOutcome, interpret_answer};
+use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP, Welcome};
 use crate::foreign::description::Description;
 use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
 
 /// State that all clients share.
-struct Shared {
+struct DriverState {
     description: Description,
     nodes: BTreeMap<String, (Destination, Value)>,
     settings: Settings,
@@ -44,7 +44,7 @@ fn run() -> Result<(), String> {
     let Some(first) = line() else { return Ok(()) };
     let hello: Hello = serde_json::from_str(&first).map_err(|error| error.to_string())?;
     let shared = Arc::new(prepare(hello)?);
-    shared.say(&Welcome {
+    shared.write_message(&Welcome {
         hello: 1,
         ops: shared.description.clients.operations.keys().cloned().collect(),
     });
@@ -63,7 +63,7 @@ fn run() -> Result<(), String> {
     Ok(())
 }
 
-fn prepare(hello: Hello) -> Result<Shared, String> {
+fn prepare(hello: Hello) -> Result<DriverState, String> {
     let told = hello
         .description
         .ok_or("this driver needs a description; it is started by perjury itself")?;
@@ -80,7 +80,11 @@ fn prepare(hello: Hello) -> Result<Shared, String> {
     let mut nodes = BTreeMap::new();
     let mut scheme = "http".to_owned();
     for node in (1..=told.layout.nodes).map(Node) {
-        for address in told.layout.of(node).flat_map(|process| process.ports.values()) {
+        for address in told
+            .layout
+            .processes_of(node)
+            .flat_map(|process| process.ports.values())
+        {
             let real = address.direct.to_string();
             settings
                 .announced
@@ -109,7 +113,7 @@ fn prepare(hello: Hello) -> Result<Shared, String> {
         let node = node.to_string();
         nodes.insert(node.clone(), (Destination { node, url }, context));
     }
-    Ok(Shared {
+    Ok(DriverState {
         protocol: protocol::find_by_name(&scheme)?,
         description,
         nodes,
@@ -118,8 +122,8 @@ fn prepare(hello: Hello) -> Result<Shared, String> {
     })
 }
 
-impl Shared {
-    fn say(&self, message: &impl serde::Serialize) {
+impl DriverState {
+    fn write_message(&self, message: &impl serde::Serialize) {
         let Ok(mut line) = serde_json::to_string(message) else {
             return;
         };
@@ -131,7 +135,7 @@ impl Shared {
 }
 
 /// One client: one operation after the other.
-fn serve_client(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
+fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
     for request in inbox {
@@ -145,7 +149,7 @@ fn serve_client(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
                 let limit = Duration::from_millis(request.timeout_ms);
                 Response {
                     ok: true,
-                    raw: vec![Raw {
+                    raw: vec![RawExchange {
                         got: http.exchange(&to, &request.key, limit),
                         sent: request.key.clone(),
                     }],
@@ -154,12 +158,12 @@ fn serve_client(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
             }),
             _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
                 let Some((to, context)) = shared.nodes.get(&request.node) else {
-                    return not(format!("there is no node {}", request.node));
+                    return not_sent(format!("there is no node {}", request.node));
                 };
                 if request.f == SETUP {
                     return set_up(&shared.description, &request, to, connection);
                 }
-                let asker = Asker {
+                let asker = DescribedClient {
                     description: &shared.description,
                     context,
                     to,
@@ -169,11 +173,11 @@ fn serve_client(shared: &Shared, inbox: &mpsc::Receiver<Request>) {
             }),
         };
         response.id = request.id;
-        shared.say(&response);
+        shared.write_message(&response);
     }
 }
 
-fn not(why: String) -> Response {
+fn not_sent(why: String) -> Response {
     Response {
         fail: Some(why),
         ..Response::default()
@@ -190,12 +194,12 @@ fn with_connection(
     if connection.is_none() {
         match open(settings) {
             Ok(opened) => *connection = Some(opened),
-            Err(why) => return not(why),
+            Err(why) => return not_sent(why),
         }
     }
     match connection {
         Some(connection) => act(&mut **connection),
-        None => not("no connection".to_owned()),
+        None => not_sent("no connection".to_owned()),
     }
 }
 
@@ -209,15 +213,15 @@ fn set_up(
     let limit = Duration::from_millis(request.timeout_ms);
     let outcome = match connection.exchange(to, &request.key, limit) {
         Exchange::Answered(reply) => interpret_answer(description, SETUP, None, &reply),
-        Exchange::NotDone(why) => Outcome::Not(why),
-        Exchange::Unknown(why) => Outcome::Unknown(why),
+        Exchange::NotDone(why) => RequestOutcome::Not(why),
+        Exchange::Unknown(why) => RequestOutcome::Unknown(why),
     };
     match outcome {
-        Outcome::Done(_) => Response {
+        RequestOutcome::Done(_) => Response {
             ok: true,
             ..Response::default()
         },
-        Outcome::Not(why) | Outcome::Unknown(why) => not(why),
+        RequestOutcome::Not(why) | RequestOutcome::Unknown(why) => not_sent(why),
     }
 }
 
@@ -234,6 +238,6 @@ fn is_listening(request: &Request) -> Response {
             ok: true,
             ..Response::default()
         },
-        Err(why) => not(why),
+        Err(why) => not_sent(why),
     }
 }

@@ -7,16 +7,16 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde_json::Value as Json;
 
-use super::message::{PRECONDITION, Raw, Request, Response};
-use crate::foreign::description::{Action, Description, Expression, is_true, text_of};
-use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, in_short};
+use super::message::{PRECONDITION, RawExchange, Request, Response};
+use crate::foreign::description::{DescribedRequest, Description, Expression, is_true, text_of};
+use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, abbreviate};
 
 /// What is kept of an answer that says nothing, so that a person can see why.
-const LONGEST: usize = 160;
+const MAX_QUOTED_CHARS: usize = 160;
 
 /// The outcome of one request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Outcome {
+pub enum RequestOutcome {
     /// It happened, and this was read.
     Done(Json),
     /// It surely did not happen.
@@ -26,7 +26,7 @@ pub enum Outcome {
 }
 
 /// Carries operations out as a description says.
-pub struct Asker<'a> {
+pub struct DescribedClient<'a> {
     /// The description.
     pub description: &'a Description,
     /// The context of its templates, for the node that is asked.
@@ -37,7 +37,7 @@ pub struct Asker<'a> {
     pub raw: bool,
 }
 
-impl Asker<'_> {
+impl DescribedClient<'_> {
     /// Carries an operation out.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
         let mut raws = Vec::new();
@@ -47,10 +47,11 @@ impl Asker<'_> {
                 self.run_versioned(request, action, connection, deadline, &mut raws)
             }
             Some(action) => {
-                let (outcome, _) = self.once(request, action, &Json::Null, connection, deadline, &mut raws);
+                let (outcome, _) =
+                    self.request_once(request, action, &Json::Null, connection, deadline, &mut raws);
                 outcome
             }
-            None => Outcome::Not(format!("the description has no `{}`", request.f)),
+            None => RequestOutcome::Not(format!("the description has no `{}`", request.f)),
         };
         let mut response = Response {
             id: request.id,
@@ -58,9 +59,9 @@ impl Asker<'_> {
             ..Response::default()
         };
         match outcome {
-            Outcome::Done(value) => (response.ok, response.value) = (true, value),
-            Outcome::Not(why) => response.fail = Some(why),
-            Outcome::Unknown(why) => response.info = Some(why),
+            RequestOutcome::Done(value) => (response.ok, response.value) = (true, value),
+            RequestOutcome::Not(why) => response.fail = Some(why),
+            RequestOutcome::Unknown(why) => response.info = Some(why),
         }
         response
     }
@@ -70,56 +71,61 @@ impl Asker<'_> {
     fn run_versioned(
         &self,
         request: &Request,
-        action: &Action,
+        action: &DescribedRequest,
         connection: &mut dyn Connection,
         deadline: Instant,
-        raws: &mut Vec<Raw>,
-    ) -> Outcome {
+        raws: &mut Vec<RawExchange>,
+    ) -> RequestOutcome {
         let (Some(read), Some(version)) = (
             self.description.clients.operations.get("read"),
             &self.description.clients.version,
         ) else {
-            return Outcome::Not("the version cannot be read".to_owned());
+            return RequestOutcome::Not("the version cannot be read".to_owned());
         };
         let reading = Request {
             f: "read".to_owned(),
             ..request.clone()
         };
         loop {
-            let (outcome, reply) = self.once(&reading, read, &Json::Null, connection, deadline, raws);
+            let (outcome, reply) = self.request_once(&reading, read, &Json::Null, connection, deadline, raws);
             let value = match outcome {
-                Outcome::Done(value) => value,
+                RequestOutcome::Done(value) => value,
                 // Reading changes nothing.
-                Outcome::Not(why) | Outcome::Unknown(why) => {
-                    return Outcome::Not(format!("the version cannot be read: {why}"));
+                RequestOutcome::Not(why) | RequestOutcome::Unknown(why) => {
+                    return RequestOutcome::Not(format!("the version cannot be read: {why}"));
                 }
             };
             if request.f == "cas" && value != request.old {
-                return Outcome::Not(PRECONDITION.to_owned());
+                return RequestOutcome::Not(PRECONDITION.to_owned());
             }
             let version = reply.map(|reply| version.evaluate(&answer_context(&reply)));
             let version = match version {
                 Some(Ok(version)) => serde_json::to_value(&version).unwrap_or_default(),
-                Some(Err(why)) => return Outcome::Not(format!("the version cannot be read: {why}")),
+                Some(Err(why)) => return RequestOutcome::Not(format!("the version cannot be read: {why}")),
                 None => Json::Null,
             };
-            match self.once(request, action, &version, connection, deadline, raws).0 {
-                Outcome::Not(_) if Instant::now() < deadline => {}
-                Outcome::Not(_) => return Outcome::Not("others were always quicker".to_owned()),
+            match self
+                .request_once(request, action, &version, connection, deadline, raws)
+                .0
+            {
+                RequestOutcome::Not(_) if Instant::now() < deadline => {}
+                RequestOutcome::Not(_) => {
+                    return RequestOutcome::Not("others were always quicker".to_owned());
+                }
                 other => return other,
             }
         }
     }
 
-    fn once(
+    fn request_once(
         &self,
         request: &Request,
-        action: &Action,
+        action: &DescribedRequest,
         version: &Json,
         connection: &mut dyn Connection,
         deadline: Instant,
-        raws: &mut Vec<Raw>,
-    ) -> (Outcome, Option<Reply>) {
+        raws: &mut Vec<RawExchange>,
+    ) -> (RequestOutcome, Option<Reply>) {
         let present = |value: &Json| match value {
             Json::Null => Value::UNDEFINED,
             value => Value::from(Serde(value)),
@@ -135,12 +141,12 @@ impl Asker<'_> {
         });
         let text = match filled {
             Ok(text) => text,
-            Err(why) => return (Outcome::Not(format!("`{}`: {why}", request.f)), None),
+            Err(why) => return (RequestOutcome::Not(format!("`{}`: {why}", request.f)), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());
         let exchange = connection.exchange(self.to, &text, left);
         if self.raw {
-            raws.push(Raw {
+            raws.push(RawExchange {
                 sent: text,
                 got: exchange.clone(),
             });
@@ -149,19 +155,19 @@ impl Asker<'_> {
             Exchange::Answered(reply) => {
                 let outcome = interpret_answer(self.description, &request.f, action.meaning.as_ref(), &reply);
                 let outcome = match outcome {
-                    Outcome::Done(read) if request.f == "txn" => with_reads(&request.value, read),
+                    RequestOutcome::Done(read) if request.f == "txn" => with_reads(&request.value, read),
                     other => other,
                 };
                 (outcome, Some(reply))
             }
-            Exchange::NotDone(why) => (Outcome::Not(why), None),
-            Exchange::Unknown(why) => (Outcome::Unknown(why), None),
+            Exchange::NotDone(why) => (RequestOutcome::Not(why), None),
+            Exchange::Unknown(why) => (RequestOutcome::Unknown(why), None),
         }
     }
 }
 
 /// A transaction's steps with what its reads returned: of one read that is the answer, of several the answer lists it.
-fn with_reads(steps: &Json, read: Json) -> Outcome {
+fn with_reads(steps: &Json, read: Json) -> RequestOutcome {
     let mut steps = steps.as_array().cloned().unwrap_or_default();
     let mut reads: Vec<&mut Json> = steps
         .iter_mut()
@@ -175,7 +181,7 @@ fn with_reads(steps: &Json, read: Json) -> Outcome {
     };
     if values.len() != reads.len() {
         let (read, came) = (reads.len(), values.len());
-        return Outcome::Unknown(format!(
+        return RequestOutcome::Unknown(format!(
             "the transaction has {read} reads, and {came} values came back"
         ));
     }
@@ -183,10 +189,10 @@ fn with_reads(steps: &Json, read: Json) -> Outcome {
         .iter_mut()
         .zip(values)
         .for_each(|(read, value)| **read = value);
-    Outcome::Done(Json::Array(steps))
+    RequestOutcome::Done(Json::Array(steps))
 }
 
-fn needs_version(action: &Action) -> bool {
+fn needs_version(action: &DescribedRequest) -> bool {
     action.text.template.names().contains("version")
 }
 
@@ -208,7 +214,7 @@ pub fn interpret_answer(
     f: &str,
     meaning: Option<&Expression>,
     reply: &Reply,
-) -> Outcome {
+) -> RequestOutcome {
     let context = answer_context(reply);
     let says = |expression: &Expression| expression.evaluate(&context);
     let reads = matches!(f, "read" | "members" | "txn");
@@ -216,59 +222,59 @@ pub fn interpret_answer(
     if let Some(fail) = &clients.fail {
         match says(fail) {
             Ok(value) if is_true(&value) => {
-                return Outcome::Not(format!("{CLAIMED}{}", reply.summary_line(LONGEST)));
+                return RequestOutcome::Not(format!("{CLAIMED}{}", reply.summary_line(MAX_QUOTED_CHARS)));
             }
             Ok(_) => {}
-            Err(why) => return Outcome::Unknown(format!("`fail`: {why}")),
+            Err(why) => return RequestOutcome::Unknown(format!("`fail`: {why}")),
         }
     }
     match &clients.ok {
         Some(ok) => match says(ok) {
             Ok(value) if is_true(&value) => {}
-            Ok(_) => return Outcome::Unknown(reply.summary_line(LONGEST)),
-            Err(why) => return Outcome::Unknown(format!("`ok`: {why}")),
+            Ok(_) => return RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS)),
+            Err(why) => return RequestOutcome::Unknown(format!("`ok`: {why}")),
         },
         // By the definition of HTTP: there is nothing, and the condition did not hold.
-        None if reply.status == 404 && reads => return Outcome::Done(Json::Null),
-        None if reply.status == 412 && f == "cas" => return Outcome::Not(PRECONDITION.to_owned()),
-        None if reply.error.is_some() || tells_error(&reply.json) => {
-            return Outcome::Unknown(reply.summary_line(LONGEST));
+        None if reply.status == 404 && reads => return RequestOutcome::Done(Json::Null),
+        None if reply.status == 412 && f == "cas" => return RequestOutcome::Not(PRECONDITION.to_owned()),
+        None if reply.error.is_some() || reports_error(&reply.json) => {
+            return RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS));
         }
         None => {}
     }
     let asks_json = meaning.is_some_and(|meaning| meaning.names().contains("json"));
     if asks_json && reply.status > 0 && reply.json.is_null() && reply.text.trim() != "null" {
         // Nothing stands in it, so it does not say that there is nothing.
-        return Outcome::Unknown(format!("no JSON: {}", reply.summary_line(LONGEST)));
+        return RequestOutcome::Unknown(format!("no JSON: {}", reply.summary_line(MAX_QUOTED_CHARS)));
     }
     let value = match meaning.map(says) {
         Some(Ok(value)) => value,
-        Some(Err(why)) => return Outcome::Unknown(format!("`{f}`: {why}")),
-        None if !reads => return Outcome::Done(Json::Null),
+        Some(Err(why)) => return RequestOutcome::Unknown(format!("`{f}`: {why}")),
+        None if !reads => return RequestOutcome::Done(Json::Null),
         None if reply.json.is_null() => Value::from(reply.text.trim()),
         None => Value::from(Serde(&reply.json)),
     };
     if reads {
         return match to_history_value(serde_json::to_value(&value).unwrap_or_default()) {
-            Some(Json::Array(elements)) if f == "members" => Outcome::Done(Json::Array(elements)),
-            Some(Json::Null) => Outcome::Done(Json::Null),
-            Some(value) if f != "members" => Outcome::Done(value),
-            _ => Outcome::Unknown(format!(
+            Some(Json::Array(elements)) if f == "members" => RequestOutcome::Done(Json::Array(elements)),
+            Some(Json::Null) => RequestOutcome::Done(Json::Null),
+            Some(value) if f != "members" => RequestOutcome::Done(value),
+            _ => RequestOutcome::Unknown(format!(
                 "`{f}` is no {}: {}",
                 if f == "read" { "value" } else { "list" },
-                in_short(&text_of(&value), LONGEST)
+                abbreviate(&text_of(&value), MAX_QUOTED_CHARS)
             )),
         };
     }
     match (is_true(&value), f) {
-        (true, _) => Outcome::Done(Json::Null),
-        (false, "cas") => Outcome::Not(PRECONDITION.to_owned()),
-        (false, _) => Outcome::Unknown(reply.summary_line(LONGEST)),
+        (true, _) => RequestOutcome::Done(Json::Null),
+        (false, "cas") => RequestOutcome::Not(PRECONDITION.to_owned()),
+        (false, _) => RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS)),
     }
 }
 
 /// Many systems tell errors with a status of success: `{"error": "no leader"}`.
-fn tells_error(json: &Json) -> bool {
+fn reports_error(json: &Json) -> bool {
     json.get("error")
         .is_some_and(|error| is_true(&Value::from(Serde(error))))
 }
@@ -305,7 +311,7 @@ mod tests {
     use super::*;
 
     /// What is made of an answer by HTTP to an operation, with these lines under `[client]`.
-    fn made_of(client: &str, f: &str, status: i64, text: &str) -> Outcome {
+    fn made_of(client: &str, f: &str, status: i64, text: &str) -> RequestOutcome {
         let file = format!("[node]\nstart = \"x {{{{ http.listen }}}}\"\n[client]\n{client}");
         let description =
             Description::parse("x.toml", Path::new("/"), &file, &BTreeMap::new()).expect("well");
@@ -373,10 +379,10 @@ mod tests {
             (CLAIMS, "read", 404, "", "unknown"),
         ] {
             let made = match made_of(client, f, status, text) {
-                Outcome::Done(Json::Null) => "done".to_owned(),
-                Outcome::Done(value) => value.to_string(),
-                Outcome::Not(_) => "not done".to_owned(),
-                Outcome::Unknown(_) => "unknown".to_owned(),
+                RequestOutcome::Done(Json::Null) => "done".to_owned(),
+                RequestOutcome::Done(value) => value.to_string(),
+                RequestOutcome::Not(_) => "not done".to_owned(),
+                RequestOutcome::Unknown(_) => "unknown".to_owned(),
             };
             assert_eq!(made, expected, "{f}: {status} {text}");
         }

@@ -118,12 +118,12 @@ pub struct Response {
     pub info: Option<String>,
     /// The raw exchange, if it was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub raw: Vec<Raw>,
+    pub raw: Vec<RawExchange>,
 }
 
 /// The raw request and its raw answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Raw {
+pub struct RawExchange {
     /// The request with everything filled in.
     pub sent: String,
     /// The outcome.

@@ -79,7 +79,7 @@ impl Driver {
             process,
             operations: Vec::new(),
         };
-        driver.say(hello).map_err(|error| error.to_string())?;
+        driver.write_message(hello).map_err(|error| error.to_string())?;
         match welcome.recv_timeout(WELCOME_LIMIT) {
             Ok(Some((Some(welcome), _))) if welcome.hello == hello.hello => {
                 driver.operations = welcome.ops;
@@ -106,10 +106,10 @@ impl Driver {
     /// # Errors
     /// If it does not listen any more.
     pub fn send(&mut self, request: &Request) -> io::Result<()> {
-        self.say(request)
+        self.write_message(request)
     }
 
-    fn say(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
+    fn write_message(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
         let mut line = serde_json::to_string(message)?;
         line.push('\n');
         match &mut self.input {

@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use super::{ForeignCluster, LoopEvent, split_command};
 use crate::bundled::environment::StartError;
-use crate::foreign::description::{Action, is_true};
+use crate::foreign::description::{DescribedRequest, is_true};
 use crate::foreign::driver::meaning::answer_context;
-use crate::foreign::driver::message::{ACCEPTS, ASK, Raw, Request, Response};
+use crate::foreign::driver::message::{ACCEPTS, ASK, RawExchange, Request, Response};
 use crate::foreign::protocol::{Exchange, Reply, http};
 use crate::host::command::{self, Output};
 
 /// Questions have numbers of their own, beyond those of clients' attempts.
-pub(super) const QUESTIONS: u64 = 1 << 63;
+pub(super) const FIRST_QUERY_ID: u64 = 1 << 63;
 
 /// Who asks them: nobody whom the runner knows. Each program has its own.
-const ASKERS: usize = 1 << 20;
+const FIRST_QUERY_CLIENT: usize = 1 << 20;
 
 /// How long a program may take at least that is asked something: some take a second only to start.
 const PROGRAM_LIMIT: Duration = Duration::from_secs(10);
 
 /// The purpose of a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum QueryPurpose {
     /// Somebody waits for it.
     Waited,
     /// Whether a program leads.
@@ -33,11 +33,11 @@ pub(super) enum Purpose {
 
 impl ForeignCluster {
     /// Asks; the answer comes as [`LoopEvent::Answered`] under this number.
-    pub(super) fn ask_question(&mut self, place: usize, purpose: Purpose, request: Request) -> u64 {
-        let id = self.number(purpose);
+    pub(super) fn ask_question(&mut self, place: usize, purpose: QueryPurpose, request: Request) -> u64 {
+        let id = self.register_query(purpose);
         let request = Request {
             id,
-            client: ASKERS + place,
+            client: FIRST_QUERY_CLIENT + place,
             ..request
         };
         if let Err(error) = self.asker.send(&request) {
@@ -46,9 +46,9 @@ impl ForeignCluster {
         id
     }
 
-    pub(super) fn number(&mut self, purpose: Purpose) -> u64 {
+    pub(super) fn register_query(&mut self, purpose: QueryPurpose) -> u64 {
         self.next_question += 1;
-        let id = QUESTIONS + self.next_question;
+        let id = FIRST_QUERY_ID + self.next_question;
         self.asked.insert(id, purpose);
         id
     }
@@ -61,7 +61,7 @@ impl ForeignCluster {
     }
 
     /// Whether anybody listens at one of a program's ports, the one that clients ask first.
-    pub(super) fn ask_if_it_listens(&mut self, place: usize, port: &str, purpose: Purpose) -> u64 {
+    pub(super) fn ask_if_it_listens(&mut self, place: usize, port: &str, purpose: QueryPurpose) -> u64 {
         let address = self.programs.get(place).process.ports.get(port);
         let request = Request {
             f: ACCEPTS.to_owned(),
@@ -78,7 +78,7 @@ impl ForeignCluster {
         place: usize,
         line: &str,
         limit: Duration,
-        purpose: Purpose,
+        purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let process = &self.programs.get(place).process;
         if http::is_http(line) {
@@ -102,10 +102,10 @@ impl ForeignCluster {
         place: usize,
         line: &str,
         limit: Duration,
-        purpose: Purpose,
+        purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let words = split_command(line).map_err(|error| error.0)?;
-        let id = self.number(purpose);
+        let id = self.register_query(purpose);
         let (happened, line) = (self.happened.clone(), line.to_owned());
         let on_exit = Box::new(
             move |Output {
@@ -147,9 +147,9 @@ impl ForeignCluster {
     pub(super) fn ask_action(
         &mut self,
         place: usize,
-        action: &Action,
+        action: &DescribedRequest,
         limit: Duration,
-        purpose: Purpose,
+        purpose: QueryPurpose,
     ) -> Result<u64, String> {
         let context = self.programs.get(place).context.clone();
         let line = action.text.template.fill(&context)?;
@@ -184,13 +184,13 @@ fn to_response(id: u64, sent: String, got: Exchange) -> Response {
     Response {
         id,
         ok: true,
-        raw: vec![Raw { sent, got }],
+        raw: vec![RawExchange { sent, got }],
         ..Response::default()
     }
 }
 
 /// What a node's answer to one of its actions comes to, and why it says no.
-pub(super) fn says_yes(action: Option<&Action>, response: &Response) -> Result<(), String> {
+pub(super) fn is_affirmative(action: Option<&DescribedRequest>, response: &Response) -> Result<(), String> {
     match run_exchange(response) {
         Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
             Some(meaning) => match meaning.evaluate(&answer_context(reply)) {

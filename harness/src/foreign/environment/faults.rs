@@ -7,9 +7,9 @@ use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, l
 use perjury_runner::{FaultEffect, Input};
 
 use super::ForeignCluster;
-use super::ask::Purpose;
-use crate::foreign::description::PATIENCE;
-use crate::host::keeper::{Lost, Order, Report, Tail};
+use super::ask::QueryPurpose;
+use crate::foreign::description::DEFAULT_START_TIMEOUT;
+use crate::host::keeper::{LostWrites, Order, Report, Tail};
 use crate::net::LinkFault;
 
 /// How often a program that was started again is asked whether it listens.
@@ -17,7 +17,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The faults that are active.
 #[derive(Debug, Default)]
-pub(super) struct Faults {
+pub(super) struct ForeignFaults {
     active: BTreeMap<u32, ActiveFault>,
     /// The orders that are not reported on yet, as program and fault, oldest first: a keeper reports in this order.
     orders: Vec<(usize, u32)>,
@@ -42,7 +42,7 @@ struct ActiveFault {
     deadline: Instant,
 }
 
-impl Faults {
+impl ForeignFaults {
     /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
@@ -59,7 +59,7 @@ impl Faults {
     }
 }
 
-fn bite(bit: bool, evidence: String) -> FaultEffect {
+fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
         links: Vec::new(),
@@ -98,7 +98,7 @@ impl ActiveFault {
     /// The joint result of the keepers' orders.
     fn combine_reports(&self) -> Result<FaultEffect, String> {
         let nodes = self.fault.nodes().map(list_nodes).unwrap_or_default();
-        let (mut bent, mut slowed, mut lost) = (0, 0, Lost::default());
+        let (mut bent, mut slowed, mut lost) = (0, 0, LostWrites::default());
         for report in &self.reports {
             match report {
                 Report::Bent(processes) => bent += processes,
@@ -113,19 +113,21 @@ impl ActiveFault {
         }
         let lasted = self.since.elapsed().as_secs_f64();
         Ok(match &self.fault {
-            ResolvedFault::Clock { .. } if self.healing => bite(
+            ResolvedFault::Clock { .. } if self.healing => fault_effect(
                 self.bite.bit,
                 format!("{}, for {lasted:.1} s", self.bite.evidence),
             ),
             ResolvedFault::Clock {
                 bend: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
                 ..
-            } => bite(
+            } => fault_effect(
                 bent > 0,
                 format!("the wall clock of {nodes} was off by {offset_ms} ms in {bent} processes"),
             ),
-            ResolvedFault::Disk { .. } => bite(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}")),
-            _ => bite(
+            ResolvedFault::Disk { .. } => {
+                fault_effect(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}"))
+            }
+            _ => fault_effect(
                 lost.bytes > 0,
                 format!(
                     "killed {nodes}: lost {} bytes in {} files that were not fsynced",
@@ -137,7 +139,7 @@ impl ActiveFault {
 }
 
 impl ForeignCluster {
-    /// Carries a fault out; that it is done, or why not, is among [`Faults::take_finished`] then or later.
+    /// Carries a fault out; that it is done, or why not, is among [`ForeignFaults::take_finished`] then or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault) {
         let now = Instant::now();
         let active = ActiveFault {
@@ -161,15 +163,15 @@ impl ForeignCluster {
                 for place in self.programs_of(nodes) {
                     killed += usize::from(self.kill_program(place));
                 }
-                Ok(bite(killed > 0, format!("killed {}", list_nodes(nodes))))
+                Ok(fault_effect(killed > 0, format!("killed {}", list_nodes(nodes))))
             }
             ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
             ResolvedFault::Cut { links } => self
-                .mistreat(id, links, LinkFault::Cut)
-                .map(|()| bite(false, format!("cut {} links", links.len()))),
+                .impair_links(id, links, LinkFault::Cut)
+                .map(|()| fault_effect(false, format!("cut {} links", links.len()))),
             ResolvedFault::Packets { links, packets } => self
-                .mistreat(id, links, LinkFault::Packets(*packets))
-                .map(|()| bite(false, format!("mistreated {} links", links.len()))),
+                .impair_links(id, links, LinkFault::Packets(*packets))
+                .map(|()| fault_effect(false, format!("mistreated {} links", links.len()))),
             other => match keeper_order(other) {
                 Some(order) => return self.send_orders(id, order),
                 None => Err(format!(
@@ -260,7 +262,7 @@ impl ForeignCluster {
     fn programs_of(&self, nodes: &BTreeSet<Node>) -> BTreeSet<usize> {
         nodes
             .iter()
-            .flat_map(|node| self.programs.of_node(*node))
+            .flat_map(|node| self.programs.indexes_of_node(*node))
             .collect()
     }
 
@@ -272,19 +274,19 @@ impl ForeignCluster {
                 .freeze_program(place)
                 .map_err(|error| error.to_string())?;
         }
-        Ok(bite(
+        Ok(fault_effect(
             frozen > 0,
             format!("froze {} ({frozen} processes)", list_nodes(nodes)),
         ))
     }
 
-    fn mistreat(&mut self, id: u32, links: &BTreeSet<Link>, how: LinkFault) -> Result<(), String> {
+    fn impair_links(&mut self, id: u32, links: &BTreeSet<Link>, how: LinkFault) -> Result<(), String> {
         links
             .iter()
-            .try_for_each(|link| self.net.mistreat(id, *link, how))
+            .try_for_each(|link| self.net.impair_link(id, *link, how))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`Faults::take_finished`] then or later.
+    /// Mends a fault; that it is done, or why not, is among [`ForeignFaults::take_finished`] then or later.
     pub(super) fn heal(&mut self, id: u32) {
         let awaits_reports = self.faults.awaits_reports(id);
         let Some(active) = self.faults.active.get_mut(&id) else {
@@ -321,20 +323,22 @@ impl ForeignCluster {
                     .sum();
                 thawed
                     .map(|count| {
-                        bite(
+                        fault_effect(
                             count > 0,
                             format!("{} stood still for {lasted:.1} s", list_nodes(&nodes)),
                         )
                     })
                     .map_err(|error| error.to_string())
             }
-            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => Ok(self.mend(id, &links)),
+            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
+                Ok(self.restore_links(id, &links))
+            }
             _ => Ok(FaultEffect::default()),
         };
         self.report_healed(id, result);
     }
 
-    fn mend(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
+    fn restore_links(&mut self, id: u32, links: &BTreeSet<Link>) -> FaultEffect {
         // Those that were there before and those that nodes made when they did not reach each other otherwise.
         let leaks = self.net.leaks();
         let hits: Vec<(Link, u64)> = links
@@ -370,7 +374,7 @@ impl ForeignCluster {
                 return self.report_healed(id, Err(why));
             }
         }
-        let patience = self.description.patience.unwrap_or(PATIENCE);
+        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
         if let Some(active) = self.faults.active.get_mut(&id) {
             active.waiting = places;
             active.look = Instant::now();
@@ -388,7 +392,7 @@ impl ForeignCluster {
             }
         }
         for place in asked {
-            let purpose = Purpose::Listens { place };
+            let purpose = QueryPurpose::Listens { place };
             if self.asked.values().any(|asked| *asked == purpose) {
                 continue;
             }
@@ -439,7 +443,10 @@ impl ForeignCluster {
                 } => (true, format!("killed {nodes}")),
                 _ => (active.bite.bit, active.bite.evidence.clone()),
             };
-            self.report_healed(id, Ok(bite(bit, format!("{did}, back after {lasted:.1} s"))));
+            self.report_healed(
+                id,
+                Ok(fault_effect(bit, format!("{did}, back after {lasted:.1} s"))),
+            );
         }
     }
 }

@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 
 use minijinja::Value;
 use perjury_nemesis::Node;
-use perjury_runner::View;
+use perjury_runner::ClusterView;
 
 use super::ForeignCluster;
-use super::ask::{Purpose, run_exchange};
+use super::ask::{QueryPurpose, run_exchange};
 use crate::foreign::description::{is_true, text_of};
 use crate::foreign::driver::meaning::answer_context;
 use crate::foreign::driver::message::Response;
 use crate::foreign::protocol::Exchange;
 
 /// How often each node is asked.
-const EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The leader that each node named.
 #[derive(Debug, Default)]
@@ -58,28 +58,28 @@ impl Leaders {
 impl ForeignCluster {
     /// Asks all nodes who leads, if it is time.
     pub(super) fn ask_who_leads(&mut self, now: Instant) {
-        if !self.description.tells_leader() || self.leaders.next.is_some_and(|next| next > now) {
+        if !self.description.reports_leader() || self.leaders.next.is_some_and(|next| next > now) {
             return;
         }
-        self.leaders.next = Some(now + EVERY);
+        self.leaders.next = Some(now + POLL_INTERVAL);
         let description = Arc::clone(&self.description);
         for (group, kind) in description.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
-            for place in self.programs.of_group(group) {
-                let purpose = Purpose::Leader { place };
+            for place in self.programs.indexes_of_group(group) {
+                let purpose = QueryPurpose::Leader { place };
                 if !self.programs.is_well(place) {
                     let node = self.programs.get(place).process.node;
                     self.leaders.renounce(node);
                 } else if !self.asked.values().any(|asked| *asked == purpose) {
                     // What cannot be asked now was checked when the cluster came up.
-                    let _ = self.ask_action(place, leader, EVERY * 5, purpose);
+                    let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
                 }
             }
         }
     }
 
     /// Takes an answer to that question.
-    pub(super) fn told_who_leads(&mut self, place: usize, response: &Response) {
+    pub(super) fn record_leader_answer(&mut self, place: usize, response: &Response) {
         let process = &self.programs.get(place).process;
         let (node, group) = (process.node, process.group);
         let Exchange::Answered(reply) = run_exchange(response) else {
@@ -125,10 +125,10 @@ impl ForeignCluster {
     }
 
     /// How the cluster looks from outside.
-    pub(super) fn view(&self) -> View {
-        View {
+    pub(super) fn view(&self) -> ClusterView {
+        ClusterView {
             leader: self.leaders.current,
-            up: self.programs.up(),
+            up: self.programs.running_nodes(),
         }
     }
 }

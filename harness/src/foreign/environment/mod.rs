@@ -31,8 +31,8 @@ use crate::host::guard::Guard;
 use crate::host::keeper::Report;
 use crate::net::{Address, Net};
 use crate::subprocess;
-use ask::Purpose;
-use faults::Faults;
+use ask::QueryPurpose;
+use faults::ForeignFaults;
 use leader::Leaders;
 use programs::Programs;
 
@@ -83,9 +83,9 @@ pub struct ForeignCluster {
     net: Box<dyn Net>,
     events: Receiver<LoopEvent>,
     happened: Sender<LoopEvent>,
-    asked: HashMap<u64, Purpose>,
+    asked: HashMap<u64, QueryPurpose>,
     next_question: u64,
-    faults: Faults,
+    faults: ForeignFaults,
     leaders: Leaders,
     /// The programs of which it was said that they are waited for.
     told: BTreeSet<usize>,
@@ -209,7 +209,7 @@ impl ForeignCluster {
             happened,
             asked: HashMap::new(),
             next_question: 0,
-            faults: Faults::default(),
+            faults: ForeignFaults::default(),
             leaders: Leaders::default(),
             told: BTreeSet::new(),
             guard: Arc::new(Mutex::new(guard)),

@@ -7,7 +7,7 @@ use perjury_nemesis::Node;
 use serde_json::Value as Json;
 
 use super::ForeignCluster;
-use super::ask::Purpose;
+use super::ask::QueryPurpose;
 use crate::bundled::environment::StartError;
 use crate::foreign::driver::message::{Request, Response};
 
@@ -29,7 +29,7 @@ impl ForeignCluster {
     ) -> Result<Response, StartError> {
         let [value, old, new] = arguments;
         let request = Request {
-            id: self.number(Purpose::Waited),
+            id: self.register_query(QueryPurpose::Waited),
             client: EXAMINER + usize::from(node.0),
             node: node.to_string(),
             f: f.to_owned(),
@@ -54,7 +54,7 @@ impl ForeignCluster {
 
     /// Kills a node.
     pub fn kill(&mut self, node: Node) {
-        for place in self.programs.of_node(node) {
+        for place in self.programs.indexes_of_node(node) {
             self.programs.kill(place);
         }
     }
@@ -64,7 +64,7 @@ impl ForeignCluster {
     /// # Errors
     /// If it does not come up.
     pub fn revive_node(&mut self, node: Node) -> Result<(), StartError> {
-        let places = self.programs.of_node(node);
+        let places = self.programs.indexes_of_node(node);
         for place in &places {
             self.programs
                 .start(*place, &mut *self.net, &self.happened)
@@ -78,7 +78,7 @@ impl ForeignCluster {
     /// # Errors
     /// If its processes cannot be found.
     pub fn freeze_node(&mut self, node: Node, frozen: bool) -> io::Result<()> {
-        for place in self.programs.of_node(node) {
+        for place in self.programs.indexes_of_node(node) {
             if frozen {
                 self.programs.freeze_program(place)?;
             } else {
@@ -92,16 +92,16 @@ impl ForeignCluster {
     ///
     /// # Errors
     /// If a program ended meanwhile.
-    pub fn who_leads(&mut self) -> Result<Vec<Node>, StartError> {
+    pub fn query_leader(&mut self) -> Result<Vec<Node>, StartError> {
         let description = std::sync::Arc::clone(&self.description);
         for (group, kind) in description.groups.iter().enumerate() {
             let Some(leader) = &kind.leader else { continue };
-            for place in self.programs.of_group(group) {
+            for place in self.programs.indexes_of_group(group) {
                 let id = self
-                    .ask_action(place, leader, Duration::from_secs(2), Purpose::Waited)
+                    .ask_action(place, leader, Duration::from_secs(2), QueryPurpose::Waited)
                     .map_err(StartError)?;
                 let response = self.wait_for(id)?;
-                self.told_who_leads(place, &response);
+                self.record_leader_answer(place, &response);
             }
         }
         Ok(self.leaders.claims())

@@ -14,7 +14,7 @@ use super::{LoopEvent, split_command};
 use crate::foreign::description::Description;
 use crate::foreign::layout::{Layout, Process};
 use crate::host::Supervised;
-use crate::host::keeper::{self, Kept, Order, Report};
+use crate::host::keeper::{self, KeeperHandle, Order, Report};
 use crate::net::Net;
 
 /// How much of what a program wrote last is shown.
@@ -84,7 +84,7 @@ impl Programs {
 
     /// Names and commands, for a person.
     pub fn lines(&self) -> Vec<(String, String)> {
-        let line = |program: &Program| (program.process.name.clone(), program.line());
+        let line = |program: &Program| (program.process.name.clone(), program.command_line());
         self.all.iter().map(line).collect()
     }
 
@@ -93,16 +93,16 @@ impl Programs {
     }
 
     /// The places of a kind of process.
-    pub fn of_group(&self, group: usize) -> Vec<usize> {
-        self.places(|program| program.process.group == group)
+    pub fn indexes_of_group(&self, group: usize) -> Vec<usize> {
+        self.indexes_where(|program| program.process.group == group)
     }
 
     /// The places of a node's programs.
-    pub fn of_node(&self, node: Node) -> Vec<usize> {
-        self.places(|program| program.process.node == node)
+    pub fn indexes_of_node(&self, node: Node) -> Vec<usize> {
+        self.indexes_where(|program| program.process.node == node)
     }
 
-    fn places(&self, which: impl Fn(&Program) -> bool) -> Vec<usize> {
+    fn indexes_where(&self, which: impl Fn(&Program) -> bool) -> Vec<usize> {
         (0..self.all.len())
             .filter(|place| which(&self.all[*place]))
             .collect()
@@ -138,7 +138,7 @@ impl Programs {
                     .args(&program.command)
                     .current_dir(&self.folder)
                     .stderr(log);
-                let mut kept = Kept::new(net.spawn(program.process.node, command).map_err(cannot)?);
+                let mut kept = KeeperHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
                 kept.forward_reports(on_report);
                 Box::new(kept)
             }
@@ -164,7 +164,7 @@ impl Programs {
     /// Tells a program's keeper to do something; says whether there is one.
     pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
         let kept = self.all[place].kept.as_mut();
-        kept.is_some_and(|kept| kept.tell(order).is_ok())
+        kept.is_some_and(|kept| kept.send_order(order).is_ok())
     }
 
     /// Freezes a program with all that it started; says how many processes that are.
@@ -193,7 +193,7 @@ impl Programs {
     }
 
     /// The nodes all of whose programs run.
-    pub fn up(&self) -> Vec<Node> {
+    pub fn running_nodes(&self) -> Vec<Node> {
         let nodes: BTreeSet<Node> = self.all.iter().map(|program| program.process.node).collect();
         let runs = |node: &Node| {
             self.all
@@ -249,7 +249,7 @@ impl Programs {
 
 impl Program {
     /// The command line, for a person.
-    pub fn line(&self) -> String {
+    pub fn command_line(&self) -> String {
         self.command
             .iter()
             .map(|word| shlex::try_quote(word).map_or_else(|_| word.clone(), |quoted| quoted.into_owned()))

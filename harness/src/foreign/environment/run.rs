@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
 use perjury_nemesis::ResolvedFault;
-use perjury_runner::{Answer, Attempt, Input, Notice, View};
+use perjury_runner::{Answer, Attempt, ClusterView, Input, Notice};
 use perjury_workloads::Call;
 
-use super::ask::{Purpose, QUESTIONS};
+use super::ask::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, LoopEvent};
 use crate::bundled::environment::Summary;
 use crate::event_loop::{self, Environment, Inbox, Step};
@@ -93,10 +93,10 @@ impl Environment for ForeignCluster {
             return false;
         };
         match event {
-            LoopEvent::Answered(response) if response.id >= QUESTIONS => {
+            LoopEvent::Answered(response) if response.id >= FIRST_QUERY_ID => {
                 match self.asked.remove(&response.id) {
-                    Some(Purpose::Leader { place }) => self.told_who_leads(place, &response),
-                    Some(Purpose::Listens { place }) if response.ok => self.on_listens(place),
+                    Some(QueryPurpose::Leader { place }) => self.record_leader_answer(place, &response),
+                    Some(QueryPurpose::Listens { place }) if response.ok => self.on_listens(place),
                     _ => {}
                 }
             }
@@ -133,7 +133,7 @@ impl Environment for ForeignCluster {
         true
     }
 
-    fn current_view(&mut self) -> View {
+    fn current_view(&mut self) -> ClusterView {
         self.view()
     }
 }

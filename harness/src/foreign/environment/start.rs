@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::ForeignCluster;
-use super::ask::{Purpose, says_yes};
+use super::ask::{QueryPurpose, is_affirmative};
 use crate::bundled::environment::StartError;
-use crate::foreign::description::{PATIENCE, Text};
+use crate::foreign::description::{DEFAULT_START_TIMEOUT, LocatedTemplate};
 use crate::foreign::driver::message::{Request, SETUP};
 use crate::foreign::protocol::{Exchange, http};
 
 /// The pause before something is tried again that did not succeed.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long nothing is said of what is waited for.
-const SILENT: Duration = Duration::from_secs(5);
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long an answer to a line of the set-up is waited for.
 const REQUEST_LIMIT: Duration = Duration::from_secs(10);
@@ -26,9 +26,9 @@ impl ForeignCluster {
     /// If the system does not come up, with what may be wrong in its description.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
         let description = std::sync::Arc::clone(&self.description);
-        let patience = description.patience.unwrap_or(PATIENCE);
+        let patience = description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
         for (group, kind) in description.groups.iter().enumerate() {
-            let places = self.programs.of_group(group);
+            let places = self.programs.indexes_of_group(group);
             let deadline = Instant::now() + patience;
             for place in &places {
                 self.write_files(*place)?;
@@ -36,7 +36,7 @@ impl ForeignCluster {
                     let line = self.fill_text(*place, init)?;
                     if let Err(why) = self.carry_out(*place, &line, "init")? {
                         let name = &self.programs.get(*place).process.name;
-                        return Err(self.at(init.line, &format!("`init` of {name}: {line}: {why}")));
+                        return Err(self.error_at(init.line, &format!("`init` of {name}: {line}: {why}")));
                     }
                 }
             }
@@ -58,10 +58,10 @@ impl ForeignCluster {
                 let Some(ready) = &kind.ready else { continue };
                 loop {
                     let id = self
-                        .ask_action(*place, ready, Duration::from_secs(2), Purpose::Waited)
-                        .map_err(|why| self.at(ready.text.line, &format!("`ready`: {why}")))?;
+                        .ask_action(*place, ready, Duration::from_secs(2), QueryPurpose::Waited)
+                        .map_err(|why| self.error_at(ready.text.line, &format!("`ready`: {why}")))?;
                     let response = self.wait_for(id)?;
-                    match says_yes(Some(ready), &response) {
+                    match is_affirmative(Some(ready), &response) {
                         Ok(()) => break,
                         Err(why) => {
                             self.wait_on(*place, deadline, |_| {
@@ -75,15 +75,15 @@ impl ForeignCluster {
         self.set_up_clients(Instant::now() + patience)
     }
 
-    fn at(&self, line: usize, what: &str) -> StartError {
+    fn error_at(&self, line: usize, what: &str) -> StartError {
         StartError(format!("{}:{line}: {what}", self.description.file))
     }
 
     /// A program's text, filled in.
-    fn fill_text(&self, place: usize, text: &Text) -> Result<String, StartError> {
+    fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
         text.template
             .fill(&self.programs.get(place).context)
-            .map_err(|why| self.at(text.line, &format!("`{}`: {why}", text.key)))
+            .map_err(|why| self.error_at(text.line, &format!("`{}`: {why}", text.key)))
     }
 
     fn write_files(&mut self, place: usize) -> Result<(), StartError> {
@@ -126,7 +126,7 @@ impl ForeignCluster {
     /// # Errors
     /// If a template cannot be filled in.
     pub fn first_files(&self) -> Result<Vec<(PathBuf, String)>, StartError> {
-        let places = self.programs.of_node(perjury_nemesis::Node(1));
+        let places = self.programs.indexes_of_node(perjury_nemesis::Node(1));
         let files: Result<Vec<_>, StartError> =
             places.into_iter().map(|place| self.fill_files(place)).collect();
         Ok(files?.concat())
@@ -134,7 +134,7 @@ impl ForeignCluster {
 
     /// Waits until a program that was started again listens.
     pub(super) fn await_again(&mut self, place: usize) -> Result<(), StartError> {
-        let patience = self.description.patience.unwrap_or(PATIENCE);
+        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
         self.await_listener(place, Instant::now() + patience)
     }
 
@@ -146,7 +146,7 @@ impl ForeignCluster {
         }
         loop {
             for port in &ports {
-                let id = self.ask_if_it_listens(place, port, Purpose::Waited);
+                let id = self.ask_if_it_listens(place, port, QueryPurpose::Waited);
                 if self.wait_for(id)?.ok {
                     return Ok(());
                 }
@@ -183,7 +183,7 @@ impl ForeignCluster {
         deadline: Instant,
         why: impl FnOnce(&Self) -> String,
     ) -> Result<(), StartError> {
-        let patience = self.description.patience.unwrap_or(PATIENCE);
+        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             let name = &self.programs.get(place).process.name;
@@ -193,10 +193,10 @@ impl ForeignCluster {
                 patience.as_secs()
             )));
         }
-        if left + SILENT < patience && self.told.insert(place) {
+        if left + QUIET_PERIOD < patience && self.told.insert(place) {
             say!("waiting: {} {}", self.programs.get(place).process.name, why(self));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(RETRY_PAUSE);
         Ok(())
     }
 
@@ -205,13 +205,13 @@ impl ForeignCluster {
         let limit = if http::is_http(line) {
             REQUEST_LIMIT
         } else {
-            self.description.patience.unwrap_or(PATIENCE)
+            self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT)
         };
         let id = self
-            .ask_line(place, line, limit, Purpose::Waited)
+            .ask_line(place, line, limit, QueryPurpose::Waited)
             .map_err(|why| StartError(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
-        Ok(says_yes(None, &response))
+        Ok(is_affirmative(None, &response))
     }
 
     /// Carries out a line until it succeeds.
@@ -232,7 +232,7 @@ impl ForeignCluster {
         let lines = setup
             .template
             .fill(&context)
-            .map_err(|why| self.at(setup.line, &format!("`setup`: {why}")))?;
+            .map_err(|why| self.error_at(setup.line, &format!("`setup`: {why}")))?;
         for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
             loop {
                 let request = Request {
@@ -242,7 +242,7 @@ impl ForeignCluster {
                     timeout_ms: REQUEST_LIMIT.as_millis() as u64,
                     ..Request::default()
                 };
-                let id = self.ask_question(0, Purpose::Waited, request);
+                let id = self.ask_question(0, QueryPurpose::Waited, request);
                 let response = self.wait_for(id)?;
                 if response.ok {
                     break;

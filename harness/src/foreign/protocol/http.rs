@@ -16,7 +16,7 @@ use super::{Connection, Destination, Exchange, Reply, Settings};
 const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
 
 /// More redirects than this lead in circles.
-const HOPS: usize = 5;
+const MAX_REDIRECTS: usize = 5;
 
 /// Whether a line is a request by HTTP.
 pub fn is_http(line: &str) -> bool {
@@ -36,7 +36,7 @@ struct Http {
     deprecated,
     reason = "it is so for its lack of key exchanges that resist such computers"
 )]
-fn provider() -> rustls::crypto::CryptoProvider {
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
@@ -46,7 +46,7 @@ fn provider() -> rustls::crypto::CryptoProvider {
 /// If a header or a certificate cannot be.
 pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     // A second client finds it installed.
-    let _ = provider().install_default();
+    let _ = crypto_provider().install_default();
     let mut headers = HeaderMap::new();
     for (name, value) in &settings.headers {
         let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("{name:?} names no header"))?;
@@ -87,7 +87,7 @@ impl Connection for Http {
                     for _ in 0..2 {
                         tokio::task::yield_now().await;
                     }
-                    ask(&self.client, &self.announced, method, url, body, deadline).await
+                    send_request(&self.client, &self.announced, method, url, body, deadline).await
                 })
             }
             Err(why) => Exchange::NotDone(why),
@@ -116,7 +116,7 @@ fn parse(base: &str, request: &str) -> Result<(Method, Url, String), String> {
     Ok((method, url, body.to_owned()))
 }
 
-async fn ask(
+async fn send_request(
     client: &Client,
     announced: &BTreeMap<String, String>,
     method: Method,
@@ -124,7 +124,7 @@ async fn ask(
     body: String,
     deadline: Instant,
 ) -> Exchange {
-    for _ in 0..=HOPS {
+    for _ in 0..=MAX_REDIRECTS {
         let mut request = client.request(method.clone(), url.clone());
         if !body.is_empty() {
             if body.starts_with(['{', '[']) {
@@ -151,7 +151,7 @@ async fn ask(
         });
         let headers = headers.collect();
         return match response.text().await {
-            Ok(text) => Exchange::Answered(reply(status, headers, text)),
+            Ok(text) => Exchange::Answered(build_reply(status, headers, text)),
             Err(error) => Exchange::Unknown(innermost_reason(&error)),
         };
     }
@@ -184,7 +184,7 @@ fn redirect_target(
     Some(url)
 }
 
-fn reply(status: StatusCode, headers: BTreeMap<String, String>, text: String) -> Reply {
+fn build_reply(status: StatusCode, headers: BTreeMap<String, String>, text: String) -> Reply {
     Reply {
         status: i64::from(status.as_u16()),
         json: serde_json::from_str(&text).unwrap_or_default(),

@@ -56,7 +56,7 @@ pub struct Reply {
 impl Reply {
     /// Its status or error and its text in one line of at most so many letters, for a person.
     pub fn summary_line(&self, longest: usize) -> String {
-        let text = in_short(&self.text, longest);
+        let text = abbreviate(&self.text, longest);
         match (self.status, &self.error) {
             (0, Some(error)) if text.is_empty() || *error == text => error.clone(),
             (0, Some(error)) => format!("{error} {text}"),
@@ -67,7 +67,7 @@ impl Reply {
 }
 
 /// The beginning of a text, in one line.
-pub fn in_short(text: &str, longest: usize) -> String {
+pub fn abbreviate(text: &str, longest: usize) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(longest) {
         Some((end, _)) => format!("{}…", &line[..end]),

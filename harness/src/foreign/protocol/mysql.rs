@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, timeout_at};
 
-use super::sql::{self, Failure, Session};
+use super::sql::{self, Session, SqlError};
 use super::{Connection, Destination, Exchange, Settings};
 
 /// One client's connection.
@@ -59,13 +59,13 @@ async fn connect(url: &str) -> Result<Conn, String> {
     })
 }
 
-fn failure(error: Error) -> Failure {
+fn to_sql_error(error: Error) -> SqlError {
     match error {
-        Error::Server(answer) => Failure {
+        Error::Server(answer) => SqlError {
             code: Some(answer.code.to_string()),
             text: answer.message,
         },
-        error => Failure {
+        error => SqlError {
             code: None,
             text: error.to_string(),
         },
@@ -73,13 +73,13 @@ fn failure(error: Error) -> Failure {
 }
 
 impl Session for Conn {
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, Failure> {
+    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
         let mut result = mysql_async::prelude::Queryable::query_iter(self, statement)
             .await
-            .map_err(failure)?;
+            .map_err(to_sql_error)?;
         let returns = !result.columns_ref().is_empty();
-        let first: Option<Row> = result.next().await.map_err(failure)?;
-        result.drop_result().await.map_err(failure)?;
+        let first: Option<Row> = result.next().await.map_err(to_sql_error)?;
+        result.drop_result().await.map_err(to_sql_error)?;
         let value = match first.and_then(|mut row| row.take::<Value, _>(0)) {
             Some(Value::Bytes(text)) => sql::parse_value(&String::from_utf8_lossy(&text)),
             Some(Value::Int(number)) => Json::from(number),

@@ -9,7 +9,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage};
 
-use super::sql::{self, Failure, Session};
+use super::sql::{self, Session, SqlError};
 use super::{Connection, Destination, Exchange, Settings};
 
 /// One client's connection.
@@ -63,12 +63,12 @@ async fn connect(url: &str) -> Result<Client, String> {
             Ok(client)
         }
         Err(error) if refused(&error) => Err("connection-refused".to_owned()),
-        Err(error) => Err(failure(&error).text),
+        Err(error) => Err(to_sql_error(&error).text),
     }
 }
 
-fn failure(error: &Error) -> Failure {
-    Failure {
+fn to_sql_error(error: &Error) -> SqlError {
+    SqlError {
         code: error.code().map(|code| code.code().to_owned()),
         text: match (error.as_db_error(), error.source()) {
             (Some(answer), _) => answer.message().to_owned(),
@@ -79,11 +79,11 @@ fn failure(error: &Error) -> Failure {
 }
 
 impl Session for Client {
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, Failure> {
+    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
         let messages = self
             .simple_query(statement)
             .await
-            .map_err(|error| failure(&error))?;
+            .map_err(|error| to_sql_error(&error))?;
         let returns = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::RowDescription(_));
         let first = messages.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.try_get(0).ok().flatten(),

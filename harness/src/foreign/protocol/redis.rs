@@ -31,7 +31,7 @@ const REFUSALS: [&str; 9] = [
 ];
 
 /// A command is sent to so many servers at most; all but the last refuse it.
-const REDIRECTIONS: usize = 3;
+const MAX_REDIRECTIONS: usize = 3;
 
 /// One client's connections.
 pub struct Redis {
@@ -68,12 +68,12 @@ impl Connection for Redis {
             Err(why) => return Exchange::NotDone(why),
         };
         let mut asking = false;
-        for _ in 0..REDIRECTIONS {
+        for _ in 0..MAX_REDIRECTIONS {
             if asking && let Err(lost) = self.send_command(&url, &["ASKING".to_owned()], deadline) {
                 return Exchange::NotDone(lost.why);
             }
             let error = match self.send_command(&url, &words, deadline) {
-                Ok(Ok(value)) => return Exchange::Answered(reply(value)),
+                Ok(Ok(value)) => return Exchange::Answered(build_reply(value)),
                 Ok(Err(error)) => error,
                 Err(NoAnswer { sent: true, why }) => return Exchange::Unknown(why),
                 Err(NoAnswer { sent: false, why }) => return Exchange::NotDone(why),
@@ -157,7 +157,7 @@ impl Redis {
         let mut connection = match self.open.remove(url) {
             Some(connection) => connection,
             None => redis::Client::open(url)
-                .and_then(|client| client.get_connection_with_timeout(left(deadline).unwrap_or(SHORTEST)))
+                .and_then(|client| client.get_connection_with_timeout(left(deadline).unwrap_or(MIN_TIMEOUT)))
                 .map_err(lost(false))?,
         };
         let limit = left(deadline).ok_or_else(late)?;
@@ -180,7 +180,7 @@ impl Redis {
 }
 
 /// A time-out that is none is refused.
-const SHORTEST: Duration = Duration::from_millis(1);
+const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 fn text(value: Value) -> String {
     match value {
@@ -188,31 +188,31 @@ fn text(value: Value) -> String {
         Value::SimpleString(text) | Value::VerbatimString { text, .. } => text,
         Value::Okay => "OK".to_owned(),
         Value::Nil => String::new(),
-        other => json(other).to_string(),
+        other => to_json(other).to_string(),
     }
 }
 
-fn json(value: Value) -> serde_json::Value {
+fn to_json(value: Value) -> serde_json::Value {
     match value {
         Value::Nil => serde_json::Value::Null,
         Value::Int(number) => number.into(),
         Value::Double(number) => number.into(),
         Value::Boolean(yes) => yes.into(),
-        Value::Array(values) | Value::Set(values) => values.into_iter().map(json).collect(),
+        Value::Array(values) | Value::Set(values) => values.into_iter().map(to_json).collect(),
         Value::Map(pairs) => pairs
             .into_iter()
-            .map(|(key, value)| (text(key), json(value)))
+            .map(|(key, value)| (text(key), to_json(value)))
             .collect(),
-        Value::Attribute { data, .. } => json(*data),
-        Value::Push { data, .. } => data.into_iter().map(json).collect(),
+        Value::Attribute { data, .. } => to_json(*data),
+        Value::Push { data, .. } => data.into_iter().map(to_json).collect(),
         Value::ServerError(error) => json!({ "error": error.to_string() }),
         Value::BigNumber(digits) => String::from_utf8_lossy(&digits).into_owned().into(),
         value => text(value).into(),
     }
 }
 
-fn reply(value: Value) -> Reply {
-    let json = json(value.clone());
+fn build_reply(value: Value) -> Reply {
+    let json = to_json(value.clone());
     Reply {
         text: text(value),
         json,

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{Exchange, Reply};
 
 /// Why a statement was not carried out.
-pub(super) struct Failure {
+pub(super) struct SqlError {
     /// The server's code; none if the connection was lost.
     pub code: Option<String>,
     pub text: String,
@@ -19,7 +19,7 @@ pub(super) struct Failure {
 /// A connection to a server.
 pub(super) trait Session: Sized {
     /// Carries out a statement: the first value of the first row, null if there is none; nothing if it returns no rows.
-    async fn run(&mut self, statement: &str) -> Result<Option<Json>, Failure>;
+    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError>;
 
     /// Whether an error that answers a commit says that it did not happen.
     fn is_undone(code: &str) -> bool;
@@ -49,7 +49,7 @@ pub(super) async fn carry_out<S: Session>(
             Err(_) if decides => return (Exchange::Unknown("timeout".to_owned()), None),
             Err(_) => return (Exchange::NotDone("timeout before the commit".to_owned()), None),
         };
-        let Failure { code, text } = failure;
+        let SqlError { code, text } = failure;
         let Some(code) = code else {
             let lost = if decides {
                 Exchange::Unknown

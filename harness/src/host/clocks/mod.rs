@@ -19,7 +19,7 @@ use object::{Object as _, ObjectSymbol as _};
 
 use super::{processes, spawn};
 use crate::subprocess;
-use threads::Stopped;
+use threads::StoppedThreads;
 
 /// The functions that tell the wall clock's time, in the order of the code's entries.
 const FUNCTIONS: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
@@ -29,7 +29,7 @@ const JUMP: u8 = 0xe9;
 const JUMP_LENGTH: u64 = 5;
 
 /// How often it is tried again when a thread is just about to ask for the time.
-const TRIES: usize = 100;
+const MAX_TRIES: usize = 100;
 
 /// The vDSO, which is the same in every process but for its address.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Vdso {
     fn new() -> io::Result<Self> {
         let unknown = || io::Error::other("this kernel's code for telling the time is not as expected");
         let own = std::process::id();
-        let place = vdso(own)?.ok_or_else(unknown)?;
+        let place = find_vdso(own)?.ok_or_else(unknown)?;
         let mut image = vec![0; (place.end - place.start) as usize];
         File::open("/proc/self/mem")?.read_exact_at(&mut image, place.start)?;
         let sections = image.get(40..48).and_then(|bytes| bytes.try_into().ok());
@@ -68,7 +68,7 @@ impl Vdso {
 }
 
 /// Where the vDSO of a process is; none if the process has ended.
-fn vdso(process: u32) -> io::Result<Option<Range<u64>>> {
+fn find_vdso(process: u32) -> io::Result<Option<Range<u64>>> {
     let maps = fs::read_to_string(format!("/proc/{process}/maps"))?;
     let line = maps.lines().find(|line| line.ends_with("[vdso]"));
     let range = line.and_then(|line| line.split(' ').next()?.split_once('-'));
@@ -78,7 +78,7 @@ fn vdso(process: u32) -> io::Result<Option<Range<u64>>> {
 
 /// A process whose wall clock can be bent from now on.
 #[derive(Debug)]
-struct Bent {
+struct SkewedProcess {
     memory: File,
     /// Where the code is in it.
     code: u64,
@@ -86,12 +86,12 @@ struct Bent {
     offset_ms: Option<i64>,
 }
 
-impl Bent {
+impl SkewedProcess {
     /// Puts the code into a process; none if it has ended.
     fn new(vdso: &Vdso, process: u32) -> io::Result<Option<Self>> {
         let path = format!("/proc/{process}/mem");
         let memory = OpenOptions::new().read(true).write(true).open(path)?;
-        let Some(place) = self::vdso(process)? else {
+        let Some(place) = self::find_vdso(process)? else {
             return Ok(None);
         };
         let mut header = vec![0; vdso.header.len()];
@@ -99,7 +99,7 @@ impl Bent {
         if header != vdso.header {
             return Err(io::Error::other("it is no 64-bit program"));
         }
-        let bent = Bent {
+        let bent = SkewedProcess {
             memory,
             code: place.start + vdso.room,
             offset_ms: None,
@@ -111,13 +111,13 @@ impl Bent {
             return Ok(Some(bent));
         }
         let functions = vdso.functions.map(|function| place.start + function);
-        for _ in 0..TRIES {
-            let stopped = Stopped::all(process)?;
+        for _ in 0..MAX_TRIES {
+            let stopped = StoppedThreads::all(process)?;
             let inside = |at: &u64| {
                 let mut functions = functions.iter();
                 functions.any(|function| (function + 1..function + JUMP_LENGTH).contains(at))
             };
-            if !stopped.places()?.iter().any(inside) {
+            if !stopped.program_counters()?.iter().any(inside) {
                 bent.write(functions)?;
                 return Ok(Some(bent));
             }
@@ -165,7 +165,7 @@ impl Bent {
 #[derive(Debug)]
 pub struct Clocks {
     vdso: Vdso,
-    bent: BTreeMap<u32, Bent>,
+    bent: BTreeMap<u32, SkewedProcess>,
 }
 
 impl Clocks {
@@ -187,7 +187,7 @@ impl Clocks {
     /// If this user may not change one of them.
     pub fn set(&mut self, ancestor: u32, offset_ms: i64) -> io::Result<usize> {
         loop {
-            let all = processes::descendants(ancestor)?;
+            let all = processes::list_descendants(ancestor)?;
             self.bent.retain(|process, _| all.contains(process));
             let mut new = false;
             for process in all {
@@ -196,13 +196,13 @@ impl Clocks {
                 {
                     continue;
                 }
-                match Bent::new(&self.vdso, process) {
+                match SkewedProcess::new(&self.vdso, process) {
                     Ok(Some(mut bent)) => {
                         bent.show(offset_ms)?;
                         self.bent.insert(process, bent);
                         new = true;
                     }
-                    Err(error) if vdso(process).is_ok_and(|vdso| vdso.is_some()) => return Err(error),
+                    Err(error) if find_vdso(process).is_ok_and(|vdso| vdso.is_some()) => return Err(error),
                     // It has ended.
                     _ => {}
                 }
@@ -228,7 +228,7 @@ pub fn try_out() -> io::Result<()> {
     // It waits for the end of its input.
     command.arg(subprocess::GUARD).stdin(std::process::Stdio::piped());
     let mut child = spawn::spawn(command)?;
-    let result = Vdso::new().and_then(|vdso| Bent::new(&vdso, child.id()));
+    let result = Vdso::new().and_then(|vdso| SkewedProcess::new(&vdso, child.id()));
     let _ = child.kill();
     let _ = child.wait();
     match result {

@@ -11,12 +11,12 @@ use nix::unistd::Pid;
 
 /// Stopped threads, with the signal that each was about to be given. Dropping this lets them go on.
 #[derive(Debug)]
-pub struct Stopped(BTreeMap<i32, Option<Signal>>);
+pub struct StoppedThreads(BTreeMap<i32, Option<Signal>>);
 
-impl Stopped {
+impl StoppedThreads {
     /// Stops them all, those included that are born meanwhile. Only the thread that stopped them may let them go on.
     pub fn all(process: u32) -> io::Result<Self> {
-        let mut stopped = Stopped(BTreeMap::new());
+        let mut stopped = StoppedThreads(BTreeMap::new());
         loop {
             let before = stopped.0.len();
             for entry in std::fs::read_dir(format!("/proc/{process}/task"))? {
@@ -51,13 +51,13 @@ impl Stopped {
     }
 
     /// Where each of them is in the program.
-    pub fn places(&self) -> io::Result<Vec<u64>> {
+    pub fn program_counters(&self) -> io::Result<Vec<u64>> {
         let place = |thread: &i32| ptrace::getregs(Pid::from_raw(*thread)).map(|registers| registers.rip);
         Ok(self.0.keys().map(place).collect::<Result<_, _>>()?)
     }
 }
 
-impl Drop for Stopped {
+impl Drop for StoppedThreads {
     fn drop(&mut self) {
         for (thread, signal) in &self.0 {
             // It fails if somebody has killed the process.

@@ -22,11 +22,11 @@ use super::Disk;
 use super::unsynced::read_at;
 
 /// How long the kernel may believe what it was told of a file: nobody else changes any.
-const BELIEVED: Duration = Duration::from_secs(1);
+const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// A file that the kernel knows.
 #[derive(Debug)]
-struct Known {
+struct KnownFile {
     /// Open only as a place, which follows the file wherever it is moved.
     place: Arc<File>,
     /// How often the kernel was told of it.
@@ -34,8 +34,8 @@ struct Known {
 }
 
 #[derive(Debug, Default)]
-struct Tables {
-    known: HashMap<u64, Known>,
+struct FileTables {
+    known: HashMap<u64, KnownFile>,
     open: HashMap<u64, Arc<File>>,
     listed: HashMap<u64, Vec<(u64, FileType, Box<OsStr>)>>,
     last: u64,
@@ -46,7 +46,7 @@ struct Tables {
 pub(super) struct Files {
     disk: Arc<Disk>,
     root: Arc<File>,
-    tables: Mutex<Tables>,
+    tables: Mutex<FileTables>,
 }
 
 /// A place as a path. It is the only name that every call takes.
@@ -58,20 +58,20 @@ fn mode(mode: u32) -> Mode {
     Mode::from_raw_mode(mode & 0o7777)
 }
 
-fn stale() -> io::Error {
+fn stale_error() -> io::Error {
     io::Error::from_raw_os_error(libc::ESTALE)
 }
 
-fn answer(reply: ReplyEmpty, result: io::Result<()>) {
+fn reply_empty(reply: ReplyEmpty, result: io::Result<()>) {
     match result {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.into()),
     }
 }
 
-fn tell(reply: ReplyEntry, result: io::Result<FileAttr>) {
+fn reply_entry(reply: ReplyEntry, result: io::Result<FileAttr>) {
     match result {
-        Ok(found) => reply.entry(&BELIEVED, &found, Generation(0)),
+        Ok(found) => reply.entry(&KERNEL_CACHE_TTL, &found, Generation(0)),
         Err(error) => reply.error(error.into()),
     }
 }
@@ -85,7 +85,7 @@ impl Files {
         }
     }
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
+    fn tables(&self) -> MutexGuard<'_, FileTables> {
         self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -94,7 +94,7 @@ impl Files {
             return Ok(Arc::clone(&self.root));
         }
         let tables = self.tables();
-        let known = tables.known.get(&number.0).ok_or_else(stale)?;
+        let known = tables.known.get(&number.0).ok_or_else(stale_error)?;
         Ok(Arc::clone(&known.place))
     }
 
@@ -111,7 +111,7 @@ impl Files {
         let place = File::from(unix::openat(&parent, name, flags, Mode::empty())?);
         let found = FileAttr::try_from(&place.metadata()?)?;
         let mut tables = self.tables();
-        let known = tables.known.entry(found.ino.0).or_insert_with(|| Known {
+        let known = tables.known.entry(found.ino.0).or_insert_with(|| KnownFile {
             place: Arc::new(place),
             told: 0,
         });
@@ -120,7 +120,13 @@ impl Files {
     }
 
     /// Gives what was made the mode and the owner that it is to have, and tells the kernel of it.
-    fn made(&self, parent: INodeNo, name: &OsStr, wanted: Option<u32>, owner: Owner) -> io::Result<FileAttr> {
+    fn set_owner_and_mode(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        wanted: Option<u32>,
+        owner: Owner,
+    ) -> io::Result<FileAttr> {
         let place = self.place(parent)?;
         let own = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         if (owner.uid, owner.gid) != own {
@@ -142,7 +148,7 @@ impl Files {
     }
 
     fn opened(&self, handle: FileHandle) -> io::Result<Arc<File>> {
-        self.tables().open.get(&handle.0).cloned().ok_or_else(stale)
+        self.tables().open.get(&handle.0).cloned().ok_or_else(stale_error)
     }
 
     /// To know what a file held one has to read it, whatever its program wants.
@@ -157,7 +163,7 @@ impl Files {
         let now = file.metadata()?.len();
         self.disk
             .unsynced
-            .changes(number.0, &file, length.min(now), now)?;
+            .before_change(number.0, &file, length.min(now), now)?;
         file.set_len(length)
     }
 
@@ -187,7 +193,7 @@ impl Files {
 
 impl Filesystem for Files {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        tell(reply, self.find(parent, name));
+        reply_entry(reply, self.find(parent, name));
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
@@ -202,7 +208,7 @@ impl Filesystem for Files {
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         match self.describe(number) {
-            Ok(found) => reply.attr(&BELIEVED, &found),
+            Ok(found) => reply.attr(&KERNEL_CACHE_TTL, &found),
             Err(error) => reply.error(error.into()),
         }
     }
@@ -248,7 +254,7 @@ impl Filesystem for Files {
             self.describe(number)
         };
         match change() {
-            Ok(found) => reply.attr(&BELIEVED, &found),
+            Ok(found) => reply.attr(&KERNEL_CACHE_TTL, &found),
             Err(error) => reply.error(error.into()),
         }
     }
@@ -277,9 +283,9 @@ impl Filesystem for Files {
         let make = || {
             let kind = unix::FileType::from_raw_mode(wanted);
             unix::mknodat(self.place(parent)?, name, kind, mode(wanted), device.into())?;
-            self.made(parent, name, Some(wanted), owner)
+            self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
-        tell(reply, make());
+        reply_entry(reply, make());
     }
 
     fn mkdir(
@@ -294,9 +300,9 @@ impl Filesystem for Files {
     ) {
         let make = || {
             unix::mkdirat(self.place(parent)?, name, mode(wanted))?;
-            self.made(parent, name, Some(wanted), owner)
+            self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
-        tell(reply, make());
+        reply_entry(reply, make());
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -305,12 +311,12 @@ impl Filesystem for Files {
             self.loses_name(&parent, name);
             Ok(unix::unlinkat(&parent, name, AtFlags::empty())?)
         };
-        answer(reply, remove());
+        reply_empty(reply, remove());
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || Ok(unix::unlinkat(self.place(parent)?, name, AtFlags::REMOVEDIR)?);
-        answer(reply, remove());
+        reply_empty(reply, remove());
     }
 
     fn symlink(
@@ -324,9 +330,9 @@ impl Filesystem for Files {
     ) {
         let make = || {
             unix::symlinkat(target, self.place(parent)?, name)?;
-            self.made(parent, name, None, owner)
+            self.set_owner_and_mode(parent, name, None, owner)
         };
-        tell(reply, make());
+        reply_entry(reply, make());
     }
 
     fn rename(
@@ -348,7 +354,7 @@ impl Filesystem for Files {
             let flags = unix::RenameFlags::from_bits_retain(flags.bits());
             Ok(unix::renameat_with(&from, name, &to, new_name, flags)?)
         };
-        answer(reply, rename());
+        reply_empty(reply, rename());
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -363,7 +369,7 @@ impl Filesystem for Files {
             )?;
             self.find(parent, name)
         };
-        tell(reply, link());
+        reply_entry(reply, link());
     }
 
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -396,12 +402,21 @@ impl Filesystem for Files {
             let only_new = OFlags::from_bits_retain(flags as u32) & OFlags::EXCL;
             let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | only_new;
             let file = unix::openat(self.place(parent)?, name, flags, mode(wanted))?;
-            Ok((self.made(parent, name, Some(wanted), owner)?, File::from(file)))
+            Ok((
+                self.set_owner_and_mode(parent, name, Some(wanted), owner)?,
+                File::from(file),
+            ))
         };
         match create() {
             Ok((found, file)) => {
                 let handle = self.keep_open(file);
-                reply.created(&BELIEVED, &found, Generation(0), handle, FopenFlags::empty());
+                reply.created(
+                    &KERNEL_CACHE_TTL,
+                    &found,
+                    Generation(0),
+                    handle,
+                    FopenFlags::empty(),
+                );
             }
             Err(error) => {
                 let error: io::Error = error;
@@ -446,7 +461,7 @@ impl Filesystem for Files {
         let write = || {
             let file = self.opened(handle)?;
             let end = offset + bytes.len() as u64;
-            self.disk.unsynced.changes(number.0, &file, offset, end)?;
+            self.disk.unsynced.before_change(number.0, &file, offset, end)?;
             file.write_all_at(bytes, offset)?;
             // `O_SYNC` is this and more.
             if flags.0 & libc::O_DSYNC != 0 {
@@ -479,7 +494,8 @@ impl Filesystem for Files {
     }
 
     fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.disk.fsync(number.0, move |result| answer(reply, result));
+        self.disk
+            .fsync(number.0, move |result| reply_empty(reply, result));
     }
 
     /// Names count as durable as soon as they are given.
@@ -565,11 +581,11 @@ impl Filesystem for Files {
             }
             self.disk
                 .unsynced
-                .changes(number.0, &file, changes.start, changes.end)?;
+                .before_change(number.0, &file, changes.start, changes.end)?;
             let how = unix::FallocateFlags::from_bits_retain(how as u32);
             Ok(unix::fallocate(&file, how, offset, length)?)
         };
-        answer(reply, allocate());
+        reply_empty(reply, allocate());
     }
 }
 

@@ -22,18 +22,18 @@ use nix::libc;
 use nix::sched::CloneFlags;
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 
-use super::keeper::{self, Kept, Lost, Report, Tail};
+use super::keeper::{self, KeeperHandle, LostWrites, Report, Tail};
 use super::{namespaces, spawn};
 use crate::subprocess;
 use files::Files;
-use unsynced::Unsynced;
+use unsynced::DirtyFiles;
 
 /// How many requests are served at once.
 const THREADS: usize = 4;
 
 /// The fault that fsyncs meet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Fsyncs {
+enum FsyncFault {
     #[default]
     Quick,
     /// Each takes this much longer.
@@ -47,8 +47,8 @@ enum Fsyncs {
 /// The disk of a node.
 #[derive(Debug, Default)]
 pub struct Disk {
-    unsynced: Unsynced,
-    fsyncs: Mutex<Fsyncs>,
+    unsynced: DirtyFiles,
+    fsyncs: Mutex<FsyncFault>,
     changed: Condvar,
     slowed: AtomicU64,
 }
@@ -101,11 +101,11 @@ impl Disk {
         Ok(())
     }
 
-    fn fsyncs(&self) -> MutexGuard<'_, Fsyncs> {
+    fn fsyncs(&self) -> MutexGuard<'_, FsyncFault> {
         self.fsyncs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set(&self, fsyncs: Fsyncs) {
+    fn set(&self, fsyncs: FsyncFault) {
         *self.fsyncs() = fsyncs;
         self.changed.notify_all();
     }
@@ -113,49 +113,49 @@ impl Disk {
     /// Makes each fsync take longer by this, and says how many did since this was last asked.
     pub fn slow_down(&self, by: Duration) -> u64 {
         self.set(if by.is_zero() {
-            Fsyncs::Quick
+            FsyncFault::Quick
         } else {
-            Fsyncs::Slow(by)
+            FsyncFault::Slow(by)
         });
         self.slowed.swap(0, Ordering::Relaxed)
     }
 
     /// Lets no fsync come to its end, so that there is something to lose.
-    pub fn hold(&self) {
-        self.set(Fsyncs::Held);
+    pub fn stall_fsyncs(&self) {
+        self.set(FsyncFault::Held);
     }
 
     /// Lets all fsyncs fail, so that those who wait for one can die.
-    pub fn fail(&self) {
-        self.set(Fsyncs::Failing);
+    pub fn fail_fsyncs(&self) {
+        self.set(FsyncFault::Failing);
     }
 
     /// Undoes what was not fsynced. All who could write have to be dead.
     ///
     /// # Errors
     /// If the files cannot be written.
-    pub fn lose(&self, tail: Tail) -> io::Result<Lost> {
-        self.unsynced.lose(tail)
+    pub fn lose_unsynced(&self, tail: Tail) -> io::Result<LostWrites> {
+        self.unsynced.lose_all(tail)
     }
 
     fn fsync(self: &Arc<Self>, number: u64, done: impl FnOnce(io::Result<()>) + Send + 'static) {
         let fsyncs = *self.fsyncs();
-        if fsyncs == Fsyncs::Quick {
+        if fsyncs == FsyncFault::Quick {
             self.unsynced.forget(number);
             return done(Ok(()));
         }
         // The others are not to wait for it.
         let disk = Arc::clone(self);
         std::thread::spawn(move || {
-            if let Fsyncs::Slow(by) = fsyncs {
+            if let FsyncFault::Slow(by) = fsyncs {
                 std::thread::sleep(by);
                 disk.slowed.fetch_add(1, Ordering::Relaxed);
             }
             let held = disk
                 .changed
-                .wait_while(disk.fsyncs(), |fsyncs| *fsyncs == Fsyncs::Held);
+                .wait_while(disk.fsyncs(), |fsyncs| *fsyncs == FsyncFault::Held);
             let held = held.unwrap_or_else(PoisonError::into_inner);
-            if *held == Fsyncs::Failing {
+            if *held == FsyncFault::Failing {
                 return done(Err(io::Error::from_raw_os_error(libc::EIO)));
             }
             disk.unsynced.forget(number);
@@ -174,7 +174,7 @@ pub fn try_out() -> io::Result<()> {
     let mut command = keeper::command(None, Some(directory.path()))?;
     // It ends at the end of its input, at once.
     command.arg("/proc/self/exe").arg(subprocess::GUARD);
-    let mut kept = Kept::new(spawn::spawn(command)?);
+    let mut kept = KeeperHandle::new(spawn::spawn(command)?);
     let mut lines = kept
         .reports()
         .map(BufReader::new)

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::host::keeper::{Lost, Tail};
+use crate::host::keeper::{LostWrites, Tail};
 
 /// The unit in which data is remembered and lost.
 const PAGE: u64 = 4096;
@@ -16,7 +16,7 @@ const SECTOR: u64 = 512;
 
 /// A file that has changed since it was fsynced.
 #[derive(Debug)]
-struct Changed {
+struct DirtyFile {
     // As long as it is open, no other file gets its number.
     file: Arc<File>,
     length: u64,
@@ -29,19 +29,19 @@ struct Changed {
 
 /// All files that have changed since they were fsynced, by their numbers.
 #[derive(Debug, Default)]
-pub struct Unsynced(Mutex<HashMap<u64, Changed>>);
+pub struct DirtyFiles(Mutex<HashMap<u64, DirtyFile>>);
 
-impl Unsynced {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Changed>> {
+impl DirtyFiles {
+    fn lock(&self) -> MutexGuard<'_, HashMap<u64, DirtyFile>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// These bytes of a file are about to change, or its length is. The file has to be open for reading and writing.
-    pub fn changes(&self, number: u64, file: &Arc<File>, from: u64, to: u64) -> io::Result<()> {
+    pub fn before_change(&self, number: u64, file: &Arc<File>, from: u64, to: u64) -> io::Result<()> {
         let mut all = self.lock();
         let changed = match all.entry(number) {
             std::collections::hash_map::Entry::Occupied(entry) => entry.into_mut(),
-            std::collections::hash_map::Entry::Vacant(entry) => entry.insert(Changed {
+            std::collections::hash_map::Entry::Vacant(entry) => entry.insert(DirtyFile {
                 file: Arc::clone(file),
                 length: file.metadata()?.len(),
                 from,
@@ -69,8 +69,8 @@ impl Unsynced {
     }
 
     /// Undoes what was not fsynced. Nobody may write any more.
-    pub fn lose(&self, tail: Tail) -> io::Result<Lost> {
-        let mut lost = Lost::default();
+    pub fn lose_all(&self, tail: Tail) -> io::Result<LostWrites> {
+        let mut lost = LostWrites::default();
         for changed in self.lock().drain().map(|(_, changed)| changed) {
             let bytes = changed.undo(tail)?;
             lost.bytes += bytes;
@@ -80,7 +80,7 @@ impl Unsynced {
     }
 }
 
-impl Changed {
+impl DirtyFile {
     /// Says how many bytes it undid.
     fn undo(&self, tail: Tail) -> io::Result<u64> {
         let now = self.file.metadata()?.len();
@@ -122,16 +122,16 @@ mod tests {
     /// Writes `durable`, fsyncs, makes the changes, crashes; says what is there then.
     fn crash(durable: &[u8], changes: &[(u64, &[u8])], tail: Tail) -> Vec<u8> {
         let file = Arc::new(tempfile::tempfile().expect("a file"));
-        let unsynced = Unsynced::default();
+        let unsynced = DirtyFiles::default();
         for (at, bytes) in [(0, durable)].iter().chain(changes) {
             let end = at + bytes.len() as u64;
-            unsynced.changes(7, &file, *at, end).expect("remembered");
+            unsynced.before_change(7, &file, *at, end).expect("remembered");
             file.write_all_at(bytes, *at).expect("written");
             if *bytes == durable {
                 unsynced.forget(7);
             }
         }
-        unsynced.lose(tail).expect("undone");
+        unsynced.lose_all(tail).expect("undone");
         let mut left = vec![0; 1 << 16];
         let length = read_at(&file, &mut left, 0).expect("read");
         left.truncate(length);
@@ -162,10 +162,10 @@ mod tests {
     fn a_torn_truncation_invents_no_bytes() {
         let file = Arc::new(tempfile::tempfile().expect("a file"));
         file.write_all_at(&[1; 8192], 0).expect("written");
-        let unsynced = Unsynced::default();
-        unsynced.changes(7, &file, 100, 8192).expect("remembered");
+        let unsynced = DirtyFiles::default();
+        unsynced.before_change(7, &file, 100, 8192).expect("remembered");
         file.set_len(100).expect("cut short");
-        unsynced.lose(Tail::Torn).expect("undone");
+        unsynced.lose_all(Tail::Torn).expect("undone");
         let mut left = [0; 8192];
         read_at(&file, &mut left, 0).expect("read");
         assert_eq!(left, [1; 8192]);

@@ -42,7 +42,7 @@ const PROBE: i64 = 1_000_000_000;
 
 impl Dialect {
     /// That of a workload, by its name.
-    pub fn of(workload: &str) -> Option<Self> {
+    pub fn for_workload(workload: &str) -> Option<Self> {
         Some(match workload {
             "echo" => Dialect::Echo,
             "unique-ids" => Dialect::UniqueIds,

@@ -27,7 +27,7 @@ const NAME: &str = "eth0";
 
 /// The parts of a node's namespace.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Namespace {
     /// Its network namespace.
     pub space: OwnedFd,
     /// The far end of its only wire: packets as the node sends them, and as it receives them.
@@ -36,13 +36,13 @@ pub(super) struct Place {
 
 /// The places of the clients and of all nodes, and the user namespace that they belong to, if one was needed.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct NamespaceSet {
     pub user: Option<OwnedFd>,
-    pub places: Vec<Place>,
+    pub places: Vec<Namespace>,
 }
 
 /// Has a helper make a place for the clients and one for each node.
-pub(super) fn places(nodes: u16) -> io::Result<Places> {
+pub(super) fn create_namespaces(nodes: u16) -> io::Result<NamespaceSet> {
     let (ours, theirs) = UnixStream::pair()?;
     let mut command = spawn::this_program(None)?;
     command.arg(subprocess::NAMESPACES).arg(nodes.to_string());
@@ -79,12 +79,12 @@ pub(super) fn places(nodes: u16) -> io::Result<Places> {
     let mut places = Vec::new();
     let mut fds = fds.into_iter();
     while let (Some(space), Some(wire)) = (fds.next(), fds.next()) {
-        places.push(Place {
+        places.push(Namespace {
             space,
             wire: wire.into(),
         });
     }
-    Ok(Places { user, places })
+    Ok(NamespaceSet { user, places })
 }
 
 /// Runs a helper: `namespaces NODES`, whose standard input is a socket to the control node.
@@ -106,13 +106,13 @@ pub fn main(mut arguments: impl Iterator<Item = std::ffi::OsString>) -> ExitCode
         }
         Err(why) => (why.clone(), Vec::new()),
     };
-    match pass(&control, &text, &fds) {
+    match send_descriptors(&control, &text, &fds) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
 }
 
-fn pass(control: &OwnedFd, text: &str, fds: &[BorrowedFd<'_>]) -> io::Result<()> {
+fn send_descriptors(control: &OwnedFd, text: &str, fds: &[BorrowedFd<'_>]) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_PASSED))];
     let mut passed = SendAncillaryBuffer::new(&mut space);
     if !fds.is_empty() && !passed.push(SendAncillaryMessage::ScmRights(fds)) {
@@ -128,7 +128,7 @@ fn pass(control: &OwnedFd, text: &str, fds: &[BorrowedFd<'_>]) -> io::Result<()>
 }
 
 /// Makes all places, or says why not and what would allow it.
-fn make(nodes: u16) -> Result<Places, String> {
+fn make(nodes: u16) -> Result<NamespaceSet, String> {
     let own = namespaces::enter(CloneFlags::CLONE_NEWNET).map_err(|error| error.to_string())?;
     let user = if own {
         let open = File::open("/proc/self/ns/user");
@@ -141,12 +141,12 @@ fn make(nodes: u16) -> Result<Places, String> {
     };
     let mut places = Vec::new();
     for node in (0..=nodes).map(Node) {
-        places.push(place(node)?);
+        places.push(create_namespace(node)?);
     }
-    Ok(Places { user, places })
+    Ok(NamespaceSet { user, places })
 }
 
-fn place(node: Node) -> Result<Place, String> {
+fn create_namespace(node: Node) -> Result<Namespace, String> {
     let make = || {
         unshare(CloneFlags::CLONE_NEWNET)?;
         Ok(File::open("/proc/self/ns/net")?.into())
@@ -159,5 +159,5 @@ fn place(node: Node) -> Result<Place, String> {
         .and_then(|()| interfaces::bring_up(NAME))
         .and_then(|()| interfaces::bring_up("lo"));
     up.map_err(|error| format!("cannot set up a network in a namespace: {error}"))?;
-    Ok(Place { space, wire })
+    Ok(Namespace { space, wire })
 }

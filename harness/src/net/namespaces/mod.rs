@@ -22,12 +22,12 @@ use perjury_nemesis::{Link, Node};
 use super::faults::Links;
 use super::{Address, CLIENTS, LinkFault, Net, ports};
 use crate::host::{spawn, sys};
-use switch::{Shared, Switch};
+use switch::{Switch, SwitchState};
 
 /// A network of namespaces. It ends when it is dropped and no process is left in it.
 #[derive(Debug)]
 pub struct Namespaces {
-    shared: Arc<Shared>,
+    shared: Arc<SwitchState>,
     waker: Waker,
     thread: Option<JoinHandle<()>>,
     user: Option<OwnedFd>,
@@ -63,9 +63,9 @@ impl Namespaces {
     /// # Errors
     /// If this machine or this user cannot do it: why, and what would allow it.
     pub fn start(nodes: u16, seed: u64) -> io::Result<Self> {
-        let helper::Places { user, places } = helper::places(nodes)?;
+        let helper::NamespaceSet { user, places } = helper::create_namespaces(nodes)?;
         let (spaces, wires) = places.into_iter().map(|place| (place.space, place.wire)).unzip();
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SwitchState {
             links: Links::new(nodes),
             stop: AtomicBool::new(false),
         });
@@ -116,7 +116,7 @@ impl Net for Namespaces {
         spawn::spawn_survivor(command)
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
+    fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         self.shared.links.impair_link(fault, link, how)
     }
 
@@ -132,7 +132,7 @@ impl Net for Namespaces {
         Vec::new()
     }
 
-    fn cannot(&self, _: LinkFault) -> Option<String> {
+    fn unsupported_reason(&self, _: LinkFault) -> Option<String> {
         None
     }
 }

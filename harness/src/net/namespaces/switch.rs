@@ -22,21 +22,21 @@ use crate::net::faults::Links;
 pub(super) const WAKER: Token = Token(usize::MAX);
 
 /// How many packets of one node pass before the others have their turn.
-const TURN: usize = 64;
+const PACKETS_PER_TURN: usize = 64;
 
 /// No packet is longer.
-const LONGEST: usize = 1 << 16;
+const MAX_PACKET_BYTES: usize = 1 << 16;
 
 /// State that the control node and the thread share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct SwitchState {
     pub links: Links,
     pub stop: AtomicBool,
 }
 
 /// A packet that is held back.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Held {
+struct DelayedPacket {
     due: Instant,
     /// Of two that are due at once, the first comes first.
     serial: u64,
@@ -45,7 +45,7 @@ struct Held {
 }
 
 /// The state from which a link draws its packets' fates.
-struct Way {
+struct LinkDraws {
     rng: ChaCha8Rng,
     /// No packet that keeps its place may arrive before this.
     not_before: Instant,
@@ -53,22 +53,22 @@ struct Way {
 
 pub(super) struct Switch {
     poll: Poll,
-    shared: Arc<Shared>,
+    shared: Arc<SwitchState>,
     /// By the nodes' numbers; the first is the clients'.
     wires: Vec<File>,
-    ways: BTreeMap<Link, Way>,
-    held: BinaryHeap<Reverse<Held>>,
+    ways: BTreeMap<Link, LinkDraws>,
+    held: BinaryHeap<Reverse<DelayedPacket>>,
     serial: u64,
 }
 
 impl Switch {
-    pub fn new(poll: Poll, shared: Arc<Shared>, wires: Vec<File>, seed: u64) -> io::Result<Self> {
+    pub fn new(poll: Poll, shared: Arc<SwitchState>, wires: Vec<File>, seed: u64) -> io::Result<Self> {
         for (number, wire) in wires.iter().enumerate() {
             let source = &mut SourceFd(&wire.as_raw_fd());
             poll.registry()
                 .register(source, Token(number), Interest::READABLE)?;
         }
-        let way = |link: &Link| Way {
+        let way = |link: &Link| LinkDraws {
             rng: perjury_nemesis::stream(seed, &format!("network/{}-{}", link.from, link.to)),
             not_before: Instant::now(),
         };
@@ -86,7 +86,7 @@ impl Switch {
         let mut events = Events::with_capacity(self.wires.len() + 1);
         // Wires that had more to read when their turn was over: the poll does not tell of them again.
         let mut more = vec![false; self.wires.len()];
-        let mut packet = vec![0; LONGEST];
+        let mut packet = vec![0; MAX_PACKET_BYTES];
         while !self.shared.stop.load(Ordering::Acquire) {
             let wait = if more.contains(&true) {
                 Some(Duration::ZERO)
@@ -107,12 +107,12 @@ impl Switch {
             }
             self.release();
             for (from, more) in more.iter_mut().enumerate().filter(|(_, more)| **more) {
-                for _ in 0..TURN {
+                for _ in 0..PACKETS_PER_TURN {
                     let Ok(length) = (&self.wires[from]).read(&mut packet) else {
                         *more = false;
                         break;
                     };
-                    self.carry(from, &packet[..length]);
+                    self.forward_packet(from, &packet[..length]);
                 }
             }
         }
@@ -136,7 +136,7 @@ impl Switch {
         let _ = (&self.wires[to]).write(packet);
     }
 
-    fn carry(&mut self, from: usize, packet: &[u8]) {
+    fn forward_packet(&mut self, from: usize, packet: &[u8]) {
         let Some(to) = destination(packet).filter(|to| usize::from(to.0) < self.wires.len()) else {
             return;
         };
@@ -166,7 +166,7 @@ impl Switch {
         }
         for _ in 0..fate.copies {
             self.serial += 1;
-            self.held.push(Reverse(Held {
+            self.held.push(Reverse(DelayedPacket {
                 due,
                 serial: self.serial,
                 to,

@@ -19,7 +19,7 @@ use crate::net::faults::{ActiveFault, count_stopped};
 const LIMIT: usize = 1 << 20;
 
 /// A stream that always has more has to let the others go on after so many pieces.
-const ROUNDS: usize = 32;
+const MAX_ROUNDS: usize = 32;
 
 /// A connection that a process opened to a node.
 pub(super) struct Connection {
@@ -136,7 +136,7 @@ impl Connection {
         {
             if is_cut(faults) {
                 flow.wait(from, faults, scratch);
-            } else if let Some(due) = flow.pass(from, to, faults, rng, scratch)? {
+            } else if let Some(due) = flow.forward_bytes(from, to, faults, rng, scratch)? {
                 next = Some(next.map_or(due, |next| next.min(due)));
             }
         }
@@ -198,7 +198,7 @@ impl Flow {
         self.unread = unread;
     }
 
-    fn pass(
+    fn forward_bytes(
         &mut self,
         from: &TcpStream,
         to: &TcpStream,
@@ -207,7 +207,7 @@ impl Flow {
         scratch: &mut [u8],
     ) -> io::Result<Option<Instant>> {
         self.unread = 0;
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let next = self.write(to)?;
             if self.ended || self.bytes >= LIMIT {
                 if self.ended && self.pieces.is_empty() && !self.finished {

@@ -26,16 +26,16 @@ use super::faults::Links;
 use super::{Address, LinkFault, Net, ports};
 use crate::host::spawn;
 use owner::{Callers, Roots};
-use server::{Door, Server, Shared};
+use server::{ProxiedPort, ProxyServer, ProxyState};
 use sockets::Sockets;
 
 /// A network of proxies. Dropping it stops them.
 #[derive(Debug)]
 pub struct Proxies {
     nodes: u16,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     sockets: Sockets,
-    doors: mpsc::Sender<Door>,
+    doors: mpsc::Sender<ProxiedPort>,
     waker: Waker,
     thread: Option<JoinHandle<()>>,
     /// The number that a port has on every node.
@@ -73,7 +73,7 @@ impl Proxies {
     fn start_for(only_node: Option<Node>, nodes: u16, seed: u64) -> io::Result<Self> {
         let sockets = Sockets::open()?;
         knows_callers(&sockets)?;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProxyState {
             links: Links::new(nodes),
             only_node,
             roots: Roots::default(),
@@ -84,7 +84,7 @@ impl Proxies {
         let (doors, inbox) = mpsc::channel();
         let callers = Callers::new(Sockets::open()?);
         let rng = perjury_nemesis::stream(seed, "network");
-        let server = Server::new(poll, Arc::clone(&shared), inbox, callers, rng);
+        let server = ProxyServer::new(poll, Arc::clone(&shared), inbox, callers, rng);
         let thread = std::thread::Builder::new()
             .name("proxies".into())
             .spawn(move || server.serve())?;
@@ -122,7 +122,7 @@ impl Proxies {
         if self.served.insert(target, node).is_none() {
             // Linux lets a closed door keep its port only if it was asked for by number.
             let listener = mio::net::TcpListener::bind(announced.into())?;
-            let door = Door {
+            let door = ProxiedPort {
                 node,
                 listener,
                 at: announced,
@@ -179,8 +179,8 @@ impl Net for Proxies {
         Ok(child)
     }
 
-    fn mistreat(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
-        if let Some(why) = self.cannot(how) {
+    fn impair_link(&mut self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
+        if let Some(why) = self.unsupported_reason(how) {
             return Err(why);
         }
         self.shared.links.impair_link(fault, link, how)
@@ -202,7 +202,7 @@ impl Net for Proxies {
         found.unwrap_or_else(|error| vec![format!("nobody knows what connections there are: {error}")])
     }
 
-    fn cannot(&self, how: LinkFault) -> Option<String> {
+    fn unsupported_reason(&self, how: LinkFault) -> Option<String> {
         how.refusal_by_proxies()
     }
 }

@@ -12,7 +12,7 @@ use super::sockets::{Inode, Sockets};
 use crate::host::processes;
 
 /// How long a look at all processes is believed: the numbers of those that end are given to others.
-const BELIEVED: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The opener of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +40,8 @@ impl Roots {
     }
 
     /// All processes of nodes that there are.
-    pub fn processes(&self) -> io::Result<Vec<(u32, Node)>> {
-        let parents = processes::parents()?;
+    pub fn list_processes(&self) -> io::Result<Vec<(u32, Node)>> {
+        let parents = processes::read_parents()?;
         let mut roots = self.lock();
         // Those that have ended must go before their numbers come to mean others.
         roots.retain(|process, _| parents.contains_key(process));
@@ -80,18 +80,23 @@ impl Callers {
     }
 
     /// The opener of the connection from `caller` to `here`.
-    pub fn who(&mut self, roots: &Roots, caller: SocketAddrV4, here: SocketAddrV4) -> io::Result<Caller> {
+    pub fn identify_caller(
+        &mut self,
+        roots: &Roots,
+        caller: SocketAddrV4,
+        here: SocketAddrV4,
+    ) -> io::Result<Caller> {
         let Some(inode) = self.sockets.find_connected(caller, here)? else {
             return Ok(Caller::Gone);
         };
-        let fresh = self.since.is_some_and(|since| since.elapsed() < BELIEVED);
-        if fresh && let Some(caller) = self.holder(inode) {
+        let fresh = self.since.is_some_and(|since| since.elapsed() < CACHE_TTL);
+        if fresh && let Some(caller) = self.find_holder(inode) {
             return Ok(caller);
         }
         // Perhaps of a process that is new.
-        self.known = roots.processes()?;
+        self.known = roots.list_processes()?;
         self.since = Some(Instant::now());
-        if let Some(caller) = self.holder(inode) {
+        if let Some(caller) = self.find_holder(inode) {
             return Ok(caller);
         }
         // Somebody else's, or closed while we looked: the kernel knows.
@@ -100,13 +105,13 @@ impl Callers {
     }
 
     /// Whether anybody listens there; yes if the kernel does not say.
-    pub fn listens(&self, at: SocketAddrV4) -> bool {
+    pub fn has_listener(&self, at: SocketAddrV4) -> bool {
         self.sockets.is_listening(at).unwrap_or(true)
     }
 
-    fn holder(&self, inode: Inode) -> Option<Caller> {
+    fn find_holder(&self, inode: Inode) -> Option<Caller> {
         let holds =
-            |process: u32| processes::sockets(process).is_ok_and(|mut all| all.any(|one| one == inode));
+            |process: u32| processes::list_sockets(process).is_ok_and(|mut all| all.any(|one| one == inode));
         let node = self.known.iter().find(|(process, _)| holds(*process));
         node.map(|(_, node)| Caller::Node(*node))
             .or_else(|| holds(std::process::id()).then_some(Caller::Outside))
@@ -122,8 +127,8 @@ pub fn leaks(
 ) -> io::Result<Vec<String>> {
     let mut found = Vec::new();
     let mut owners: BTreeMap<Inode, Node> = BTreeMap::new();
-    for (process, node) in roots.processes()?.into_iter().filter(|(_, node)| node.0 > 0) {
-        match processes::sockets(process) {
+    for (process, node) in roots.list_processes()?.into_iter().filter(|(_, node)| node.0 > 0) {
+        match processes::list_sockets(process) {
             Ok(all) => owners.extend(all.map(|inode| (inode, node))),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => found.push(format!(
                 "{node} has a process (number {process}) whose connections this user may not see"
@@ -133,7 +138,7 @@ pub fn leaks(
         }
     }
     let mut ends = BTreeMap::new();
-    for socket in sockets.connections()? {
+    for socket in sockets.list_connections()? {
         let Some(&node) = owners.get(&socket.inode) else {
             continue;
         };
@@ -157,7 +162,7 @@ pub fn leaks(
         }
         ends.insert((socket.near, socket.far), node);
     }
-    for socket in sockets.datagrams()? {
+    for socket in sockets.list_datagrams()? {
         if let Some(node) = owners.get(&socket.inode) {
             found.push(format!("{node} listens to UDP on port {}", socket.near.port()));
         }

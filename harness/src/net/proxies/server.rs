@@ -25,14 +25,14 @@ use crate::net::faults::{ActiveFault, Links};
 pub(super) const WAKER: Token = Token(0);
 
 /// How often it is looked whether the nodes listen.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How many callers a door lets wait.
 const BACKLOG: i32 = 1024;
 
 /// State that the control node and the thread share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct ProxyState {
     pub links: Links,
     /// The only node on this machine, if the others are on other hosts: all calls are its own, and whether the others listen
     /// cannot be seen from here.
@@ -41,7 +41,7 @@ pub(super) struct Shared {
     pub stop: AtomicBool,
 }
 
-impl Shared {
+impl ProxyState {
     /// The faults of a connection, there and back.
     fn link_faults(&self, caller: Caller, node: Node) -> [Vec<ActiveFault>; 2] {
         match caller {
@@ -61,7 +61,7 @@ impl Shared {
 }
 
 /// Where others reach a port of a node.
-pub(super) struct Door {
+pub(super) struct ProxiedPort {
     pub node: Node,
     pub listener: TcpListener,
     pub at: SocketAddrV4,
@@ -70,11 +70,11 @@ pub(super) struct Door {
     pub open: bool,
 }
 
-impl Door {
+impl ProxiedPort {
     /// A port that nobody serves has to refuse connections, and none can be refused once it was accepted. On Linux a
     /// listener that was shut down refuses, but keeps its port, and can listen again.
     fn follow_listeners(&mut self, callers: &Callers) {
-        let open = callers.listens(self.target);
+        let open = callers.has_listener(self.target);
         if open != self.open {
             // If it fails, connections are accepted and reset instead.
             let _ = if open {
@@ -87,12 +87,12 @@ impl Door {
     }
 }
 
-pub(super) struct Server {
+pub(super) struct ProxyServer {
     poll: Poll,
-    shared: Arc<Shared>,
-    inbox: mpsc::Receiver<Door>,
+    shared: Arc<ProxyState>,
+    inbox: mpsc::Receiver<ProxiedPort>,
     callers: Callers,
-    doors: BTreeMap<usize, Door>,
+    doors: BTreeMap<usize, ProxiedPort>,
     connections: FxHashMap<usize, Connection>,
     next_token: usize,
     /// The connections that have work, and when.
@@ -101,15 +101,15 @@ pub(super) struct Server {
     scratch: Vec<u8>,
 }
 
-impl Server {
+impl ProxyServer {
     pub fn new(
         poll: Poll,
-        shared: Arc<Shared>,
-        inbox: mpsc::Receiver<Door>,
+        shared: Arc<ProxyState>,
+        inbox: mpsc::Receiver<ProxiedPort>,
         callers: Callers,
         rng: ChaCha8Rng,
     ) -> Self {
-        Server {
+        ProxyServer {
             poll,
             shared,
             inbox,
@@ -130,7 +130,9 @@ impl Server {
             let next = self
                 .due
                 .peek()
-                .map_or(looked + LOOK, |Reverse((due, _))| (*due).min(looked + LOOK));
+                .map_or(looked + POLL_INTERVAL, |Reverse((due, _))| {
+                    (*due).min(looked + POLL_INTERVAL)
+                });
             let wait = next.saturating_duration_since(Instant::now());
             if let Err(error) = self.poll.poll(&mut events, Some(wait))
                 && error.kind() != io::ErrorKind::Interrupted
@@ -167,7 +169,7 @@ impl Server {
                     self.pump(key);
                 }
             }
-            if looked.elapsed() >= LOOK {
+            if looked.elapsed() >= POLL_INTERVAL {
                 looked = Instant::now();
                 for token in self.doors.keys().copied().collect::<Vec<_>>() {
                     if self.shared.only_node.is_none()
@@ -209,7 +211,7 @@ impl Server {
             let (node, target) = (door.node, door.target);
             let who = match self.shared.only_node {
                 Some(node) => Ok(Caller::Node(node)),
-                None => self.callers.who(&self.shared.roots, caller, door.at),
+                None => self.callers.identify_caller(&self.shared.roots, caller, door.at),
             };
             let who = who.unwrap_or(Caller::Gone);
             // What was written and closed before anybody could look may have come from any node.

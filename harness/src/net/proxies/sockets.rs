@@ -62,7 +62,7 @@ impl Sockets {
 
     /// The socket at `near` that is connected to `far`; none if there is none, or if its program has closed it.
     pub fn find_connected(&self, near: SocketAddrV4, far: SocketAddrV4) -> io::Result<Option<Inode>> {
-        self.ask(question(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
+        self.send_question(build_question(IPV4, TCP, ANY_STATE, REQUEST, near, far))?;
         let mut answer = [0; 1024];
         let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
         let (kind, body) = parse_message(&answer[..length]).ok_or(io::ErrorKind::InvalidData)?;
@@ -78,12 +78,12 @@ impl Sockets {
     }
 
     /// All connections that stand, by TCP.
-    pub fn connections(&self) -> io::Result<Vec<Socket>> {
+    pub fn list_connections(&self) -> io::Result<Vec<Socket>> {
         self.all(TCP, ESTABLISHED)
     }
 
     /// All sockets for UDP that anybody may send to. (A socket without a peer is "closed".)
-    pub fn datagrams(&self) -> io::Result<Vec<Socket>> {
+    pub fn list_datagrams(&self) -> io::Result<Vec<Socket>> {
         self.all(UDP, CLOSED)
     }
 
@@ -92,7 +92,14 @@ impl Sockets {
         let nobody = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
         let mut answer = vec![0; 64 << 10];
         for family in [IPV4, IPV6] {
-            self.ask(question(family, protocol, states, REQUEST | DUMP, nobody, nobody))?;
+            self.send_question(build_question(
+                family,
+                protocol,
+                states,
+                REQUEST | DUMP,
+                nobody,
+                nobody,
+            ))?;
             'answers: loop {
                 let (length, _) = recv(&self.0, &mut answer[..], RecvFlags::empty())?;
                 let mut rest = &answer[..length];
@@ -113,7 +120,7 @@ impl Sockets {
         Ok(found)
     }
 
-    fn ask(&self, question: Vec<u8>) -> io::Result<()> {
+    fn send_question(&self, question: Vec<u8>) -> io::Result<()> {
         send(&self.0, &question, SendFlags::empty())?;
         Ok(())
     }
@@ -126,7 +133,7 @@ fn parse_message(bytes: &[u8]) -> Option<(u16, &[u8])> {
     Some((kind, bytes.get(HEADER..length)?))
 }
 
-fn question(
+fn build_question(
     family: u8,
     protocol: u8,
     states: u32,

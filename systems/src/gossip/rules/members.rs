@@ -1,6 +1,6 @@
 //! The rules of membership, and of the slot's owner.
 
-use crate::gossip::members::{Admission, Claim};
+use crate::gossip::members::{Admission, SlotClaim};
 
 /// Whether a node takes what another roster says of a member: if it is newer, whether MEET or gossip brought it. A
 /// forgotten admission is newer than the same one in force, which makes it a blacklist.
@@ -9,7 +9,7 @@ pub fn takes_admission(theirs: Admission, mine: Option<Admission>, _by_meet: boo
 }
 
 /// Whether a claim replaces another one: the higher epoch wins, and in a collision the lower node.
-pub fn takes_claim(theirs: Claim, mine: Claim) -> bool {
+pub fn takes_claim(theirs: SlotClaim, mine: SlotClaim) -> bool {
     (theirs.epoch, mine.node) > (mine.epoch, theirs.node)
 }
 

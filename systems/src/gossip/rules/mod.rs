@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::members::{Admission, Claim};
+use super::members::{Admission, SlotClaim};
 use crate::api::Tag;
 use crate::skeleton::rules::rules;
 
@@ -23,7 +23,7 @@ rules! {
     entries::compares_locally = ComparesLocally() -> bool;
 
     members::takes_admission = TakesAdmission(theirs: Admission, mine: Option<Admission>, by_meet: bool) -> bool;
-    members::takes_claim = TakesClaim(theirs: Claim, mine: Claim) -> bool;
+    members::takes_claim = TakesClaim(theirs: SlotClaim, mine: SlotClaim) -> bool;
     members::trusts = Trusts(known: bool) -> bool;
 
     exchange::rebuilds_digest = RebuildsDigest(stale: bool) -> bool;

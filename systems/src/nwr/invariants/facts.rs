@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::super::settings::{ReadMode, Versions};
-use super::super::types::{Kind, Trace, View};
+use super::super::settings::{ReadMode, Versioning};
+use super::super::types::{OperationKind, RingView, Trace};
 use super::super::{Settings, views};
-use super::placement::Places;
+use super::placement::ReferenceRing;
 use crate::api::Tag;
 use crate::invariants::{Breach, Judge};
 use crate::replica::{Cluster, NodeId};
@@ -22,21 +22,21 @@ const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 
 /// The steps that nodes recorded so far.
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub struct RecordedSteps {
     settings: Settings,
     /// What each node holds of each key: its newest version.
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
     values: FxHashMap<(Arc<str>, Tag), u64>,
     /// Who the members are in each epoch, and which nodes took that over and have not lost it.
-    views: BTreeMap<u64, (View, BTreeSet<NodeId>)>,
+    views: BTreeMap<u64, (RingView, BTreeSet<NodeId>)>,
     /// Nodes that began with an empty disk, until a view has brought them what they lost: only such a view empties a node.
     empty: BTreeSet<NodeId>,
 }
 
-impl Facts {
+impl RecordedSteps {
     /// Nothing was recorded yet.
     pub fn new(settings: Settings) -> Self {
-        Facts {
+        RecordedSteps {
             settings,
             held: BTreeMap::new(),
             values: FxHashMap::default(),
@@ -46,7 +46,7 @@ impl Facts {
     }
 
     fn is_ordered(&self) -> bool {
-        self.settings.versions != Versions::Vector
+        self.settings.versions != Versioning::Vector
     }
 
     /// What a node holds may have been lost with the end of its log.
@@ -75,7 +75,7 @@ impl Facts {
             }
             Trace::CaughtUp { epoch } if self.view_renews(*epoch, node) => drop(self.empty.remove(&node)),
             // A removal that is forgotten stays known here: an older value that comes back came back.
-            Trace::Wrote { key, versions, .. } => self.wrote(node, key, versions)?,
+            Trace::Wrote { key, versions, .. } => self.record_write(node, key, versions)?,
             Trace::Adopted { view, sample } => {
                 self.check_adopted(node, view, sample)
                     .map_err(breach(PLACEMENT))?;
@@ -101,7 +101,7 @@ impl Facts {
         Ok(())
     }
 
-    fn wrote(&mut self, node: NodeId, key: &Arc<str>, versions: &[(Tag, u64)]) -> Result<(), Breach> {
+    fn record_write(&mut self, node: NodeId, key: &Arc<str>, versions: &[(Tag, u64)]) -> Result<(), Breach> {
         for (tag, digest) in versions {
             let known = *self.values.entry((Arc::clone(key), *tag)).or_insert(*digest);
             if known != *digest {
@@ -137,7 +137,7 @@ impl Facts {
         self.views.retain(|_, (_, holders)| !holders.is_empty());
     }
 
-    fn check_adopted(&mut self, node: NodeId, view: &View, sample: &[Vec<NodeId>]) -> Result<(), String> {
+    fn check_adopted(&mut self, node: NodeId, view: &RingView, sample: &[Vec<NodeId>]) -> Result<(), String> {
         let (known, holders) = self
             .views
             .entry(view.epoch)
@@ -147,9 +147,9 @@ impl Facts {
             return Err(format!("epoch {} has two views", view.epoch));
         }
         let settings = &self.settings;
-        let places = Places::new(&view.members, settings.shape());
+        let places = ReferenceRing::new(&view.members, settings.shape());
         for (key, placed) in views::sample_keys().iter().zip(sample) {
-            let right = places.of(key, settings.n);
+            let right = places.replicas_of(key, settings.n);
             if *placed != right {
                 return Err(format!(
                     "in epoch {} it places {key} on {}; these members place it on {}",
@@ -179,7 +179,7 @@ impl Facts {
             return Ok(());
         };
         // In a sloppy write any node counts, but only once.
-        let sloppy = self.settings.sloppy && *kind != Kind::Read;
+        let sloppy = self.settings.sloppy && *kind != OperationKind::Read;
         let counted: BTreeSet<NodeId> = answers.iter().map(|(node, _)| *node).collect();
         for set in [of, before].into_iter().filter(|set| !set.is_empty()) {
             let among = counted.iter().filter(|node| sloppy || set.contains(node)).count();
@@ -190,7 +190,7 @@ impl Facts {
                 ));
             }
         }
-        if *kind != Kind::Read || !self.is_ordered() {
+        if *kind != OperationKind::Read || !self.is_ordered() {
             return Ok(());
         }
         let newest = answers.iter().filter_map(|(_, tag)| *tag).max();
@@ -219,9 +219,14 @@ impl Facts {
 }
 
 /// A node lets go of keys that others hold in this view, or in the one of before where a change begins.
-pub(super) fn keep_own<V>(held: &mut FxHashMap<Arc<str>, V>, node: NodeId, view: &View, settings: &Settings) {
-    let places = Places::new(view.agreed_members(), settings.shape());
-    held.retain(|key, _| places.of(key, settings.n).contains(&node));
+pub(super) fn keep_own<V>(
+    held: &mut FxHashMap<Arc<str>, V>,
+    node: NodeId,
+    view: &RingView,
+    settings: &Settings,
+) {
+    let places = ReferenceRing::new(view.agreed_members(), settings.shape());
+    held.retain(|key, _| places.replicas_of(key, settings.n).contains(&node));
 }
 
 /// E1: as many distinct replicas as there should be.
@@ -247,12 +252,14 @@ fn names(nodes: &[NodeId]) -> String {
 /// Judges the recorded traces of processes: the newest version of a node may be lost with a kill, so Q-I1 is judged within an
 /// incarnation.
 #[derive(Clone, Debug)]
-pub struct TraceJudge(Facts);
+pub struct TraceJudge(RecordedSteps);
 
 impl TraceJudge {
     /// A cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
-        TraceJudge(Facts::new(Settings::parse(&cluster.settings).unwrap_or_default()))
+        TraceJudge(RecordedSteps::new(
+            Settings::parse(&cluster.settings).unwrap_or_default(),
+        ))
     }
 }
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::super::Settings;
-use super::super::settings::{ReadMode, Versions};
-use super::super::types::{Kind, Trace};
+use super::super::settings::{ReadMode, Versioning};
+use super::super::types::{OperationKind, Trace};
 use crate::api::Tag;
 use crate::replica::{NodeId, RequestId};
 
@@ -34,7 +34,7 @@ pub(super) struct Freshness {
 impl Freshness {
     pub(super) fn new(settings: &Settings) -> Self {
         Freshness {
-            judged: settings.is_strict() && settings.versions == Versions::Counter,
+            judged: settings.is_strict() && settings.versions == Versioning::Counter,
             atomic: settings.reads == ReadMode::Abd,
             asked: (settings.w, settings.r),
             done: FxHashMap::default(),
@@ -50,7 +50,7 @@ impl Freshness {
     pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
         if let Trace::Done { key, kind, need, .. } = trace {
             let (w, r) = self.asked;
-            let asked = if *kind == Kind::Read { r } else { w };
+            let asked = if *kind == OperationKind::Read { r } else { w };
             if usize::from(*need) < asked {
                 return Err(format!(
                     "an operation on {key} was content with {need} replicas where {asked} had to answer"
@@ -78,16 +78,16 @@ impl Freshness {
                 id, key, kind, tag, ..
             } => {
                 let floor = self.floor.remove(&(node, *id)).flatten();
-                let nothing = self.forgotten.get(key).filter(|_| *kind == Kind::Read);
+                let nothing = self.forgotten.get(key).filter(|_| *kind == OperationKind::Read);
                 let tag = tag.or(nothing.copied());
                 let behind = match (kind, floor, tag) {
                     (_, None, _) => false,
                     (_, Some(_), None) => true,
-                    (Kind::Read, Some(floor), Some(tag)) => tag < floor,
+                    (OperationKind::Read, Some(floor), Some(tag)) => tag < floor,
                     (_, Some(floor), Some(tag)) => tag <= floor,
                 };
                 if let (true, Some(floor)) = (behind, floor) {
-                    let did = if *kind == Kind::Read {
+                    let did = if *kind == OperationKind::Read {
                         "returned"
                     } else {
                         "was given"
@@ -99,7 +99,7 @@ impl Freshness {
                     ));
                 }
                 if let Some(tag) = tag
-                    && (*kind != Kind::Read || self.atomic)
+                    && (*kind != OperationKind::Read || self.atomic)
                 {
                     let known = self.done.entry(Arc::clone(key)).or_insert(tag);
                     *known = (*known).max(tag);

@@ -30,16 +30,16 @@ mod rest;
 mod restarts;
 mod siblings;
 
-pub use facts::{Facts, TraceJudge};
+pub use facts::{RecordedSteps, TraceJudge};
 
 /// Watches a cluster.
 #[derive(Clone, Debug)]
 pub struct Invariants {
-    facts: Facts,
+    facts: RecordedSteps,
     durability: durability::Durability,
     freshness: freshness::Freshness,
     siblings: siblings::Siblings,
-    rest: rest::Rest,
+    rest: rest::Convergence,
     restarts: restarts::Restarts,
 }
 
@@ -47,7 +47,7 @@ impl invariants::Invariants<Nwr> for Invariants {
     fn observe(&mut self, node: NodeId, nwr: &Nwr, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         self.durability.on_durable(node, durable);
-        self.rest.durable(node, durable);
+        self.rest.on_durable(node, durable);
         self.restarts.on_durable(node, durable);
         for trace in traces {
             self.facts.observe(node, trace)?;
@@ -59,19 +59,19 @@ impl invariants::Invariants<Nwr> for Invariants {
                 .map_err(breach(durability::NAME))?;
             self.freshness.check(node, trace).map_err(breach(facts::QUORUM))?;
             self.siblings.check(node, trace).map_err(breach(siblings::NAME))?;
-            self.rest.note(node, trace);
+            self.rest.record_trace(node, trace);
         }
         Ok(())
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         self.facts.on_stopped(node);
         self.freshness.on_stopped(node);
         self.siblings.on_stopped(node);
         self.rest.on_stopped(node);
     }
 
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         self.facts.on_wiped(node);
         self.durability.on_wiped(node);
         self.siblings.on_wiped(node);
@@ -84,7 +84,7 @@ impl invariants::Invariants<Nwr> for Invariants {
         self.rest.within()
     }
 
-    fn at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
+    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
         self.rest.check(nodes, &self.siblings)
     }
 }
@@ -94,12 +94,12 @@ impl Invariants {
     pub fn new(cluster: &Cluster) -> Self {
         let settings = Settings::parse(&cluster.settings).unwrap_or_default();
         Invariants {
-            facts: Facts::new(settings.clone()),
+            facts: RecordedSteps::new(settings.clone()),
             durability: durability::Durability::default(),
             freshness: freshness::Freshness::new(&settings),
             siblings: siblings::Siblings::new(&settings),
             restarts: restarts::Restarts::new(&settings),
-            rest: rest::Rest::new(settings),
+            rest: rest::Convergence::new(settings),
         }
     }
 }

@@ -3,17 +3,17 @@
 
 use crate::digest::digest;
 use crate::replica::NodeId;
-use crate::ring::Shape;
+use crate::ring::RingParameters;
 
 /// The places of some members.
 #[derive(Clone, Debug)]
-pub(super) struct Places {
+pub(super) struct ReferenceRing {
     tokens: Vec<(u64, NodeId)>,
     bits: u32,
 }
 
-impl Places {
-    pub(super) fn new(members: &[NodeId], shape: Shape) -> Self {
+impl ReferenceRing {
+    pub(super) fn new(members: &[NodeId], shape: RingParameters) -> Self {
         let mut tokens = Vec::new();
         for node in members {
             for index in 0..shape.virtual_nodes {
@@ -22,14 +22,14 @@ impl Places {
             }
         }
         tokens.sort_unstable();
-        Places {
+        ReferenceRing {
             tokens,
             bits: shape.bits,
         }
     }
 
     /// The replicas of a key, its owner first.
-    pub(super) fn of(&self, key: &str, n: usize) -> Vec<NodeId> {
+    pub(super) fn replicas_of(&self, key: &str, n: usize) -> Vec<NodeId> {
         let hash = low_bits(digest(&key), self.bits);
         let (before, after) = self
             .tokens
@@ -57,8 +57,14 @@ mod tests {
     #[test]
     fn keys_are_where_the_table_says() {
         let members: Vec<NodeId> = (1..=5).map(NodeId).collect();
-        let places = Places::new(&members, Shape::default());
-        let of = |key| places.of(key, 3).iter().map(|node| node.0).collect::<Vec<u16>>();
+        let places = ReferenceRing::new(&members, RingParameters::default());
+        let of = |key| {
+            places
+                .replicas_of(key, 3)
+                .iter()
+                .map(|node| node.0)
+                .collect::<Vec<u16>>()
+        };
         let table = [
             ("k0", [4, 5, 3]),
             ("k1", [5, 4, 1]),
@@ -73,13 +79,13 @@ mod tests {
     #[test]
     fn the_ring_of_the_store_places_keys_alike() {
         for (bits, virtual_nodes) in [(64, 32), (6, 2), (10, 4)] {
-            let shape = Shape { virtual_nodes, bits };
+            let shape = RingParameters { virtual_nodes, bits };
             let members = [7, 2, 5, 4].map(NodeId);
-            let (places, ring) = (Places::new(&members, shape), Ring::of(&members, shape));
+            let (places, ring) = (ReferenceRing::new(&members, shape), Ring::of(&members, shape));
             for number in 0..300 {
                 let key = format!("key-{number}");
-                let by_ring = ring.replicas(&key, 3, &crate::ring::Correct);
-                assert_eq!(places.of(&key, 3), by_ring, "{key}, {shape:?}");
+                let by_ring = ring.replicas(&key, 3, &crate::ring::CorrectPlacement);
+                assert_eq!(places.replicas_of(&key, 3), by_ring, "{key}, {shape:?}");
             }
         }
     }

@@ -33,7 +33,7 @@ struct OwedHint {
 
 /// The conditions of convergence.
 #[derive(Clone, Debug)]
-pub(super) struct Rest {
+pub(super) struct Convergence {
     settings: Settings,
     /// What each node keeps for others.
     kept: BTreeMap<NodeId, Vec<OwedHint>>,
@@ -41,9 +41,9 @@ pub(super) struct Rest {
     forgotten: BTreeMap<(NodeId, Arc<str>), Tag>,
 }
 
-impl Rest {
+impl Convergence {
     pub(super) fn new(settings: Settings) -> Self {
-        Rest {
+        Convergence {
             settings,
             kept: BTreeMap::new(),
             forgotten: BTreeMap::new(),
@@ -59,7 +59,7 @@ impl Rest {
         promises.then(|| AT_LEAST + COMPARISONS * self.settings.anti_entropy)
     }
 
-    pub(super) fn durable(&mut self, node: NodeId, durable: Lsn) {
+    pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
         for kept in self.kept.get_mut(&node).into_iter().flatten() {
             kept.at = kept.at.filter(|at| *at > durable);
         }
@@ -77,7 +77,7 @@ impl Rest {
         self.forgotten.retain(|(at, _), _| *at != node);
     }
 
-    pub(super) fn note(&mut self, node: NodeId, trace: &Trace) {
+    pub(super) fn record_trace(&mut self, node: NodeId, trace: &Trace) {
         match trace {
             Trace::Hinted {
                 at,
@@ -120,12 +120,19 @@ impl Rest {
                         continue;
                     }
                     for other in replicas.iter().filter(|other| *other != node) {
-                        let Some(held) = nodes.get(other).filter(current).map(|other| other.held(key)) else {
+                        let Some(held) = nodes
+                            .get(other)
+                            .filter(current)
+                            .map(|other| other.stored_cell(key))
+                        else {
                             continue;
                         };
                         // A removal is forgotten by one replica after the other.
                         if held != *cell && !(is_removed(&held) && is_removed(cell)) {
-                            let (mine, theirs) = (version(newest_tag(cell)), version(newest_tag(&held)));
+                            let (mine, theirs) = (
+                                describe_version(newest_tag(cell)),
+                                describe_version(newest_tag(&held)),
+                            );
                             let what = format!("it holds {mine} of {key}, and {other} holds {theirs}");
                             return Err(Breach::new(NAME, *node, what));
                         }
@@ -142,7 +149,7 @@ impl Rest {
                 continue;
             };
             let forgotten = self.forgotten.get(&(kept.replica, Arc::clone(&kept.key)));
-            let held = replica.held(&kept.key);
+            let held = replica.stored_cell(&kept.key);
             let is_missing =
                 forgotten < Some(&kept.tag) && siblings.lacks_version(&kept.key, &held, kept.tag);
             if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
@@ -150,7 +157,7 @@ impl Rest {
                     "{keeper} kept {} of {} for it, and it holds {}",
                     kept.tag,
                     kept.key,
-                    version(newest_tag(&held))
+                    describe_version(newest_tag(&held))
                 );
                 return Err(Breach::new(NAME, kept.replica, what));
             }
@@ -159,6 +166,6 @@ impl Rest {
     }
 }
 
-fn version(tag: Option<Tag>) -> String {
+fn describe_version(tag: Option<Tag>) -> String {
     tag.map_or("nothing".to_owned(), |tag| tag.to_string())
 }

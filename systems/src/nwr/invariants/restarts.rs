@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use super::super::types::{Trace, newest_tag};
 use super::super::{Nwr, Settings};
-use super::placement::Places;
+use super::placement::ReferenceRing;
 use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
@@ -61,7 +61,7 @@ impl Restarts {
                 let tags = versions.iter().map(|(tag, _)| *tag).collect();
                 self.written.push(node, *at, (Arc::clone(key), tags));
             }
-            Trace::Forgot { key, .. } => self.let_go(node, |other| other == key),
+            Trace::Forgot { key, .. } => self.forget_keys(node, |other| other == key),
             // A node lets go of nothing else, and of all that when it loses its disk.
             Trace::Adopted { view, .. } if !view.settled => {
                 if view.renewed.contains(&node) && !nwr.is_ready() {
@@ -69,27 +69,33 @@ impl Restarts {
                 }
                 let (n, places) = (
                     self.settings.n,
-                    Places::new(view.agreed_members(), self.settings.shape()),
+                    ReferenceRing::new(view.agreed_members(), self.settings.shape()),
                 );
-                self.let_go(node, |key| !places.of(key, n).contains(&node));
+                self.forget_keys(node, |key| !places.replicas_of(key, n).contains(&node));
                 // Who answers keeps what it has.
                 if nwr.is_ready() {
-                    self.holds(node, nwr, siblings, "when the members changed")?;
+                    self.check_holds_durable(node, nwr, siblings, "when the members changed")?;
                 }
             }
             Trace::Recovered { .. } => {
                 self.written.forget(node);
-                self.holds(node, nwr, siblings, "when it started")?;
+                self.check_holds_durable(node, nwr, siblings, "when it started")?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn holds(&self, node: NodeId, nwr: &Nwr, siblings: &Siblings, when: &str) -> Result<(), String> {
+    fn check_holds_durable(
+        &self,
+        node: NodeId,
+        nwr: &Nwr,
+        siblings: &Siblings,
+        when: &str,
+    ) -> Result<(), String> {
         let durable = self.durable.get(&node).into_iter().flatten();
         for (key, tags) in durable.filter(|(key, _)| nwr.replicas(key).contains(&node)) {
-            let held = nwr.held(key);
+            let held = nwr.stored_cell(key);
             if let Some(tag) = tags.iter().find(|tag| siblings.lacks_version(key, &held, **tag)) {
                 return Err(format!(
                     "{when} its version of {key} had fallen from {} to {}",
@@ -101,7 +107,7 @@ impl Restarts {
         Ok(())
     }
 
-    fn let_go(&mut self, node: NodeId, gone: impl Fn(&Arc<str>) -> bool) {
+    fn forget_keys(&mut self, node: NodeId, gone: impl Fn(&Arc<str>) -> bool) {
         if let Some(durable) = self.durable.get_mut(&node) {
             durable.retain(|key, _| !gone(key));
         }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::Settings;
-use super::super::settings::Versions;
-use super::super::types::{Kind, Trace, Version};
+use super::super::settings::Versioning;
+use super::super::types::{OperationKind, Trace, Version};
 use super::facts::keep_own;
 use crate::api::Tag;
 use crate::replica::NodeId;
@@ -38,7 +38,7 @@ pub(super) struct Siblings {
 impl Siblings {
     pub(super) fn new(settings: &Settings) -> Self {
         Siblings {
-            judged: settings.versions == Versions::Vector,
+            judged: settings.versions == Versioning::Vector,
             settings: settings.clone(),
             replaces: FxHashMap::default(),
             acknowledged: FxHashSet::default(),
@@ -77,7 +77,7 @@ impl Siblings {
                 answers,
                 epoch,
                 ..
-            } if *kind != Kind::Read => {
+            } if *kind != OperationKind::Read => {
                 self.acknowledged.insert((Arc::clone(key), *tag));
                 // One that has gone on to another view may have let go of it, and be fetching it again.
                 let here = |replica: &NodeId| {
@@ -158,7 +158,7 @@ impl Siblings {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::types::View;
+    use super::super::super::types::RingView;
     use super::*;
     use crate::replica::{Lsn, RequestId};
 
@@ -176,7 +176,7 @@ mod tests {
 
     fn adopted(epoch: u64) -> Trace {
         Trace::Adopted {
-            view: View {
+            view: RingView {
                 epoch,
                 members: (1..=3).map(NodeId).collect(),
                 before: None,
@@ -200,7 +200,7 @@ mod tests {
         Trace::Done {
             id: RequestId(1),
             key: KEY.into(),
-            kind: Kind::Add,
+            kind: OperationKind::Add,
             epoch,
             of: (1..=3).map(NodeId).collect(),
             before: Vec::new(),

@@ -1,6 +1,6 @@
 //! Mistakes about who counts, and when.
 
-use super::super::rules::quorums::{Gate, PartialWriteAnswer};
+use super::super::rules::quorums::{AckGate, PartialWriteAnswer};
 
 crate::skeleton::rules::planted_bugs! { "nwr":
     Q05 core Easy "ack-on-send": "counts a replica as soon as the write was sent to it",
@@ -12,7 +12,7 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         source: "NATS 2.12.1 (Jepsen)",
         test: "register" under "kill" at "store",
         finding: "an acknowledged write that was not durable (Q-I3), a stale read",
-        mistake: AckGate(|| Gate::AtOnce);
+        mistake: AckGate(|| AckGate::AtOnce);
     Q07 core Medium "duplicate-replica-counted": "counts a replica again for each answer that it repeats",
         source: "Paxos acceptors counted twice (P08)",
         test: "register" under "packets,pause",

@@ -1,6 +1,6 @@
 //! Mistakes about what is newer than what.
 
-use super::super::rules::versions::Order;
+use super::super::rules::versions::CausalOrder;
 use super::super::types::Clock;
 
 crate::skeleton::rules::planted_bugs! { "nwr":
@@ -51,11 +51,11 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         mistake: OrderOf(by_sum);
 }
 
-fn by_sum(one: &Clock, other: &Clock) -> Order {
+fn by_sum(one: &Clock, other: &Clock) -> CausalOrder {
     let sum = |clock: &Clock| clock.values().sum::<u64>();
     match (one == other, sum(one).cmp(&sum(other))) {
-        (true, _) => Order::Same,
-        (_, std::cmp::Ordering::Less) => Order::Before,
-        (_, _) => Order::After,
+        (true, _) => CausalOrder::Same,
+        (_, std::cmp::Ordering::Less) => CausalOrder::Before,
+        (_, _) => CausalOrder::After,
     }
 }

@@ -17,8 +17,8 @@ pub mod removals;
 pub mod repair;
 pub mod versions;
 
-use quorums::{Gate, Heard, Met, PartialWriteAnswer};
-use versions::Order;
+use quorums::{AckGate, PartialWriteAnswer, ReplicaReply, Respondents};
+use versions::CausalOrder;
 
 rules! {
     ring::virtual_nodes = VirtualNodes(configured: u16) -> u16;
@@ -32,12 +32,12 @@ rules! {
     ring::takes = Takes(taken_before: bool, past_the_end: bool) -> bool;
 
     quorums::intersect = Intersect(w: usize, r: usize, n: usize) -> bool;
-    quorums::is_met = IsMet(met: Met) -> bool;
+    quorums::is_met = IsMet(met: Respondents) -> bool;
     quorums::counts_again = CountsAgain(counted_before: bool) -> bool;
-    quorums::counts_as_answer = CountsAsAnswer(heard: Heard) -> bool;
+    quorums::counts_as_answer = CountsAsAnswer(heard: ReplicaReply) -> bool;
     quorums::counts_when_sent = CountsWhenSent() -> bool;
     quorums::counts_stand_in = CountsStandIn(sloppy: bool) -> bool;
-    quorums::ack_gate = AckGate() -> Gate;
+    quorums::ack_gate = AckGate() -> AckGate;
     quorums::short_of_quorum = ShortOfQuorum(may_be_stored: bool) -> PartialWriteAnswer;
     quorums::needed = Needed(wished: Option<usize>, usual: usize) -> usize;
     quorums::is_renewed = IsRenewed(named: bool, answers: bool) -> bool;
@@ -51,7 +51,7 @@ rules! {
     versions::asks_before_writing = AsksBeforeWriting() -> bool;
     versions::counter = Counter(greatest: u64, wall_us: u64) -> u64;
     versions::actor_life = ActorLife(life: u32) -> u32;
-    versions::order = OrderOf(one: &Clock, other: &Clock) -> Order;
+    versions::order = OrderOf(one: &Clock, other: &Clock) -> CausalOrder;
     versions::keeps_sibling = KeepsSibling(newer: bool) -> bool;
 
     repair::writes_back = WritesBack(atomic: bool) -> bool;

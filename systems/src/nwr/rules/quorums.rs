@@ -2,7 +2,7 @@
 
 /// The reply of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum ReplicaReply {
     /// What it holds.
     Answer,
     /// That it does not answer: another view, or not ready.
@@ -13,7 +13,7 @@ pub enum Heard {
 
 /// When an acknowledgement may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Gate {
+pub enum AckGate {
     /// Once what it acknowledges is durable.
     Durable,
     /// At once.
@@ -33,7 +33,7 @@ pub enum PartialWriteAnswer {
 
 /// The replicas that have answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Met {
+pub struct Respondents {
     /// Of the key's replicas, in this epoch.
     pub of: usize,
     /// Of those that it had before, in this epoch; as many as of the others when the ring does not change.
@@ -51,7 +51,7 @@ pub fn intersect(w: usize, r: usize, n: usize) -> bool {
 
 /// Have enough replicas answered? Enough of the key's replicas under one view; while the ring changes, also enough of those
 /// that it had before: quorums of two rings need not meet.
-pub fn is_met(met: Met) -> bool {
+pub fn is_met(met: Respondents) -> bool {
     met.of >= met.need && met.before >= met.need
 }
 
@@ -61,8 +61,8 @@ pub fn counts_again(counted_before: bool) -> bool {
 }
 
 /// Does this count as an answer to a read? Only what a replica says that it holds: an error is not "not found".
-pub fn counts_as_answer(heard: Heard) -> bool {
-    heard == Heard::Answer
+pub fn counts_as_answer(heard: ReplicaReply) -> bool {
+    heard == ReplicaReply::Answer
 }
 
 /// Does a replica count for a write as soon as it was sent there? No: once it says that it stored it.
@@ -77,8 +77,8 @@ pub fn counts_stand_in(sloppy: bool) -> bool {
 }
 
 /// When may a replica acknowledge a write? Once it is durable.
-pub fn ack_gate() -> Gate {
-    Gate::Durable
+pub fn ack_gate() -> AckGate {
+    AckGate::Durable
 }
 
 /// What is a client told of a write that did not reach its quorum in time? That nobody knows, once any replica may have

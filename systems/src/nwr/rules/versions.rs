@@ -5,7 +5,7 @@ use crate::api::Tag;
 
 /// How two versions stand to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum CausalOrder {
     /// The first is included in the second.
     Before,
     /// The second is included in the first.
@@ -48,13 +48,13 @@ pub fn actor_life(life: u32) -> u32 {
 
 /// How do two versions stand to each other? One includes the other if it includes every actor's writes as far (Parker et
 /// al., Detection of mutual inconsistency in distributed systems, 1983).
-pub fn order(one: &Clock, other: &Clock) -> Order {
+pub fn order(one: &Clock, other: &Clock) -> CausalOrder {
     let within = |a: &Clock, b: &Clock| a.iter().all(|(actor, count)| b.get(actor) >= Some(count));
     match (within(one, other), within(other, one)) {
-        (true, true) => Order::Same,
-        (true, false) => Order::Before,
-        (false, true) => Order::After,
-        (false, false) => Order::Concurrent,
+        (true, true) => CausalOrder::Same,
+        (true, false) => CausalOrder::Before,
+        (false, true) => CausalOrder::After,
+        (false, false) => CausalOrder::Concurrent,
     }
 }
 

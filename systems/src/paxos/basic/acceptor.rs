@@ -77,7 +77,7 @@ impl BasicPaxos {
         wish: Option<Offer>,
         cx: &mut Cx,
     ) {
-        if self.tell_chosen(from, &key, cx) || !self.may_answer() {
+        if self.send_chosen(from, &key, cx) || !self.may_answer() {
             return;
         }
         let acceptor = &mut self.instances.entry(key.clone()).or_default().acceptor;
@@ -132,7 +132,7 @@ impl BasicPaxos {
     }
 
     pub(super) fn on_accept(&mut self, from: NodeId, key: Key, ballot: Ballot, offer: &Offer, cx: &mut Cx) {
-        if self.tell_chosen(from, &key, cx) || !self.may_answer() {
+        if self.send_chosen(from, &key, cx) || !self.may_answer() {
             return;
         }
         let acceptor = &mut self.instances.entry(key.clone()).or_default().acceptor;
@@ -187,7 +187,7 @@ impl BasicPaxos {
     }
 
     /// Tells a proposer what is chosen, if this node knows: its promises and votes are of no use any more.
-    fn tell_chosen(&mut self, to: NodeId, key: &Key, cx: &mut Cx) -> bool {
+    fn send_chosen(&mut self, to: NodeId, key: &Key, cx: &mut Cx) -> bool {
         let chosen = self
             .instances
             .get(key)

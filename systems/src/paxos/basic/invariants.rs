@@ -51,15 +51,15 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         self.promote_durable(node, durable).map_err(breach)?;
         traces
             .iter()
-            .try_for_each(|trace| self.take(node, paxos, trace))
+            .try_for_each(|trace| self.check_trace(node, paxos, trace))
             .map_err(breach)
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         self.current.remove(&node);
     }
 
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         for (key, words) in &mut self.durable {
             if let Some(word) = words.remove(&node) {
                 let lost = self.lost.entry(key.clone()).or_default().entry(node).or_default();
@@ -68,7 +68,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         }
     }
 
-    fn full(&mut self, nodes: &BTreeMap<NodeId, &BasicPaxos>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &BasicPaxos>) -> Result<(), Breach> {
         for (node, paxos) in nodes {
             for (key, instance) in paxos.instances() {
                 if let Some((_, offer)) = instance.chosen() {
@@ -116,7 +116,7 @@ impl Invariants {
         Ok(())
     }
 
-    fn take(&mut self, node: NodeId, paxos: &BasicPaxos, trace: &Trace) -> Result<(), Broken> {
+    fn check_trace(&mut self, node: NodeId, paxos: &BasicPaxos, trace: &Trace) -> Result<(), Broken> {
         match trace {
             Trace::Recovered { .. } => self.check_recovered(node, paxos),
             Trace::Requested { key, value } => {

@@ -30,7 +30,7 @@ pub mod types;
 pub use acceptor::Acceptor;
 pub use marks::MARKS;
 pub use mutants::MUTANTS;
-pub use proposer::{Attempt, Phase};
+pub use proposer::{BallotPhase, OpenBallot};
 pub use settings::{SETTINGS, Settings};
 pub use types::{Key, Message, Offer, Proposal, Record, Timer, Trace, Vote};
 
@@ -72,7 +72,7 @@ pub struct Instance {
     chosen: Option<Vote>,
     /// The votes that the learner has heard of.
     votes: Vec<(NodeId, Ballot, Offer)>,
-    attempt: Option<Attempt>,
+    attempt: Option<OpenBallot>,
     /// Ballots that came to nothing.
     in_vain: u32,
     /// Not before this is another ballot begun.
@@ -82,7 +82,7 @@ pub struct Instance {
 
 impl Instance {
     /// What the first client that waits to write wants.
-    fn wish(&self) -> Option<Offer> {
+    fn wanted_value(&self) -> Option<Offer> {
         self.waiting.iter().find_map(|waiting| match &waiting.want {
             RegisterRequest::Propose(offer) => Some(offer.clone()),
             _ => None,
@@ -100,7 +100,7 @@ impl Instance {
     }
 
     /// The ballot under way.
-    pub fn attempt(&self) -> Option<&Attempt> {
+    pub fn attempt(&self) -> Option<&OpenBallot> {
         self.attempt.as_ref()
     }
 }

@@ -20,18 +20,18 @@ const MAX_DOUBLINGS: u32 = 5;
 
 /// A ballot under way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Attempt {
+pub struct OpenBallot {
     /// The ballot.
     pub ballot: Ballot,
     /// How far it is.
-    pub phase: Phase,
+    pub phase: BallotPhase,
     refused: BTreeSet<NodeId>,
     deadline: Duration,
 }
 
 /// How far a ballot is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Phase {
+pub enum BallotPhase {
     /// Waits for promises; those that came, in order.
     Preparing(Vec<(NodeId, Option<Vote>)>),
     /// Waits for votes.
@@ -51,13 +51,13 @@ impl BasicPaxos {
         for waiting in &mut instance.waiting {
             waiting.joined = true;
         }
-        instance.attempt = Some(Attempt {
+        instance.attempt = Some(OpenBallot {
             ballot,
-            phase: Phase::Preparing(Vec::new()),
+            phase: BallotPhase::Preparing(Vec::new()),
             refused: BTreeSet::new(),
             deadline: cx.now + self.settings.ballot_timeout,
         });
-        let (round, wish) = (instance.round, instance.wish());
+        let (round, wish) = (instance.round, instance.wanted_value());
         cx.trace(Trace::Began {
             key: key.clone(),
             ballot,
@@ -102,7 +102,7 @@ impl BasicPaxos {
             return;
         };
         let mine = attempt.ballot;
-        let Phase::Preparing(promises) = &mut attempt.phase else {
+        let BallotPhase::Preparing(promises) = &mut attempt.phase else {
             return;
         };
         if !self.acceptors.contains(&from) || promises.iter().any(|(node, _)| *node == from) {
@@ -133,7 +133,7 @@ impl BasicPaxos {
         if attempt.ballot != ballot || !self.acceptors.contains(&from) {
             return;
         }
-        if let Phase::Preparing(promises) = &mut attempt.phase
+        if let BallotPhase::Preparing(promises) = &mut attempt.phase
             && !promises.iter().any(|(node, _)| *node == from)
             && self.rules.refusal_promises()
         {
@@ -153,11 +153,11 @@ impl BasicPaxos {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
         };
-        let wish = instance.wish();
+        let wish = instance.wanted_value();
         let Some(attempt) = &mut instance.attempt else {
             return;
         };
-        let Phase::Preparing(promises) = &attempt.phase else {
+        let BallotPhase::Preparing(promises) = &attempt.phase else {
             return;
         };
         let majority = self.rules.majority(acceptors);
@@ -217,7 +217,7 @@ impl BasicPaxos {
             return;
         };
         let ballot = attempt.ballot;
-        attempt.phase = Phase::Accepting(offer.clone());
+        attempt.phase = BallotPhase::Accepting(offer.clone());
         attempt.refused.clear();
         attempt.deadline = cx.now + self.settings.ballot_timeout;
         for waiting in &mut instance.waiting {

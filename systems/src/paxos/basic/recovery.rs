@@ -15,14 +15,14 @@ use crate::skeleton::identity::{Disk, Identity, Registers, RegistrationContext};
 
 /// The whole state, as a snapshot holds it.
 #[derive(Serialize, Deserialize)]
-struct Contents {
+struct SnapshotContents {
     identity: Identity,
-    registers: Vec<Register>,
+    registers: Vec<StoredRegister>,
 }
 
 /// A register, as a snapshot holds it: of one that is decided nothing but that.
 #[derive(Serialize, Deserialize)]
-struct Register {
+struct StoredRegister {
     key: Key,
     round: u64,
     promised: Ballot,
@@ -66,7 +66,7 @@ impl BasicPaxos {
     fn replay(&mut self, durable: Durable<Record>) -> Result<Option<Identity>, &'static str> {
         let mut identity = None;
         if let Some((_, bytes)) = durable.snapshot {
-            let contents: Contents =
+            let contents: SnapshotContents =
                 postcard::from_bytes(&bytes).map_err(|_| "the snapshot cannot be read")?;
             identity = Some(contents.identity);
             for register in contents.registers {
@@ -120,7 +120,7 @@ impl BasicPaxos {
         }
         let registers = self.instances.iter().map(|(key, instance)| {
             let open = instance.chosen.is_none();
-            Register {
+            StoredRegister {
                 key: key.clone(),
                 round: instance.round,
                 promised: if open {
@@ -132,7 +132,7 @@ impl BasicPaxos {
                 chosen: instance.chosen.clone(),
             }
         });
-        let contents = Contents {
+        let contents = SnapshotContents {
             identity: self.identity.clone(),
             registers: registers.collect(),
         };
@@ -151,7 +151,7 @@ impl Registers for BasicPaxos {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> RegistrationContext<'_> {
+    fn registration_context(&mut self) -> RegistrationContext<'_> {
         RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,

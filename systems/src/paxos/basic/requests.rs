@@ -13,7 +13,7 @@ use crate::replica::RequestId;
 const MAX_WAITING: usize = 20_000;
 
 /// The version of a register that is written: it changes once.
-const WRITTEN: u64 = 1;
+const WRITTEN_VERSION: u64 = 1;
 
 /// A client's request for a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,7 +154,7 @@ impl BasicPaxos {
         cx: &mut Cx,
     ) -> Result<Reply, Failure> {
         let (observed, version) = match chosen {
-            Some(offer) => (offer.value.clone(), WRITTEN),
+            Some(offer) => (offer.value.clone(), WRITTEN_VERSION),
             None => (Value::Nil, 0),
         };
         match want {

@@ -56,7 +56,7 @@ impl Configs {
     }
 
     /// The configuration that decides a slot.
-    pub fn of(&self, slot: Slot) -> &Config {
+    pub fn for_slot(&self, slot: Slot) -> &Config {
         let found = self.0.iter().rev().find(|(from, _)| *from <= slot);
         &found.unwrap_or(&self.0[0]).1
     }
@@ -96,12 +96,12 @@ mod tests {
         let mut configs = Configs::new(config(&[1, 2, 3]));
         configs.push(15, config(&[1, 2, 3, 4]));
         configs.push(20, config(&[2, 3, 4]));
-        assert_eq!(configs.of(14), &config(&[1, 2, 3]));
-        assert_eq!(configs.of(15), &config(&[1, 2, 3, 4]));
+        assert_eq!(configs.for_slot(14), &config(&[1, 2, 3]));
+        assert_eq!(configs.for_slot(15), &config(&[1, 2, 3, 4]));
         assert_eq!(configs.in_force_from(15).count(), 2);
         assert_eq!(configs.in_force_from(3).count(), 3);
         configs.trim(14);
-        assert_eq!(configs.of(15), &config(&[1, 2, 3, 4]));
+        assert_eq!(configs.for_slot(15), &config(&[1, 2, 3, 4]));
         assert_eq!(configs.in_force_from(3).count(), 2);
         assert_eq!(configs.latest().0, 20);
     }

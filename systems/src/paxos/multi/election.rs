@@ -155,7 +155,7 @@ impl Paxos {
             return;
         };
         let executed = self.executed();
-        let recovered_to = reports.top().max(reports.trimmed).max(from - 1);
+        let recovered_to = reports.highest_slot().max(reports.trimmed).max(from - 1);
         // Whoever has not promised may read by a lease of an earlier leader, also one that has been removed since.
         let nodes = self.nodes.iter().copied();
         let unbound = nodes.filter(|node| !reports.from.contains(node));

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::leader::{ROUNDS, Round};
+use super::leader::{REMEMBERED_ROUNDS, Round};
 use super::settings::ReadMode;
-use super::types::{Clock, Grant, Message, Slot, Timer};
+use super::types::{ClockReading, LeaseGrant, Message, Slot, Timer};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
@@ -40,7 +40,7 @@ impl Paxos {
             began: cx.now,
             clocks: clocks.collect(),
         });
-        if leader.rounds.len() > ROUNDS {
+        if leader.rounds.len() > REMEMBERED_ROUNDS {
             leader.rounds.pop_front();
         }
         // A lease counts from what the reader's clock showed before a round that a quorum has answered since: whoever
@@ -51,7 +51,7 @@ impl Paxos {
             .find(|round| replicas && round.number == leader.confirmed)
             .cloned();
         for node in members.into_iter().filter(|node| *node != self.me) {
-            let config = self.configs.of(executed + 1);
+            let config = self.configs.for_slot(executed + 1);
             // What one never accepts that has lost its disk would wait for its lease, again and again.
             let disk = config.disks.get(&node).copied();
             let votes = leader.peers.get(&node).is_some_and(|peer| peer.may_vote(disk));
@@ -70,7 +70,7 @@ impl Paxos {
                 ballot: leader.ballot,
                 commit: executed,
                 round: number,
-                grant: grant.map(|(anchor, _)| Grant { anchor, chosen }),
+                grant: grant.map(|(anchor, _)| LeaseGrant { anchor, chosen }),
             };
             cx.send_now(node, message);
         }
@@ -126,7 +126,7 @@ impl Paxos {
         from: NodeId,
         ballot: Ballot,
         round: u64,
-        grant: Option<Grant>,
+        grant: Option<LeaseGrant>,
         cx: &mut Cx,
     ) {
         if ballot < self.promised {
@@ -144,7 +144,7 @@ impl Paxos {
         let reply = Message::HeartbeatReply {
             ballot,
             round,
-            clock: Clock {
+            clock: ClockReading {
                 incarnation: self.incarnation,
                 at: cx.now,
             },
@@ -159,7 +159,7 @@ impl Paxos {
         &mut self,
         from: NodeId,
         (ballot, round): (Ballot, u64),
-        clock: Clock,
+        clock: ClockReading,
         executed: Slot,
         (disk, registered): (u64, bool),
         cx: &mut Cx,
@@ -172,7 +172,7 @@ impl Paxos {
             return;
         }
         let peer = leader.peers.entry(from).or_default();
-        let newer = |known: Clock| known.incarnation != clock.incarnation || known.at < clock.at;
+        let newer = |known: ClockReading| known.incarnation != clock.incarnation || known.at < clock.at;
         if peer.clock.is_none_or(|(known, _)| newer(known)) {
             peer.clock = Some((clock, cx.now));
         }
@@ -229,7 +229,7 @@ impl Paxos {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let told = leader.recovered_to.max(leader.reports.top());
+        let told = leader.recovered_to.max(leader.reports.highest_slot());
         self.machine.applied() >= told && self.all_quorums_agree(|node| leader.reports.from.contains(&node))
     }
 

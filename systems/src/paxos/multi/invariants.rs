@@ -44,7 +44,7 @@ struct Executions {
 }
 
 impl Executions {
-    fn take(&mut self, node: NodeId, trace: &Trace) -> Result<(), Broken> {
+    fn check_trace(&mut self, node: NodeId, trace: &Trace) -> Result<(), Broken> {
         match trace {
             Trace::Executed {
                 slot,
@@ -140,15 +140,15 @@ impl invariants::Invariants<Paxos> for Invariants {
         self.promote_durable(node, durable).map_err(breach)?;
         traces
             .iter()
-            .try_for_each(|trace| self.take(node, paxos, trace))
+            .try_for_each(|trace| self.check_trace(node, paxos, trace))
             .map_err(breach)
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         self.floors.retain(|(reader, _), _| *reader != node);
     }
 
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         self.pending.forget(node);
         if let Some(word) = self.durable.remove(&node) {
             let lost = self.lost.entry(node).or_default();
@@ -156,7 +156,7 @@ impl invariants::Invariants<Paxos> for Invariants {
         }
     }
 
-    fn full(&mut self, nodes: &BTreeMap<NodeId, &Paxos>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Paxos>) -> Result<(), Breach> {
         for (node, paxos) in nodes {
             let executed = paxos.machine().applied();
             if executed > 0 && self.ledger.chosen(&executed).is_none() {
@@ -195,7 +195,7 @@ impl Invariants {
             word.promised = word.promised.max(ballot);
             if let Some((slot, value)) = vote {
                 word.votes.insert(slot, ballot);
-                let config = self.configs.of(slot);
+                let config = self.configs.for_slot(slot);
                 self.ledger.check_voted((node, &slot), (ballot, value), |some| {
                     is_majority(some, &config.voters)
                 })?;
@@ -204,8 +204,8 @@ impl Invariants {
         Ok(())
     }
 
-    fn take(&mut self, node: NodeId, paxos: &Paxos, trace: &Trace) -> Result<(), Broken> {
-        self.executions.take(node, trace)?;
+    fn check_trace(&mut self, node: NodeId, paxos: &Paxos, trace: &Trace) -> Result<(), Broken> {
+        self.executions.check_trace(node, trace)?;
         match trace {
             Trace::Recovered { .. } => self.check_recovered(node, paxos),
             Trace::Requested { value } => {
@@ -264,7 +264,7 @@ impl Invariants {
                 }
                 self.ledger.check_proposed(slot, *ballot, *value)?;
                 let promises = self.promises();
-                let config = self.configs.of(*slot);
+                let config = self.configs.for_slot(*slot);
                 self.ledger
                     .shows_safe(slot, (*ballot, *value), &promises, |some| {
                         is_majority(some, &config.voters)
@@ -399,7 +399,7 @@ pub struct TraceJudge {
 impl Judge<Trace> for TraceJudge {
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |(name, what): Broken| Breach::new(name, node, what);
-        self.executions.take(node, trace).map_err(breach)?;
+        self.executions.check_trace(node, trace).map_err(breach)?;
         match trace {
             Trace::Proposed {
                 slot, ballot, value, ..

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::marks::Place;
-use super::membership::Change;
+use super::membership::MembershipChange;
 use super::requests::QueuedCommand;
-use super::types::{Clock, Decree, Message, Slot, Trace, Value};
+use super::types::{ClockReading, Decree, Message, Slot, Trace, Value};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::{NodeId, RequestId};
 
 /// How many rounds of heartbeats a leader remembers the beginning of.
-pub(super) const ROUNDS: usize = 64;
+pub(super) const REMEMBERED_ROUNDS: usize = 64;
 
 /// The votes that promises reported: for each slot the vote of the highest ballot, and what is forgotten.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl Reports {
         }
     }
 
-    pub(super) fn top(&self) -> Slot {
+    pub(super) fn highest_slot(&self) -> Slot {
         self.votes.last_key_value().map_or(0, |(slot, _)| *slot)
     }
 }
@@ -85,7 +85,7 @@ pub(crate) struct Leader {
     pub(crate) reads: VecDeque<super::reads::LeaderRead>,
     /// Until when others may read by a lease, on this node's clock.
     pub(crate) readers: BTreeMap<NodeId, Duration>,
-    pub(crate) change: Option<Change>,
+    pub(crate) change: Option<MembershipChange>,
     /// Another node was told to lead, for this client, and until when that is waited for.
     pub(crate) handing_over: Option<(RequestId, Duration)>,
     /// Another node was told to lead, in this ballot: leases are of no use any more.
@@ -105,7 +105,7 @@ pub(crate) struct Peer {
     /// The last round that it answered.
     pub(crate) confirmed: u64,
     /// Its clock, as it told it last, and when that came.
-    pub(crate) clock: Option<(Clock, Duration)>,
+    pub(crate) clock: Option<(ClockReading, Duration)>,
     pub(crate) executed: Slot,
     pub(crate) disk: Option<u64>,
     /// Whether it may vote as a member from the start.
@@ -125,7 +125,7 @@ pub(crate) struct Round {
     pub(crate) number: u64,
     pub(crate) began: Duration,
     /// The others' clocks, as they had told them by then, and when.
-    pub(crate) clocks: BTreeMap<NodeId, (Clock, Duration)>,
+    pub(crate) clocks: BTreeMap<NodeId, (ClockReading, Duration)>,
 }
 
 impl Paxos {
@@ -155,11 +155,11 @@ impl Paxos {
             }
             return None;
         }
-        if !self.configs.of(slot).is_quorum(&leader.reports.from) {
+        if !self.configs.for_slot(slot).is_quorum(&leader.reports.from) {
             return None;
         }
         let reported = leader.reports.votes.get(&slot).map(|(_, value)| value.clone());
-        let top = leader.reports.top().max(leader.from - 1);
+        let top = leader.reports.highest_slot().max(leader.from - 1);
         let value = if let Some(chosen) = self.chosen.get(&slot) {
             chosen.clone()
         } else if slot <= top {
@@ -277,7 +277,7 @@ impl Paxos {
         let accepted = leader
             .open
             .iter()
-            .filter(|(slot, open)| self.configs.of(**slot).is_quorum(&open.acks));
+            .filter(|(slot, open)| self.configs.for_slot(**slot).is_quorum(&open.acks));
         let mut chosen = Vec::new();
         for (slot, open) in accepted {
             let readers = leader.readers.keys();

@@ -18,11 +18,11 @@ use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 const MAX_NOTICED: Slot = 1_000;
 
 /// A node that was asked so often in vain may have nothing to tell, or be gone.
-const TRIES: u32 = 3;
+const MAX_TRIES: u32 = 3;
 
 /// An open request for missing decrees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fetching {
+pub(crate) struct PendingFetch {
     from: NodeId,
     /// When it is asked again.
     due: Duration,
@@ -179,15 +179,15 @@ impl Paxos {
     /// Asks a node for what is missing, unless somebody was asked a moment ago.
     pub(super) fn fetch_from(&mut self, from: NodeId, cx: &mut Cx) {
         if self.fetching.is_none_or(|fetching| fetching.due <= cx.now) {
-            self.ask(from, 0, cx);
+            self.request_decrees(from, 0, cx);
         }
     }
 
-    fn ask(&mut self, from: NodeId, tries: u32, cx: &mut Cx) {
+    fn request_decrees(&mut self, from: NodeId, tries: u32, cx: &mut Cx) {
         if from == self.me {
             return;
         }
-        self.fetching = Some(Fetching {
+        self.fetching = Some(PendingFetch {
             from,
             due: cx.now + self.settings.heartbeat,
             tries,
@@ -207,16 +207,16 @@ impl Paxos {
     /// Still waiting: asks again, the leader if there is one; who leads asks one after the other, since few may have what
     /// others have forgotten.
     pub(super) fn fetch_again(&mut self, cx: &mut Cx) {
-        let Some(Fetching { from, tries, .. }) = self.fetching.take() else {
+        let Some(PendingFetch { from, tries, .. }) = self.fetching.take() else {
             return;
         };
         if self.wanted <= self.executed() {
             return;
         }
         match self.leader.filter(|leader| *leader != self.me) {
-            Some(leader) => self.ask(leader, 0, cx),
-            None if tries + 1 < TRIES => self.ask(from, tries + 1, cx),
-            None => self.ask(self.next_peer(from), 0, cx),
+            Some(leader) => self.request_decrees(leader, 0, cx),
+            None if tries + 1 < MAX_TRIES => self.request_decrees(from, tries + 1, cx),
+            None => self.request_decrees(self.next_peer(from), 0, cx),
         }
     }
 
@@ -267,7 +267,7 @@ impl Paxos {
         if self.executed() > before {
             self.fetching = None;
             if self.wanted > self.executed() {
-                self.ask(from, 0, cx);
+                self.request_decrees(from, 0, cx);
             }
         }
     }
@@ -286,11 +286,11 @@ impl Paxos {
                 self.install_snapshot(last, bytes, cx);
                 self.fetching = None;
                 if self.wanted > self.executed() {
-                    self.ask(from, 0, cx);
+                    self.request_decrees(from, 0, cx);
                 }
             }
             // As above: a piece that brings nothing asks for nothing.
-            ChunkResult::Wanted(wanted) if wanted > before => self.ask(from, 0, cx),
+            ChunkResult::Wanted(wanted) if wanted > before => self.request_decrees(from, 0, cx),
             ChunkResult::Wanted(_) => {}
         }
     }

@@ -13,7 +13,7 @@ use crate::replica::{NodeId, RequestId};
 
 /// A change under way.
 #[derive(Clone, Debug)]
-pub(crate) struct Change {
+pub(crate) struct MembershipChange {
     /// The client that waits; none once it was told that it takes too long.
     pub(crate) id: Option<RequestId>,
     step: ChangeStage,
@@ -34,7 +34,7 @@ enum ChangeStage {
 }
 
 /// The plan of a change.
-struct Plan {
+struct ChangePlan {
     /// A configuration to begin with.
     first: Option<Config>,
     /// Who is to leave once the other has joined.
@@ -43,16 +43,16 @@ struct Plan {
     joins: Option<NodeId>,
 }
 
-impl Plan {
+impl ChangePlan {
     fn of(first: Option<Config>, leaves: Option<NodeId>, joins: Option<NodeId>) -> Self {
-        Plan { first, leaves, joins }
+        ChangePlan { first, leaves, joins }
     }
 }
 
 impl Paxos {
     /// A client asks the leader to change the members.
     pub(super) fn reconfigure(&mut self, id: RequestId, change: Reconfigure, cx: &mut Cx) {
-        let refusal = self.refusal().or_else(|| self.not_now());
+        let refusal = self.refusal().or_else(|| self.change_obstacle());
         if let Some(refusal) = refusal {
             self.answer_client(id, Err(refusal), cx);
             return;
@@ -61,18 +61,20 @@ impl Paxos {
         match self.plan(&config, change) {
             Err(reason) => self.answer_client(id, Err(Failure::Invalid { reason }), cx),
             Ok(None) => self.answer_client(id, Ok(Reply::default()), cx),
-            Ok(Some(Plan { first, .. })) if first.as_ref().is_some_and(|next| !self.can_decide(next)) => {
+            Ok(Some(ChangePlan { first, .. }))
+                if first.as_ref().is_some_and(|next| !self.can_decide(next)) =>
+            {
                 let reason = "of those who would be left, too few are known to vote";
                 self.answer_client(id, Err(self.unavailable(reason)), cx);
             }
-            Ok(Some(Plan { first, leaves, joins })) => {
+            Ok(Some(ChangePlan { first, leaves, joins })) => {
                 let step = if joins.is_some() {
                     ChangeStage::CatchingUp
                 } else {
                     ChangeStage::Proposed
                 };
                 if let State::Leader(leader) = &mut self.state {
-                    leader.change = Some(Change {
+                    leader.change = Some(MembershipChange {
                         id: Some(id),
                         step,
                         leaves,
@@ -90,7 +92,7 @@ impl Paxos {
     }
 
     /// Why the members cannot change now: one change at a time.
-    fn not_now(&self) -> Option<Failure> {
+    fn change_obstacle(&self) -> Option<Failure> {
         let State::Leader(leader) = &self.state else {
             return None;
         };
@@ -128,7 +130,7 @@ impl Paxos {
     }
 
     /// The plan of a change; none if everything is as it wants it already.
-    fn plan(&self, config: &Config, change: Reconfigure) -> Result<Option<Plan>, String> {
+    fn plan(&self, config: &Config, change: Reconfigure) -> Result<Option<ChangePlan>, String> {
         let learn = |node: NodeId| {
             let mut next = config.clone();
             next.learners.insert(node);
@@ -145,14 +147,14 @@ impl Paxos {
             Reconfigure::Join(node) => {
                 known(node)?;
                 let votes = config.voters.contains(&node);
-                (!votes).then(|| Plan::of(unless_learner(node), None, Some(node)))
+                (!votes).then(|| ChangePlan::of(unless_learner(node), None, Some(node)))
             }
             Reconfigure::Learn(node) => {
                 known(node)?;
                 if config.voters.contains(&node) {
                     return Err(format!("{node} votes: it must leave first"));
                 }
-                unless_learner(node).map(|next| Plan::of(Some(next), None, None))
+                unless_learner(node).map(|next| ChangePlan::of(Some(next), None, None))
             }
             Reconfigure::Leave(node) => {
                 let mut next = config.clone();
@@ -161,14 +163,14 @@ impl Paxos {
                 if next.voters.is_empty() {
                     return Err(format!("{node} is the last acceptor"));
                 }
-                member.then_some(Plan::of(Some(next), None, None))
+                member.then_some(ChangePlan::of(Some(next), None, None))
             }
             Reconfigure::Replace { leaves, joins } => {
                 known(joins)?;
                 if !config.voters.contains(&leaves) || config.voters.contains(&joins) {
                     return Err(format!("{leaves} must vote and {joins} must not"));
                 }
-                Some(Plan::of(unless_learner(joins), Some(leaves), Some(joins)))
+                Some(ChangePlan::of(unless_learner(joins), Some(leaves), Some(joins)))
             }
         })
     }
@@ -259,7 +261,7 @@ impl Paxos {
         }
         self.rules.reach(Place::LeaderRemoved as u8);
         let ballot = leader.ballot;
-        let (peers, config) = (&leader.peers, self.configs.of(executed + 1));
+        let (peers, config) = (&leader.peers, self.configs.for_slot(executed + 1));
         let fittest = config
             .voters
             .iter()
@@ -303,7 +305,7 @@ impl Paxos {
             self.answer_client(id, Err(refusal), cx);
             return;
         }
-        let voters = self.configs.of(self.executed() + 1).voters.clone();
+        let voters = self.configs.for_slot(self.executed() + 1).voters.clone();
         let me = self.me;
         let State::Leader(leader) = &mut self.state else {
             return;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::invariants::Judge;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::replica::{Cluster, ConfigError, Durable, Event, MutantCounts, NodeId, Replica, Role, Status};
 use crate::skeleton::Loopback;
 use crate::skeleton::identity::{Identity, Registers, Registration};
@@ -41,12 +41,12 @@ pub use config::{Config, Configs};
 pub use marks::MARKS;
 pub use mutants::MUTANTS;
 pub use settings::{SETTINGS, Settings};
-pub use snapshots::Image;
+pub use snapshots::SnapshotImage;
 pub use types::{Decree, Message, Record, Slot, Timer, Trace, Value};
 
 use super::Ballot;
 use leader::{Candidate, Leader};
-use learner::Fetching;
+use learner::PendingFetch;
 use reads::ReadLease;
 use requests::Requests;
 use rules::Rules;
@@ -78,10 +78,10 @@ pub struct Paxos {
     /// Up to here everything is said to be chosen.
     wanted: Slot,
     configs: Configs,
-    machine: Machine,
-    image: Option<Image>,
+    machine: StateMachine,
+    image: Option<SnapshotImage>,
     incoming: Option<IncomingSnapshot<Slot>>,
-    fetching: Option<Fetching>,
+    fetching: Option<PendingFetch>,
 
     // The proposer.
     /// The highest round that it has heard of.
@@ -163,7 +163,7 @@ impl Replica for Paxos {
     }
 
     fn status(&self) -> Status {
-        let config = self.configs.of(self.executed() + 1);
+        let config = self.configs.for_slot(self.executed() + 1);
         Status {
             node: self.me,
             role: match &self.state {
@@ -194,7 +194,7 @@ impl Replica for Paxos {
         self.is_known_by(self.configs.latest().1.disks.get(&self.me).copied())
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn led_term(&self) -> Option<u64> {
         match &self.state {
             State::Leader(leader) => Some(leader.ballot.round),
             _ => None,
@@ -309,12 +309,12 @@ impl Paxos {
     }
 
     /// The state machine.
-    pub fn machine(&self) -> &Machine {
+    pub fn machine(&self) -> &StateMachine {
         &self.machine
     }
 
     /// The newest snapshot.
-    pub fn image(&self) -> Option<&Image> {
+    pub fn image(&self) -> Option<&SnapshotImage> {
         self.image.as_ref()
     }
 

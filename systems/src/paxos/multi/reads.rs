@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::marks::Place;
 use super::settings::ReadMode;
-use super::types::{Grant, Slot, Trace};
+use super::types::{LeaseGrant, Slot, Trace};
 use super::{Cx, Paxos, State};
 use crate::api::{Command, Failure};
 use crate::paxos::Ballot;
@@ -157,8 +157,8 @@ impl Paxos {
     }
 
     /// The leader gave this node a lease to read with.
-    pub(super) fn take_read_lease(&mut self, ballot: Ballot, grant: Grant) {
-        let Grant { anchor, chosen } = grant;
+    pub(super) fn take_read_lease(&mut self, ballot: Ballot, grant: LeaseGrant) {
+        let LeaseGrant { anchor, chosen } = grant;
         if anchor.incarnation != self.incarnation {
             return;
         }

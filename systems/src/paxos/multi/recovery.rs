@@ -7,7 +7,7 @@ use rand::Rng;
 use super::acceptor::Vote;
 use super::config::{Config, Configs};
 use super::settings::Settings;
-use super::snapshots::{Contents, Image};
+use super::snapshots::{SnapshotContents, SnapshotImage};
 use super::types::{Message, Record, Timer, Trace};
 use super::{Cx, Paxos, State, mutants};
 use crate::paxos::Ballot;
@@ -72,10 +72,10 @@ impl Paxos {
 
     fn replay(&mut self, durable: Durable<Record>) -> Result<Option<Identity>, &'static str> {
         if let Some((_, bytes)) = durable.snapshot {
-            let contents = Contents::decode(&bytes).ok_or("the snapshot cannot be read")?;
+            let contents = SnapshotContents::decode(&bytes).ok_or("the snapshot cannot be read")?;
             (self.machine, self.configs) = contents.restore();
             self.trimmed = self.executed();
-            self.image = Some(Image {
+            self.image = Some(SnapshotImage {
                 last: self.trimmed,
                 bytes: bytes.into(),
             });
@@ -103,7 +103,7 @@ impl Registers for Paxos {
     const RETRY: Timer = Timer::Register;
     const AMNESIAC: Trace = Trace::Amnesiac;
 
-    fn standing(&mut self) -> RegistrationContext<'_> {
+    fn registration_context(&mut self) -> RegistrationContext<'_> {
         RegistrationContext {
             identity: &mut self.identity,
             registration: &mut self.registration,

@@ -8,12 +8,12 @@ use super::config::Configs;
 use super::marks::Place;
 use super::types::{Record, Slot, Trace};
 use super::{Cx, Paxos};
-use crate::machine::{Machine, MachineSnapshot};
+use crate::machine::{MachineSnapshot, StateMachine};
 use crate::replica::Lsn;
 
 /// A snapshot in a node's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Image {
+pub struct SnapshotImage {
     /// The last slot that it covers.
     pub last: Slot,
     /// Its encoding.
@@ -22,20 +22,20 @@ pub struct Image {
 
 /// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Contents {
+pub(crate) struct SnapshotContents {
     last: Slot,
     configs: Configs,
     state: MachineSnapshot,
 }
 
-impl Contents {
+impl SnapshotContents {
     /// Reads a snapshot's bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
     }
 
     /// The state and the configurations.
-    pub(crate) fn restore(self) -> (Machine, Configs) {
+    pub(crate) fn restore(self) -> (StateMachine, Configs) {
         (self.state.restore(self.last), self.configs)
     }
 }
@@ -49,7 +49,7 @@ impl Paxos {
         if every == 0 || last < covered + every {
             return;
         }
-        let contents = Contents {
+        let contents = SnapshotContents {
             last,
             configs: self.configs.clone(),
             state: self.machine.to_snapshot(true),
@@ -58,7 +58,7 @@ impl Paxos {
             return;
         };
         cx.snapshot(bytes.clone());
-        self.image = Some(Image {
+        self.image = Some(SnapshotImage {
             last,
             bytes: bytes.into(),
         });
@@ -88,12 +88,12 @@ impl Paxos {
 
     /// Replaces the state by another node's snapshot.
     pub(super) fn install_snapshot(&mut self, last: Slot, bytes: Vec<u8>, cx: &mut Cx) {
-        let Some(contents) = Contents::decode(&bytes).filter(|contents| contents.last == last) else {
+        let Some(contents) = SnapshotContents::decode(&bytes).filter(|contents| contents.last == last) else {
             return;
         };
         cx.snapshot(bytes.clone());
         (self.machine, self.configs) = contents.restore();
-        self.image = Some(Image {
+        self.image = Some(SnapshotImage {
             last,
             bytes: bytes.into(),
         });

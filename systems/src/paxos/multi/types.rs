@@ -49,7 +49,7 @@ impl From<Decree> for Value {
 
 /// A reading of a node's own clock, with its incarnation: clocks begin anew with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Clock {
+pub struct ClockReading {
     /// A number drawn when the node started.
     pub incarnation: u64,
     /// The time.
@@ -58,9 +58,9 @@ pub struct Clock {
 
 /// A lease to read with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
+pub struct LeaseGrant {
     /// It counts from what the receiver's own clock showed then.
-    pub anchor: Clock,
+    pub anchor: ClockReading,
     /// No later slot is chosen: the receiver may not read before it has executed this one.
     pub chosen: Slot,
 }
@@ -119,14 +119,14 @@ pub enum Message {
         /// Counts its heartbeats; the answer repeats it.
         round: u64,
         /// A lease to read with.
-        grant: Option<Grant>,
+        grant: Option<LeaseGrant>,
     },
     /// The answer.
     HeartbeatReply {
         ballot: Ballot,
         round: u64,
         /// The sender's own clock.
-        clock: Clock,
+        clock: ClockReading,
         /// What it has executed.
         executed: Slot,
         disk: Disk,

@@ -5,12 +5,12 @@
 //! candidate of an older term may win late, without what a newer leader has committed meanwhile. It can commit
 //! nothing.
 
-use super::{NodeStep, Oracle};
+use super::{CommittedLog, NodeStep};
 use crate::raft::types::Trace;
 
 pub(super) const NAME: (&str, &str) = ("R-I4", "leader completeness");
 
-pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>, oracle: &CommittedLog) -> Result<(), String> {
     for trace in step.traces {
         let Trace::BecameLeader { term } = trace else {
             continue;

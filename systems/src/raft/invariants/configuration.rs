@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
-use super::{NodeStep, Oracle};
+use super::{CommittedLog, NodeStep};
 use crate::node_map::NodeMap;
 use crate::raft::config::Config;
 use crate::raft::types::{Index, Trace};
@@ -34,7 +34,7 @@ impl Configuration {
         }
     }
 
-    pub(super) fn check(&mut self, step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> {
+    pub(super) fn check(&mut self, step: &NodeStep<'_>, oracle: &CommittedLog) -> Result<(), String> {
         let mut relevant = false;
         for trace in step.traces {
             match trace {
@@ -52,13 +52,13 @@ impl Configuration {
         let place = (step.raft.log().base().index, step.raft.configs().latest_index());
         if relevant || self.judged.get(step.node) != Some(&place) {
             self.judged.insert(step.node, place);
-            self.in_force(step)?;
-            one_uncommitted(step, oracle)?;
+            self.check_in_force(step)?;
+            check_one_uncommitted(step, oracle)?;
         }
         Ok(())
     }
 
-    fn note(&mut self, step: &NodeStep<'_>, oracle: &Oracle, commit: Index) {
+    fn note(&mut self, step: &NodeStep<'_>, oracle: &CommittedLog, commit: Index) {
         let known = self.committed.keys().next_back().copied().unwrap_or(0);
         for (index, config) in step.raft.configs().iter() {
             let log = step.raft.log();
@@ -73,7 +73,7 @@ impl Configuration {
     }
 
     /// The one in force stands in the log, or is what the snapshot should say.
-    fn in_force(&self, step: &NodeStep<'_>) -> Result<(), String> {
+    fn check_in_force(&self, step: &NodeStep<'_>) -> Result<(), String> {
         let (log, configs) = (step.raft.log(), step.raft.configs());
         let (index, config) = (configs.latest_index(), configs.latest());
         let base = log.base().index;
@@ -107,7 +107,7 @@ fn newest_is_in_force(step: &NodeStep<'_>, first: Index, last: Index) -> Result<
     }
 }
 
-fn one_uncommitted(step: &NodeStep<'_>, oracle: &Oracle) -> Result<(), String> {
+fn check_one_uncommitted(step: &NodeStep<'_>, oracle: &CommittedLog) -> Result<(), String> {
     let log = step.raft.log();
     let uncommitted = |index: &Index| {
         let term = log.term_at(*index);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{NodeStep, Oracle, View};
+use super::{CommittedLog, NodeStep, ObservedNode};
 use crate::raft::config::Config;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position};
@@ -13,7 +13,11 @@ use crate::replica::NodeId;
 
 pub(super) const NAME: (&str, &str) = ("R-I6", "durable majority");
 
-pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, counted_to: Option<Index>) -> Result<(), String> {
+pub(super) fn check(
+    step: &NodeStep<'_>,
+    oracle: &CommittedLog,
+    counted_to: Option<Index>,
+) -> Result<(), String> {
     let commit_before = step
         .before
         .filter(|before| before.running)
@@ -36,7 +40,7 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, counted_to: Option<Ind
     Ok(())
 }
 
-fn lost_anything(step: &NodeStep<'_>, before: &View) -> bool {
+fn lost_anything(step: &NodeStep<'_>, before: &ObservedNode) -> bool {
     let log = step.raft.log();
     log.durable() < before.log.durable()
         || step.traces.iter().any(|trace| {
@@ -54,7 +58,12 @@ fn itself_holds(log: &Log, at: Position) -> bool {
     log.durable() >= at.index && (at.index <= log.base().index || log.term_at(at.index) == Some(at.term))
 }
 
-fn held_by_majority(step: &NodeStep<'_>, oracle: &Oracle, index: Index, word: &str) -> Result<(), String> {
+fn held_by_majority(
+    step: &NodeStep<'_>,
+    oracle: &CommittedLog,
+    index: Index,
+    word: &str,
+) -> Result<(), String> {
     let Some(committed) = oracle.get(index) else {
         return Ok(());
     };

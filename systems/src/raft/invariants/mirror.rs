@@ -11,16 +11,16 @@ pub(super) type Seen = (Position, u64);
 /// The terms and hashes of a log's entries. It is brought up to date from what a step says that it changed; the log
 /// itself need not be copied.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Mirror {
+pub(crate) struct LogMirror {
     base: Position,
     entries: VecDeque<(Term, u64)>,
     durable: Index,
 }
 
-impl Mirror {
+impl LogMirror {
     /// The log as it is.
     pub(super) fn of(log: &Log) -> Self {
-        let mut mirror = Mirror {
+        let mut mirror = LogMirror {
             base: log.base(),
             entries: VecDeque::new(),
             durable: log.durable(),
@@ -36,7 +36,7 @@ impl Mirror {
             match trace {
                 Trace::Truncated { from: first } | Trace::Appended { first, .. } => from = from.min(*first),
                 Trace::Recovered { .. } | Trace::SnapshotInstalled { .. } => {
-                    *self = Mirror::of(log);
+                    *self = LogMirror::of(log);
                     return;
                 }
                 _ => {}
@@ -45,7 +45,7 @@ impl Mirror {
         let base = log.base();
         if base != self.base {
             let Some(gone) = base.index.checked_sub(self.base.index) else {
-                *self = Mirror::of(log);
+                *self = LogMirror::of(log);
                 return;
             };
             self.entries.drain(
@@ -58,7 +58,7 @@ impl Mirror {
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
         self.copy_new_entries(log);
         if self.last() != log.last() {
-            *self = Mirror::of(log);
+            *self = LogMirror::of(log);
         }
     }
 

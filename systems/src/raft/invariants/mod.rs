@@ -34,11 +34,11 @@ mod state_hash;
 mod terms;
 mod votes;
 
-pub use oracle::{CommittedEntry, Oracle};
+pub use oracle::{CommittedEntry, CommittedLog};
 pub use parts::{ClusterHistory, NodeHistory, ObservedStep};
 pub use recorded::TraceJudge;
 
-use mirror::Mirror;
+use mirror::LogMirror;
 
 /// One step of one node.
 pub(crate) struct NodeStep<'a> {
@@ -48,42 +48,42 @@ pub(crate) struct NodeStep<'a> {
     /// How far the node's write-ahead log is durable.
     pub(crate) durable: Lsn,
     /// The node as it was before.
-    pub(crate) before: Option<&'a View>,
+    pub(crate) before: Option<&'a ObservedNode>,
     /// The nodes as they were before, this one included.
-    pub(crate) views: Views<'a>,
+    pub(crate) views: ObservedNodes<'a>,
     /// The logs that went with disks that were lost.
-    pub(crate) lost: &'a NodeMap<Mirror>,
+    pub(crate) lost: &'a NodeMap<LogMirror>,
 }
 
 /// Nodes as they were.
-pub(crate) enum Views<'a> {
+pub(crate) enum ObservedNodes<'a> {
     /// All of them, kept together.
-    Kept(&'a NodeMap<View>),
+    Kept(&'a NodeMap<ObservedNode>),
     /// Each kept elsewhere.
-    Gathered(NodeMap<&'a View>),
+    Gathered(NodeMap<&'a ObservedNode>),
 }
 
-impl<'a> Views<'a> {
-    pub(crate) fn get(&self, node: NodeId) -> Option<&'a View> {
+impl<'a> ObservedNodes<'a> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<&'a ObservedNode> {
         match self {
-            Views::Kept(views) => views.get(node),
-            Views::Gathered(views) => views.get(node).copied(),
+            ObservedNodes::Kept(views) => views.get(node),
+            ObservedNodes::Gathered(views) => views.get(node).copied(),
         }
     }
 
     /// The nodes that were seen, in order.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         match self {
-            Views::Kept(views) => views.iter().map(|(node, _)| node).collect(),
-            Views::Gathered(views) => views.iter().map(|(node, _)| node).collect(),
+            ObservedNodes::Kept(views) => views.iter().map(|(node, _)| node).collect(),
+            ObservedNodes::Gathered(views) => views.iter().map(|(node, _)| node).collect(),
         }
     }
 }
 
 /// A node as it was seen last; kept while it is down.
 #[derive(Clone, Debug)]
-pub(crate) struct View {
-    pub(crate) log: Mirror,
+pub(crate) struct ObservedNode {
+    pub(crate) log: LogMirror,
     pub(crate) commit: Index,
     pub(crate) applied: Index,
     pub(crate) term: Term,
@@ -96,11 +96,11 @@ pub(crate) struct View {
     pub(crate) running: bool,
 }
 
-impl View {
+impl ObservedNode {
     /// A node that runs.
     fn of(raft: &Raft, durable: Lsn) -> Self {
-        View {
-            log: Mirror::of(raft.log()),
+        ObservedNode {
+            log: LogMirror::of(raft.log()),
             commit: raft.commit(),
             applied: raft.machine().applied(),
             term: raft.term(),
@@ -129,9 +129,9 @@ impl View {
 /// Watches a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
-    views: NodeMap<View>,
-    lost: NodeMap<Mirror>,
-    oracle: Oracle,
+    views: NodeMap<ObservedNode>,
+    lost: NodeMap<LogMirror>,
+    oracle: CommittedLog,
     election_safety: election_safety::ElectionSafety,
     log_matching: log_matching::LogMatching,
     votes: votes::Votes,
@@ -151,7 +151,7 @@ impl invariants::Invariants<Raft> for Invariants {
             traces,
             durable,
             before: self.views.get(node),
-            views: Views::Kept(&self.views),
+            views: ObservedNodes::Kept(&self.views),
             lost: &self.lost,
         };
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
@@ -164,13 +164,13 @@ impl invariants::Invariants<Raft> for Invariants {
             append_only::check(&step).map_err(breach(append_only::NAME))?;
             durable_majority::check(&step, &self.oracle, None).map_err(breach(durable_majority::NAME))?;
             self.monotone.check(&step).map_err(breach(monotone::NAME))?;
-            self.look(node, raft, traces, durable);
+            self.check_node(node, raft, traces, durable);
             return Ok(());
         }
         let kinds = trace_kinds(traces);
         let any = |of: u8| kinds & of != 0;
         if any(RARE) {
-            no_holes(&step).map_err(breach(log_matching::NAME))?;
+            check_no_holes(&step).map_err(breach(log_matching::NAME))?;
             self.election_safety
                 .check(&step)
                 .map_err(breach(election_safety::NAME))?;
@@ -211,11 +211,11 @@ impl invariants::Invariants<Raft> for Invariants {
                 .map_err(breach(state_hash::NAME))?;
             self.effects.check(step.traces).map_err(breach(effects::NAME))?;
         }
-        self.look(node, raft, traces, durable);
+        self.check_node(node, raft, traces, durable);
         Ok(())
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         if let Some(view) = self.views.get_mut(node) {
             view.running = false;
         }
@@ -224,14 +224,14 @@ impl invariants::Invariants<Raft> for Invariants {
         self.reads.on_stopped(node);
     }
 
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         if let Some(view) = self.views.remove(node) {
             self.lost.insert(node, view.log);
         }
         self.votes.on_wiped(node);
     }
 
-    fn full(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), Breach> {
         log_matching::check_everything(nodes)?;
         self.oracle.check_everything(nodes)
     }
@@ -247,13 +247,13 @@ impl Invariants {
     }
 
     /// The committed log.
-    pub fn oracle(&self) -> &Oracle {
+    pub fn oracle(&self) -> &CommittedLog {
         &self.oracle
     }
 
-    fn look(&mut self, node: NodeId, raft: &Raft, traces: &[Trace], durable: Lsn) {
+    fn check_node(&mut self, node: NodeId, raft: &Raft, traces: &[Trace], durable: Lsn) {
         let leads = raft.is_leader().then(|| raft.term());
-        let changed = |view: &View| view.log.durable() != raft.log().durable() || !traces.is_empty();
+        let changed = |view: &ObservedNode| view.log.durable() != raft.log().durable() || !traces.is_empty();
         match self.views.get_mut(node) {
             Some(view) => {
                 if changed(view) {
@@ -268,7 +268,7 @@ impl Invariants {
                 view.running = true;
             }
             None => {
-                self.views.insert(node, View::of(raft, durable));
+                self.views.insert(node, ObservedNode::of(raft, durable));
             }
         }
     }
@@ -301,7 +301,7 @@ fn trace_kinds(traces: &[Trace]) -> u8 {
 }
 
 /// A log without its middle is no log: nothing may start from one.
-fn no_holes(step: &NodeStep<'_>) -> Result<(), String> {
+fn check_no_holes(step: &NodeStep<'_>) -> Result<(), String> {
     let halted = step.traces.iter().find_map(|trace| match trace {
         Trace::Halted { reason } => Some(reason),
         _ => None,

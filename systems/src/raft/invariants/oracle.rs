@@ -35,20 +35,20 @@ pub struct CommittedEntry {
 
 /// The one committed log.
 #[derive(Clone, Debug, Default)]
-pub struct Oracle {
+pub struct CommittedLog {
     /// By place, from 1 on; some may be unknown, since they were compacted before they could be seen.
     entries: Vec<Option<CommittedEntry>>,
     proposed: FxHashMap<(NodeId, RequestId), Position>,
 }
 
-impl Hash for Oracle {
+impl Hash for CommittedLog {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.entries.hash(state);
         hash_unordered(self.proposed.iter(), state);
     }
 }
 
-impl Oracle {
+impl CommittedLog {
     /// The committed entry at a place.
     pub fn get(&self, index: Index) -> Option<&CommittedEntry> {
         let offset = usize::try_from(index.checked_sub(1)?).ok()?;

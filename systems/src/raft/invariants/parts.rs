@@ -5,9 +5,9 @@
 use std::fmt;
 
 use super::{
-    Breach, Config, Mirror, NodeStep, View, Views, append_only, completeness, configuration,
-    durable_majority, effects, election_safety, log_matching, monotone, no_holes, oracle, own_term, reads,
-    state_hash, terms, votes,
+    Breach, Config, LogMirror, NodeStep, ObservedNode, ObservedNodes, append_only, check_no_holes,
+    completeness, configuration, durable_majority, effects, election_safety, log_matching, monotone, oracle,
+    own_term, reads, state_hash, terms, votes,
 };
 use crate::node_map::NodeMap;
 use crate::raft::Raft;
@@ -17,7 +17,7 @@ use crate::replica::{Lsn, NodeId};
 /// One node's past.
 #[derive(Clone, Debug, Default)]
 pub struct NodeHistory {
-    views: NodeMap<View>,
+    views: NodeMap<ObservedNode>,
     votes: votes::Votes,
     monotone: monotone::Monotone,
 }
@@ -25,7 +25,7 @@ pub struct NodeHistory {
 /// The nodes' joint past.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ClusterHistory {
-    oracle: oracle::Oracle,
+    oracle: oracle::CommittedLog,
     election_safety: election_safety::ElectionSafety,
     log_matching: log_matching::LogMatching,
     votes: votes::Votes,
@@ -50,7 +50,7 @@ pub struct ObservedStep<'a> {
 }
 
 impl<'a> ObservedStep<'a> {
-    fn step(self, views: Views<'a>, lost: &'a NodeMap<Mirror>) -> NodeStep<'a> {
+    fn step(self, views: ObservedNodes<'a>, lost: &'a NodeMap<LogMirror>) -> NodeStep<'a> {
         NodeStep {
             node: self.node,
             raft: self.raft,
@@ -63,7 +63,7 @@ impl<'a> ObservedStep<'a> {
     }
 }
 
-fn breach(node: NodeId, name: (&'static str, &'static str)) -> impl Fn(String) -> Breach {
+fn build_breach(node: NodeId, name: (&'static str, &'static str)) -> impl Fn(String) -> Breach {
     move |what| Breach::new(name, node, what)
 }
 
@@ -83,14 +83,19 @@ impl NodeHistory {
     /// The first invariant found broken.
     pub fn observe(&mut self, observed: ObservedStep<'_>) -> Result<(), Breach> {
         let (node, lost) = (observed.node, NodeMap::default());
-        let step = observed.step(Views::Kept(&self.views), &lost);
-        no_holes(&step).map_err(breach(node, log_matching::NAME))?;
-        self.votes.check_own(&step).map_err(breach(node, votes::NAME))?;
-        append_only::check(&step).map_err(breach(node, append_only::NAME))?;
-        own_term::check(step.traces).map_err(breach(node, own_term::NAME))?;
-        self.monotone.check(&step).map_err(breach(node, monotone::NAME))?;
+        let step = observed.step(ObservedNodes::Kept(&self.views), &lost);
+        check_no_holes(&step).map_err(build_breach(node, log_matching::NAME))?;
+        self.votes
+            .check_own(&step)
+            .map_err(build_breach(node, votes::NAME))?;
+        append_only::check(&step).map_err(build_breach(node, append_only::NAME))?;
+        own_term::check(step.traces).map_err(build_breach(node, own_term::NAME))?;
+        self.monotone
+            .check(&step)
+            .map_err(build_breach(node, monotone::NAME))?;
         self.votes.forget_before(node, observed.raft.term());
-        self.views.insert(node, View::of(observed.raft, observed.durable));
+        self.views
+            .insert(node, ObservedNode::of(observed.raft, observed.durable));
         Ok(())
     }
 
@@ -139,32 +144,37 @@ impl ClusterHistory {
         owns: impl Iterator<Item = &'a NodeHistory>,
     ) -> Result<(), Breach> {
         let (node, lost) = (observed.node, NodeMap::default());
-        let views = Views::Gathered(owns.flat_map(|own| own.views.iter()).collect());
+        let views = ObservedNodes::Gathered(owns.flat_map(|own| own.views.iter()).collect());
         let step = observed.step(views, &lost);
         self.election_safety
             .check(&step)
-            .map_err(breach(node, election_safety::NAME))?;
+            .map_err(build_breach(node, election_safety::NAME))?;
         self.votes
             .check_counted(&step)
-            .map_err(breach(node, votes::NAME))?;
-        self.terms.check(step.traces).map_err(breach(node, terms::NAME))?;
+            .map_err(build_breach(node, votes::NAME))?;
+        self.terms
+            .check(step.traces)
+            .map_err(build_breach(node, terms::NAME))?;
         self.log_matching
             .check(&step)
-            .map_err(breach(node, log_matching::NAME))?;
-        completeness::check(&step, &self.oracle).map_err(breach(node, completeness::NAME))?;
-        let committed = self.oracle.check(&step).map_err(breach(node, oracle::NAME))?;
+            .map_err(build_breach(node, log_matching::NAME))?;
+        completeness::check(&step, &self.oracle).map_err(build_breach(node, completeness::NAME))?;
+        let committed = self
+            .oracle
+            .check(&step)
+            .map_err(build_breach(node, oracle::NAME))?;
         durable_majority::check(&step, &self.oracle, committed)
-            .map_err(breach(node, durable_majority::NAME))?;
+            .map_err(build_breach(node, durable_majority::NAME))?;
         self.configuration
             .check(&step, &self.oracle)
-            .map_err(breach(node, configuration::NAME))?;
-        self.reads.check(&step).map_err(breach(node, reads::NAME))?;
+            .map_err(build_breach(node, configuration::NAME))?;
+        self.reads.check(&step).map_err(build_breach(node, reads::NAME))?;
         self.state_hash
             .check(step.traces)
-            .map_err(breach(node, state_hash::NAME))?;
+            .map_err(build_breach(node, state_hash::NAME))?;
         self.effects
             .check(step.traces)
-            .map_err(breach(node, effects::NAME))
+            .map_err(build_breach(node, effects::NAME))
     }
 
     /// Whether the durable logs of other nodes take part in judging a step with these traces.

@@ -14,7 +14,7 @@ pub struct TraceJudge {
     election_safety: election_safety::ElectionSafety,
     applied: BTreeMap<Index, (Term, u64)>,
     counted: BTreeMap<(NodeId, Term), NodeId>,
-    cast: Cast,
+    cast: CastVotes,
     terms: BTreeMap<NodeId, Term>,
     /// For a node that came back empty, the last term that it had voted in. It may have lost its disk, which is no breach.
     lost_terms: BTreeMap<NodeId, Term>,
@@ -68,7 +68,7 @@ impl Judge<Trace> for TraceJudge {
     // A vote that was counted must have been cast.
     fn finish(&mut self) -> Result<(), Breach> {
         let made_up = |(&(voter, term), &candidate): (&(NodeId, Term), &NodeId)| {
-            (!self.cast.ever(voter, term, candidate)).then(|| {
+            (!self.cast.ever_voted(voter, term, candidate)).then(|| {
                 let what = format!("it counted a vote of {voter} in term {term}, which {voter} never cast");
                 Breach::new(votes::NAME, candidate, what)
             })
@@ -125,9 +125,9 @@ impl TraceJudge {
 
 /// Each node's votes, in its own order. None marks a restart in an earlier term.
 #[derive(Clone, Debug, Default)]
-struct Cast(BTreeMap<NodeId, BTreeMap<Term, Vec<Option<NodeId>>>>);
+struct CastVotes(BTreeMap<NodeId, BTreeMap<Term, Vec<Option<NodeId>>>>);
 
-impl Cast {
+impl CastVotes {
     fn note_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId) {
         self.0
             .entry(voter)
@@ -156,7 +156,7 @@ impl Cast {
             .collect()
     }
 
-    fn ever(&self, voter: NodeId, term: Term, candidate: NodeId) -> bool {
+    fn ever_voted(&self, voter: NodeId, term: Term, candidate: NodeId) -> bool {
         self.votes(voter, term).contains(&Some(candidate))
     }
 

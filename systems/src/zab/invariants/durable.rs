@@ -3,14 +3,14 @@
 //! §V).
 
 use super::NodeStep;
-use super::oracle::{CommittedTxn, Oracle};
+use super::oracle::{CommittedLog, CommittedTxn};
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
 
 pub(super) const NAME: (&str, &str) = ("Z-I4", "durable quorum");
 
 /// `known` is how many were committed before this step.
-pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Result<(), String> {
+pub(super) fn check(step: &NodeStep<'_>, oracle: &CommittedLog, known: usize) -> Result<(), String> {
     for committed in oracle.committed_since(known) {
         held_by_quorum(step, committed, "committed")?;
     }
@@ -39,7 +39,7 @@ pub(super) fn check(step: &NodeStep<'_>, oracle: &Oracle, known: usize) -> Resul
 }
 
 /// A leader has everything that earlier epochs committed, so that nobody has to drop it for a later one.
-fn keeps_committed(step: &NodeStep<'_>, oracle: &Oracle, after: Zxid) -> Result<(), String> {
+fn keeps_committed(step: &NodeStep<'_>, oracle: &CommittedLog, after: Zxid) -> Result<(), String> {
     let Some(before) = step.before() else {
         return Ok(());
     };

@@ -45,7 +45,7 @@ impl Elections {
                 if *joined {
                     self.joined.insert((node, *round));
                 }
-                quorum(agree, voters, *confirmed).and_then(|()| {
+                check_quorum(agree, voters, *confirmed).and_then(|()| {
                     if *joined {
                         Ok(())
                     } else {
@@ -94,7 +94,7 @@ fn check_order(offered: Vote, had: Vote, taken: bool) -> Result<(), String> {
     Err(format!("it {word} the vote {offered:?} in place of {had:?}"))
 }
 
-fn quorum(agree: &BTreeSet<NodeId>, voters: &[NodeId], confirmed: bool) -> Result<(), String> {
+fn check_quorum(agree: &BTreeSet<NodeId>, voters: &[NodeId], confirmed: bool) -> Result<(), String> {
     let count = agree.iter().filter(|node| voters.contains(node)).count();
     if count <= voters.len() / 2 {
         return Err(format!(

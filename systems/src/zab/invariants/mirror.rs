@@ -12,15 +12,15 @@ pub(super) const NAME: (&str, &str) = ("Z-I8", "no gaps");
 /// The identifiers and hashes of a log's transactions. It is brought up to date from what a step says that it changed;
 /// the log itself need not be copied.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Mirror {
+pub(crate) struct LogMirror {
     base: Zxid,
     txns: VecDeque<(Zxid, u64)>,
     durable: Zxid,
     /// While a leader's state that replaced the log is not durable, the log before is still on the disk.
-    shadow: Option<(Lsn, Box<Mirror>)>,
+    shadow: Option<(Lsn, Box<LogMirror>)>,
 }
 
-impl Mirror {
+impl LogMirror {
     /// The log changed in a step with these traces.
     ///
     /// # Errors
@@ -47,9 +47,9 @@ impl Mirror {
                     self.shadow = Some((zab.epochs_at(), Box::new(before)));
                 }
                 Trace::Recovered { .. } => {
-                    *self = Mirror {
+                    *self = LogMirror {
                         base: log.base(),
-                        ..Mirror::default()
+                        ..LogMirror::default()
                     };
                 }
                 _ => {}

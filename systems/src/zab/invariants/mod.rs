@@ -26,7 +26,7 @@ mod states;
 
 pub use recorded::TraceJudge;
 
-use mirror::Mirror;
+use mirror::LogMirror;
 
 /// One step of one node.
 pub(crate) struct NodeStep<'a> {
@@ -34,24 +34,24 @@ pub(crate) struct NodeStep<'a> {
     pub(crate) zab: &'a Zab,
     pub(crate) traces: &'a [Trace],
     /// The nodes as they were before, this one included.
-    pub(crate) views: &'a NodeMap<View>,
+    pub(crate) views: &'a NodeMap<ObservedNode>,
 }
 
 impl NodeStep<'_> {
-    pub(crate) fn before(&self) -> Option<&View> {
+    pub(crate) fn before(&self) -> Option<&ObservedNode> {
         self.views.get(self.node)
     }
 
     /// As it was before, if it has run without a break since.
-    pub(crate) fn earlier(&self) -> Option<&View> {
+    pub(crate) fn earlier(&self) -> Option<&ObservedNode> {
         self.before().filter(|before| before.running)
     }
 }
 
 /// A node as it was seen last; kept while it is down.
 #[derive(Clone, Debug)]
-pub(crate) struct View {
-    pub(crate) log: Mirror,
+pub(crate) struct ObservedNode {
+    pub(crate) log: LogMirror,
     pub(crate) committed: Zxid,
     pub(crate) epochs: Epochs,
     /// What is surely durable of them, and what is written and is not yet.
@@ -64,8 +64,8 @@ pub(crate) struct View {
 /// Watches a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
-    views: NodeMap<View>,
-    oracle: oracle::Oracle,
+    views: NodeMap<ObservedNode>,
+    oracle: oracle::CommittedLog,
     epochs: epochs::EpochLeaders,
     elections: election::Elections,
     states: states::States,
@@ -84,7 +84,7 @@ impl invariants::Invariants<Zab> for Invariants {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         epochs::check(&step).map_err(breach(epochs::NAME))?;
         if traces.is_empty() {
-            self.look(node, zab, traces, durable)
+            self.check_node(node, zab, traces, durable)
                 .map_err(breach(mirror::NAME))?;
             return Ok(());
         }
@@ -111,11 +111,11 @@ impl invariants::Invariants<Zab> for Invariants {
         self.reads
             .check(node, traces, self.oracle.last())
             .map_err(breach(sessions::BARRIER))?;
-        self.look(node, zab, traces, durable)
+        self.check_node(node, zab, traces, durable)
             .map_err(breach(mirror::NAME))
     }
 
-    fn stopped(&mut self, node: NodeId) {
+    fn on_stopped(&mut self, node: NodeId) {
         if let Some(view) = self.views.get_mut(node) {
             view.running = false;
             view.written_epochs.clear();
@@ -125,11 +125,11 @@ impl invariants::Invariants<Zab> for Invariants {
         self.states.on_stopped(node);
     }
 
-    fn wiped(&mut self, node: NodeId) {
+    fn on_wiped(&mut self, node: NodeId) {
         self.views.remove(node);
     }
 
-    fn full(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), Breach> {
+    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), Breach> {
         for (node, zab) in nodes {
             self.oracle
                 .check_everything(zab)
@@ -140,9 +140,9 @@ impl invariants::Invariants<Zab> for Invariants {
 }
 
 impl Invariants {
-    fn look(&mut self, node: NodeId, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), String> {
-        let view = self.views.get_or_insert_with(node, || View {
-            log: Mirror::default(),
+    fn check_node(&mut self, node: NodeId, zab: &Zab, traces: &[Trace], durable: Lsn) -> Result<(), String> {
+        let view = self.views.get_or_insert_with(node, || ObservedNode {
+            log: LogMirror::default(),
             committed: zab.committed(),
             epochs: zab.epochs(),
             durable_epochs: Epochs::default(),

@@ -27,12 +27,12 @@ pub(super) struct CommittedTxn {
 
 /// The committed history.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Oracle {
+pub(super) struct CommittedLog {
     txns: Vec<CommittedTxn>,
     proposed: FxHashMap<Zxid, (NodeId, u64)>,
 }
 
-impl Oracle {
+impl CommittedLog {
     pub(super) fn len(&self) -> usize {
         self.txns.len()
     }
@@ -53,7 +53,7 @@ impl Oracle {
         &self.txns[known..]
     }
 
-    fn place(&self, zxid: Zxid) -> Option<usize> {
+    fn index_of(&self, zxid: Zxid) -> Option<usize> {
         self.txns.binary_search_by_key(&zxid, |txn| txn.zxid).ok()
     }
 
@@ -62,7 +62,7 @@ impl Oracle {
         let place = if zxid == Zxid::default() {
             0
         } else {
-            self.place(zxid)? + 1
+            self.index_of(zxid)? + 1
         };
         self.txns.get(place).map(|txn| txn.zxid)
     }
@@ -71,13 +71,13 @@ impl Oracle {
     pub(super) fn note_proposals(&mut self, step: &NodeStep<'_>) -> Result<(), String> {
         for trace in step.traces {
             if let Trace::Proposed { zxid, digest } = trace {
-                self.proposal(step.node, *zxid, *digest)?;
+                self.check_proposal(step.node, *zxid, *digest)?;
             }
         }
         Ok(())
     }
 
-    pub(super) fn proposal(&mut self, node: NodeId, zxid: Zxid, digest: u64) -> Result<(), String> {
+    pub(super) fn check_proposal(&mut self, node: NodeId, zxid: Zxid, digest: u64) -> Result<(), String> {
         if zxid.counter == 0 {
             return Err(format!(
                 "it proposed {zxid}, which is no transaction's identifier"
@@ -162,7 +162,7 @@ impl Oracle {
     }
 
     fn relied_on(&self, zxid: Zxid, digest: u64) -> Result<(), String> {
-        match self.place(zxid).map(|place| self.txns[place]) {
+        match self.index_of(zxid).map(|place| self.txns[place]) {
             None => Err(format!("it relied on {zxid}, which nobody has committed")),
             Some(known) if known.digest != digest => Err(format!(
                 "it relied on another transaction as {zxid} than is committed"

@@ -16,7 +16,7 @@ pub struct TraceJudge {
     epochs: epochs::EpochLeaders,
     states: states::States,
     sessions: sessions::SessionOrder,
-    proposed: oracle::Oracle,
+    proposed: oracle::CommittedLog,
     applied: FxHashMap<Zxid, u64>,
     /// What each node has agreed to and adopted; what was not durable when it stopped is forgotten lawfully.
     known: BTreeMap<NodeId, Epochs>,
@@ -33,7 +33,7 @@ impl Judge<Trace> for TraceJudge {
         match trace {
             Trace::Proposed { zxid, digest } => self
                 .proposed
-                .proposal(node, *zxid, *digest)
+                .check_proposal(node, *zxid, *digest)
                 .map_err(breach(oracle::PRIMARY_ORDER)),
             Trace::Applied { zxid, digest, .. } => {
                 let known = self.applied.entry(*zxid).or_insert(*digest);

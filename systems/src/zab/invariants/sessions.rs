@@ -38,7 +38,7 @@ impl SessionOrder {
                 zxid,
                 effect: Some(session),
                 ..
-            } => self.effect(*zxid, *session),
+            } => self.check_effect(*zxid, *session),
             Trace::Submitted { id, session } => {
                 self.open.insert((node, *id), *session);
                 Ok(())
@@ -62,7 +62,7 @@ impl SessionOrder {
         judged.map_err(|what| Breach::new(NAME, node, what))
     }
 
-    fn effect(&mut self, zxid: Zxid, session: Session) -> Result<(), String> {
+    fn check_effect(&mut self, zxid: Zxid, session: Session) -> Result<(), String> {
         let Session { client, sequence } = session;
         let first = *self.effects.entry(session).or_insert(zxid);
         if first != zxid {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::oracle::Oracle;
+use super::oracle::CommittedLog;
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
 
@@ -22,7 +22,12 @@ impl States {
         self.applied.remove(&node);
     }
 
-    pub(super) fn check(&mut self, node: NodeId, traces: &[Trace], oracle: &Oracle) -> Result<(), String> {
+    pub(super) fn check(
+        &mut self,
+        node: NodeId,
+        traces: &[Trace],
+        oracle: &CommittedLog,
+    ) -> Result<(), String> {
         for trace in traces {
             if let Trace::Applied { zxid, .. } = trace
                 && let Some(before) = self.applied.get(&node)

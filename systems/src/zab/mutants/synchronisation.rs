@@ -1,6 +1,6 @@
 //! Mistakes about how a learner comes to have the leader's history.
 
-use super::super::rules::synchronisation::{Moment, Place, how};
+use super::super::rules::synchronisation::{NewLeaderTiming, SyncPoint, how};
 use super::super::types::SyncMode;
 use crate::skeleton::rules::Gate;
 
@@ -10,12 +10,12 @@ crate::skeleton::rules::planted_bugs! { "zab":
         source: "ZOOKEEPER-1282",
         test: "register" under "kill,partition" at "sync",
         finding: "an acknowledgement without the epoch (Z-I7)",
-        mistake: AdoptsAt(|moment| moment == Moment::UpToDate);
+        mistake: AdoptsAt(|moment| moment == SyncPoint::UpToDate);
     Z17 core Hard "current-epoch-before-history": "adopts the epoch before it has the epoch's history",
         source: "ZOOKEEPER-4643",
         test: "set" under "kill,partition" at "sync" with "snapshot-every=0",
         finding: "an epoch without what was committed (Z-I5), a commit that is gone (Z-I4); lost elements",
-        mistake: AdoptsAt(|moment| moment == Moment::Begun);
+        mistake: AdoptsAt(|moment| moment == SyncPoint::Begun);
     Z19 core Hard "newleader-ack-before-persist": "acknowledges the history before it is durable",
         source: "ZOOKEEPER-3911; ZOOKEEPER-4646; ZOOKEEPER-3023; ZOOKEEPER-4785",
         test: "set" under "kill,disk-crash" at "sync",
@@ -25,7 +25,7 @@ crate::skeleton::rules::planted_bugs! { "zab":
         source: "ZOOKEEPER-3104",
         test: "set" under "kill,partition" at "sync",
         finding: "an acknowledgement without the history (Z-I7)",
-        mistake: NewLeaderPlace(|| Place::BeforeHistory);
+        mistake: NewLeaderPlace(|| NewLeaderTiming::BeforeHistory);
     Z21 core Medium "memory-db-retained-across-election":
         "counts its state as loaded up to the end of its log when it loses its leader",
         source: "ZOOKEEPER-2845",

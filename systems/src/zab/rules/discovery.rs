@@ -4,7 +4,7 @@ use super::super::types::{Epoch, Zxid};
 
 /// How far a leader has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum LeaderProgress {
     /// A quorum has agreed to its epoch.
     Discovered,
     /// A quorum has adopted its history.
@@ -47,6 +47,6 @@ pub fn must_abort(theirs: (Epoch, Zxid), mine: (Epoch, Zxid)) -> bool {
 }
 
 /// May a leader commit its history and serve? Once a quorum has adopted it (paper, step l.2.2).
-pub fn may_serve(progress: Progress) -> bool {
-    progress == Progress::Established
+pub fn may_serve(progress: LeaderProgress) -> bool {
+    progress == LeaderProgress::Established
 }

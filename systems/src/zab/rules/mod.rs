@@ -18,8 +18,8 @@ pub mod election;
 pub mod synchronisation;
 
 use clients::WriteStage;
-use discovery::Progress;
-use synchronisation::{LearnerLag, Moment, Place};
+use discovery::LeaderProgress;
+use synchronisation::{LearnerLag, NewLeaderTiming, SyncPoint};
 
 rules! {
     election::beats = Beats(offered: Vote, had: Vote) -> bool;
@@ -35,13 +35,13 @@ rules! {
     discovery::ack_counts = AckCounts(fresh: bool) -> bool;
     discovery::writes_accepted = WritesAccepted() -> bool;
     discovery::must_abort = MustAbort(theirs: (Epoch, Zxid), mine: (Epoch, Zxid)) -> bool;
-    discovery::may_serve = MayServe(progress: Progress) -> bool;
+    discovery::may_serve = MayServe(progress: LeaderProgress) -> bool;
 
     synchronisation::how = HowTo(behind: LearnerLag) -> SyncMode;
     synchronisation::kept = Kept(last: Zxid, before: Zxid) -> Zxid;
-    synchronisation::adopts_at = AdoptsAt(moment: Moment) -> bool;
+    synchronisation::adopts_at = AdoptsAt(moment: SyncPoint) -> bool;
     synchronisation::new_leader_gate = NewLeaderGate() -> Gate;
-    synchronisation::new_leader_place = NewLeaderPlace() -> Place;
+    synchronisation::new_leader_place = NewLeaderPlace() -> NewLeaderTiming;
     synchronisation::loaded = Loaded(applied: Zxid, last: Zxid) -> Zxid;
     synchronisation::half_a_state_stays = HalfAStateStays(half: bool) -> bool;
     synchronisation::is_listed = IsListed(during_sync: bool) -> bool;

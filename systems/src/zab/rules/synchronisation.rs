@@ -16,7 +16,7 @@ pub struct LearnerLag {
 
 /// A moment of synchronisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum SyncPoint {
     /// It begins.
     Begun,
     /// The history is complete (NEWLEADER).
@@ -27,7 +27,7 @@ pub enum Moment {
 
 /// When NEWLEADER is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum NewLeaderTiming {
     /// After the history that it is about.
     AfterHistory,
     /// Before it.
@@ -57,8 +57,8 @@ pub fn kept(last: Zxid, before: Zxid) -> Zxid {
 
 /// When does a learner adopt the epoch? When it has the history that the epoch begins with, durably (paper, step f.2.1:
 /// both "atomically").
-pub fn adopts_at(moment: Moment) -> bool {
-    moment == Moment::Complete
+pub fn adopts_at(moment: SyncPoint) -> bool {
+    moment == SyncPoint::Complete
 }
 
 /// When may a learner acknowledge NEWLEADER? When history and epoch are durable (paper, step f.2.1).
@@ -67,8 +67,8 @@ pub fn new_leader_gate() -> Gate {
 }
 
 /// When is NEWLEADER sent? After the history that it is about: the learner cannot tell otherwise when it has it.
-pub fn new_leader_place() -> Place {
-    Place::AfterHistory
+pub fn new_leader_place() -> NewLeaderTiming {
+    NewLeaderTiming::AfterHistory
 }
 
 /// Up to where does a server that begins to look for a leader count its state as loaded? As far as it has applied its

@@ -5,7 +5,7 @@ use std::time::Duration;
 use perjury_systems::api::{Reconfigure, Tag, Value};
 use perjury_systems::context::LogWrite;
 use perjury_systems::nwr::types::{Record, Version};
-use perjury_systems::nwr::{Message, Nwr, View};
+use perjury_systems::nwr::{Message, Nwr, RingView};
 use perjury_systems::{Driver, Durable, Event, Lsn, NodeId, Output};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -163,8 +163,8 @@ fn counters(cell: &[Version]) -> Vec<u64> {
     cell.iter().map(|version| version.tag.counter).collect()
 }
 
-fn first_view(nodes: u16) -> View {
-    View {
+fn first_view(nodes: u16) -> RingView {
+    RingView {
         epoch: 0,
         members: (1..=nodes).map(NodeId).collect(),
         before: None,
@@ -444,7 +444,7 @@ fn a_node_that_answers_is_not_emptied_by_a_view_that_it_asked_for_long_ago() {
     };
     let mut n1 = Alone::with(3, &settings, Vec::new());
     n1.receives(2, kept(7, 7, None));
-    let renewed = View {
+    let renewed = RingView {
         epoch: 1,
         before: Some(first_view(3).members),
         renewed: vec![NodeId(1)],

@@ -21,7 +21,7 @@ pub fn check(history: &History, settle_ms: u64) -> Finding {
     let mut anomalies = Anomalies::default();
     let (mut polled, mut withheld) = (0, None);
     for (key, operations) in &by_key {
-        let log = Log::rebuild(key, operations, &mut anomalies);
+        let log = ObservedLog::rebuild(key, operations, &mut anomalies);
         log.check_sends(&mut anomalies);
         log.check_polls(&mut anomalies);
         log.check_commits(&mut anomalies);
@@ -107,16 +107,16 @@ fn node(operation: &Operation) -> &str {
 }
 
 /// One key's operations, and what their answers show of its log.
-struct Log<'h> {
+struct ObservedLog<'h> {
     key: &'h Key,
     operations: &'h [&'h Operation],
     records: BTreeMap<i64, Record<'h>>,
     polled: BTreeSet<i64>,
 }
 
-impl<'h> Log<'h> {
+impl<'h> ObservedLog<'h> {
     fn rebuild(key: &'h Key, operations: &'h [&'h Operation], anomalies: &mut Anomalies) -> Self {
-        let mut log = Log {
+        let mut log = ObservedLog {
             key,
             operations,
             records: BTreeMap::new(),

@@ -17,10 +17,10 @@ use perjury_checker::{Finding, History, Key, Operation, Outcome, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::common::{self, Values, chance_percent};
-use crate::keys::Keys;
+use crate::common::{self, ValueGenerator, chance_percent};
+use crate::keys::RotatingKeys;
 use crate::options::Options;
-use crate::workload::{Call, Minimum, Workload};
+use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The function that appends a message.
 pub const SEND: &str = "send";
@@ -41,8 +41,8 @@ const FINAL_LOGS: usize = 12;
 /// The workload `kafka`.
 #[derive(Clone, Debug)]
 pub(super) struct Kafka {
-    keys: Keys,
-    values: Values,
+    keys: RotatingKeys,
+    values: ValueGenerator,
     settle_ms: u64,
     /// The client of each operation of the main phase, by the operation's id.
     clients: Vec<usize>,
@@ -55,11 +55,11 @@ pub(super) struct Kafka {
 impl Kafka {
     pub fn new(options: &Options) -> Self {
         Kafka {
-            keys: Keys::new(
+            keys: RotatingKeys::new(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
-            values: Values::new(None),
+            values: ValueGenerator::new(None),
             settle_ms: options.agrees_within_ms,
             clients: Vec::new(),
             positions: BTreeMap::new(),
@@ -151,7 +151,7 @@ impl Workload for Kafka {
         }
     }
 
-    fn completed(&mut self, operation: &Operation) {
+    fn on_completed(&mut self, operation: &Operation) {
         let (Some(&client), Outcome::Ok) = (self.clients.get(operation.id), operation.completion.outcome)
         else {
             return;
@@ -189,12 +189,12 @@ impl Workload for Kafka {
             .collect()
     }
 
-    fn retries(&self) -> bool {
+    fn retries_unknown(&self) -> bool {
         false
     }
 
     /// Nodes may lag, and are written for consumers that never ask for more than that node showed them.
-    fn stays(&self) -> bool {
+    fn pins_clients(&self) -> bool {
         true
     }
 
@@ -206,7 +206,7 @@ impl Workload for Kafka {
         vec![check::check(history, self.settle_ms)]
     }
 
-    fn minimum(&self) -> Minimum {
+    fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(SEND.into(), 10), (POLL.into(), 10)])
     }
 }

@@ -1,7 +1,7 @@
 //! Looking back: a proof that there is no legal order, from the few events before the one at which the depth-first
 //! search is stuck.
 
-use super::{Answer, Budget, Method, Op, Race, RaceResult, Rules, SearchEvent, Spec, race_methods};
+use super::{Budget, Method, Op, Race, RaceResult, Rules, SearchEvent, SearchResult, Spec, race_methods};
 
 /// Events before the one that the depth-first search is stuck at, among which a proof is looked for first, and how
 /// many more are taken each time.
@@ -12,23 +12,23 @@ impl<const N: usize> Race<'_, N> {
     /// Looks for a proof close to the event at which the depth-first search is stuck: in few of the events before it,
     /// and then in more.
     pub(super) fn look_back<S: Spec + ?Sized>(&mut self, spec: &mut S, turn: u64) -> Option<RaceResult> {
-        let stuck = self.search.furthest();
-        let roots = spec.anything()?;
+        let stuck = self.search.furthest_event();
+        let roots = spec.all_states()?;
         let held = self.search.bytes() + self.meter.elsewhere;
         let (mut left, mut events) = (turn, WINDOW);
         while events < stuck {
             let Budget { states, bytes, .. } = *self.budget;
             let budget = self.budget.clone().with_bytes(bytes.saturating_sub(held));
-            let budget = budget.with_states(left.min(states.saturating_sub(self.meter.states())));
+            let budget = budget.with_states(left.min(states.saturating_sub(self.meter.explored_states())));
             let RaceResult { answer, states, .. } = self.find_window(spec, &roots, stuck, events, &budget);
             self.meter.add(states);
             match answer {
-                Answer::Legal => {}
-                Answer::Illegal(_) => {
+                SearchResult::Legal => {}
+                SearchResult::Illegal(_) => {
                     let op = self.plan.steps[stuck].op as usize;
-                    return Some(self.finish_with(Answer::Illegal(op), true, Method::Frontier, None));
+                    return Some(self.finish_with(SearchResult::Illegal(op), true, Method::Frontier, None));
                 }
-                Answer::Spent(_) | Answer::TooWide(_) => return None,
+                SearchResult::Spent(_) | SearchResult::TooWide(_) => return None,
             }
             left = left.saturating_sub(states);
             events *= WIDENING;
@@ -60,14 +60,14 @@ impl<const N: usize> Race<'_, N> {
             ..*op
         };
         let ops = self.ops.iter().filter(inside).map(weak);
-        let ops: Vec<Op> = ops.filter(|op| op.required || !spec.pure(op.class)).collect();
+        let ops: Vec<Op> = ops.filter(|op| op.required || !spec.is_pure(op.class)).collect();
         race_methods(&ops, spec, roots, Rules::new(Method::Frontier), budget)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Plan;
+    use super::super::EventOrder;
     use super::super::tests::drawn;
     use super::*;
 
@@ -77,19 +77,19 @@ mod tests {
         for seed in 0..200 {
             let stale = [(700, 3)];
             let (ops, mut spec) = drawn(seed, if seed % 2 == 0 { &stale } else { &[] });
-            let (plan, budget) = (Plan::new(&ops), Budget::unlimited());
-            let roots = spec.anything().expect("the values are few");
+            let (plan, budget) = (EventOrder::new(&ops), Budget::unlimited());
+            let roots = spec.all_states().expect("the values are few");
             let initial = [spec.init()];
             let mut race = Race::<1>::new(&plan, &ops, &initial, Rules::new(Method::Search), &budget);
             let expected = race.search.continue_search(&mut spec, &mut race.meter, u64::MAX);
-            let stuck = race.search.furthest();
-            assert_eq!(expected == Some(Answer::Legal), stuck == plan.steps.len());
+            let stuck = race.search.furthest_event();
+            assert_eq!(expected == Some(SearchResult::Legal), stuck == plan.steps.len());
             for (event, step) in plan.steps.iter().enumerate().take(stuck + 1) {
                 for length in [3, 10, 30, 90] {
                     if step.completes {
                         windows += 1;
                         let raced = race.find_window(&mut spec, &roots, event, length, &budget);
-                        let illegal = raced.answer != Answer::Legal;
+                        let illegal = raced.answer != SearchResult::Legal;
                         assert!(
                             !illegal || event == stuck,
                             "seed {seed}, {length} events up to {event}"

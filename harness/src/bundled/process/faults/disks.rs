@@ -6,7 +6,7 @@ use std::time::Instant;
 use perjury_nemesis::{Crash, DiskFault, Node, list_nodes};
 use perjury_runner::FaultEffect;
 
-use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, bite, stopped_bite};
+use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, fault_effect, stopped_bite};
 use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
@@ -33,7 +33,7 @@ impl ProcessEnvironment {
         }
         let told = format!("{word} the disks of {}", list_nodes(&nodes));
         active.hit = nodes;
-        Some(bite(false, told))
+        Some(fault_effect(false, told))
     }
 
     /// Flips a bit in the logs of nodes that have been killed, and starts them.
@@ -95,7 +95,7 @@ impl ProcessEnvironment {
                 // One that had nothing to write may be about to stop all the same.
                 let waiting: BTreeSet<Node> = self
                     .nodes
-                    .up()
+                    .running_nodes()
                     .into_iter()
                     .filter(|up| nodes.contains(up))
                     .collect();
@@ -127,5 +127,5 @@ pub(super) fn bite_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
             list_nodes(&active.refused)
         ),
     };
-    bite(!active.felt.is_empty(), evidence)
+    fault_effect(!active.felt.is_empty(), evidence)
 }

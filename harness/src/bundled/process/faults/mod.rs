@@ -10,11 +10,11 @@ use perjury_runner::{FaultEffect, Input};
 
 use super::ProcessEnvironment;
 use super::link::{Hits, LinkFault};
-use super::members::{Change, Progress, Repair};
-use super::nodes::Heard;
-use crate::bundled::http::client::End;
-use crate::bundled::node::Command;
-use crate::bundled::node::config::Tail;
+use super::members::{ChangeProgress, MembershipChange, MembershipRepair};
+use super::nodes::NodeNews;
+use crate::bundled::http::client::RequestEnd;
+use crate::bundled::node::NodeCommand;
+use crate::bundled::node::config::CrashTail;
 
 /// A node that was told to crash and is still there after this is killed.
 const CRASH_LIMIT: Duration = Duration::from_millis(1500);
@@ -24,11 +24,11 @@ const RESTART_LIMIT: Duration = Duration::from_secs(20);
 
 /// The faults that are active, and what is being done about them.
 #[derive(Debug, Default)]
-pub(super) struct Faults {
+pub(super) struct ProcessFaults {
     active: BTreeMap<u32, ActiveFault>,
     done: Vec<Input>,
     /// While every node is to serve again.
-    repair: Option<Repair>,
+    repair: Option<MembershipRepair>,
 }
 
 /// A fault between its injection and the end of its healing.
@@ -45,7 +45,7 @@ struct ActiveFault {
     felt: BTreeSet<Node>,
     /// For flipped bits: the nodes that refused to start.
     refused: BTreeSet<Node>,
-    change: Option<Change>,
+    change: Option<MembershipChange>,
     /// It is to be healed as soon as it stands.
     heal: bool,
 }
@@ -78,7 +78,7 @@ enum FaultStage {
     Injected,
 }
 
-impl Faults {
+impl ProcessFaults {
     /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
         self.done.drain(..)
@@ -92,19 +92,19 @@ impl Faults {
             | FaultStage::Reading { deadline, .. }
             | FaultStage::Stopping { deadline, .. }
             | FaultStage::Restarting { deadline, .. } => Some(*deadline),
-            FaultStage::Changing { .. } => active.change.as_ref().map(Change::next),
+            FaultStage::Changing { .. } => active.change.as_ref().map(MembershipChange::next),
             FaultStage::Injected => None,
         });
-        active.chain(repair.map(Repair::next)).min()
+        active.chain(repair.map(MembershipRepair::next)).min()
     }
 
     /// Every node is to serve from now on, or need not any more.
     pub fn set_recovering(&mut self, recovers: bool, now: Instant) {
-        self.repair = recovers.then(|| Repair::new(now));
+        self.repair = recovers.then(|| MembershipRepair::new(now));
     }
 
     /// Takes in what a node said about a change of the members.
-    pub fn member_answered(&mut self, fault: u32, end: &End, now: Instant) {
+    pub fn member_answered(&mut self, fault: u32, end: &RequestEnd, now: Instant) {
         if let Some(change) = self
             .active
             .get_mut(&fault)
@@ -124,7 +124,7 @@ impl Faults {
     }
 }
 
-fn bite(bit: bool, evidence: String) -> FaultEffect {
+fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
     FaultEffect {
         bit,
         links: Vec::new(),
@@ -133,7 +133,7 @@ fn bite(bit: bool, evidence: String) -> FaultEffect {
 }
 
 impl ProcessEnvironment {
-    /// Carries a fault out; that it is done, or why not, is among [`Faults::take_finished`] then or later.
+    /// Carries a fault out; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault, now: Instant) {
         let mut active = ActiveFault {
             fault: fault.clone(),
@@ -150,17 +150,17 @@ impl ProcessEnvironment {
         let mut result = None;
         match fault {
             ResolvedFault::Cut { links } => {
-                result = Some(self.mistreat(id, &links, LinkFault::Cut, "cut"));
+                result = Some(self.impair_links(id, &links, LinkFault::Cut, "cut"));
             }
             ResolvedFault::Packets { links, packets } => {
-                result = Some(self.mistreat(id, &links, LinkFault::Packets(packets), "mistreated"));
+                result = Some(self.impair_links(id, &links, LinkFault::Packets(packets), "mistreated"));
             }
             ResolvedFault::Pause { nodes } => {
                 active.hit = nodes
                     .into_iter()
                     .filter(|node| self.nodes.pause(*node, id))
                     .collect();
-                result = Some(bite(
+                result = Some(fault_effect(
                     !active.hit.is_empty(),
                     format!("froze {}", list_nodes(&active.hit)),
                 ));
@@ -173,7 +173,7 @@ impl ProcessEnvironment {
                     .into_iter()
                     .filter(|node| self.nodes.set_clock_fault(*node, id, Some(bend)))
                     .collect();
-                result = Some(bite(
+                result = Some(fault_effect(
                     false,
                     format!("bent the clocks of {}", list_nodes(&active.hit)),
                 ));
@@ -183,7 +183,7 @@ impl ProcessEnvironment {
             }
             ResolvedFault::Kill { nodes, crash } => self.begin_kill(&mut active, id, nodes, crash),
             ResolvedFault::Leave { nodes } => {
-                active.change = Some(Change::new(id, &nodes, true, now));
+                active.change = Some(MembershipChange::new(id, &nodes, true, now));
                 active.hit = nodes;
                 active.stage = FaultStage::Changing { healing: false };
             }
@@ -203,8 +203,8 @@ impl ProcessEnvironment {
         for &node in &active.hit {
             match crash {
                 Crash::Kill => self.nodes.kill(node),
-                Crash::LoseUnsynced => self.nodes.crash(node, Command::Crash(Tail::Lost)),
-                Crash::TornWrite => self.nodes.crash(node, Command::Crash(Tail::Torn)),
+                Crash::LoseUnsynced => self.nodes.crash(node, NodeCommand::Crash(CrashTail::Lost)),
+                Crash::TornWrite => self.nodes.crash(node, NodeCommand::Crash(CrashTail::Torn)),
             }
         }
         active.stage = FaultStage::Killing {
@@ -213,14 +213,14 @@ impl ProcessEnvironment {
         };
     }
 
-    fn mistreat(&self, id: u32, links: &BTreeSet<Link>, how: LinkFault, word: &str) -> FaultEffect {
+    fn impair_links(&self, id: u32, links: &BTreeSet<Link>, how: LinkFault, word: &str) -> FaultEffect {
         for &link in links {
             self.links.impair_link(id, link, how);
         }
-        bite(false, format!("{word} {} links", links.len()))
+        fault_effect(false, format!("{word} {} links", links.len()))
     }
 
-    /// Mends a fault; that it is done, or why not, is among [`Faults::take_finished`] then or later.
+    /// Mends a fault; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
     pub(super) fn heal(&mut self, id: u32, now: Instant) {
         let Some(active) = self.faults.active.get_mut(&id) else {
             self.faults
@@ -246,7 +246,7 @@ impl ProcessEnvironment {
                     .filter(|node| !self.nodes.resume(*node, id))
                     .collect();
                 if stuck.is_empty() {
-                    let result = bite(!hit.is_empty(), self.report_silence(&hit, since, now));
+                    let result = fault_effect(!hit.is_empty(), self.report_silence(&hit, since, now));
                     self.faults.report_healed(id, Ok(result));
                 } else {
                     self.faults
@@ -265,7 +265,7 @@ impl ProcessEnvironment {
             ResolvedFault::Disk { nodes, defect } => self.mend_disks(id, nodes, defect, now),
             ResolvedFault::Leave { nodes } => {
                 if let Some(active) = self.faults.active.get_mut(&id) {
-                    active.change = Some(Change::new(id, &nodes, false, now));
+                    active.change = Some(MembershipChange::new(id, &nodes, false, now));
                     active.stage = FaultStage::Changing { healing: true };
                 }
                 self.tick(now);
@@ -325,13 +325,13 @@ impl ProcessEnvironment {
         let words = ahead
             .iter()
             .map(|(node, ahead)| format!("{node}'s clock was off by up to {ahead} ms"));
-        bite(bit, words.collect::<Vec<_>>().join(", "))
+        fault_effect(bit, words.collect::<Vec<_>>().join(", "))
     }
 
     /// Takes in what a node said, for the faults that wait for it.
-    pub(super) fn fault_heard(&mut self, node: Node, heard: &Heard) {
+    pub(super) fn fault_heard(&mut self, node: Node, heard: &NodeNews) {
         for active in self.faults.active.values_mut() {
-            if let (FaultStage::Reading { waiting, .. }, Heard::Exited { asked: true, .. }) =
+            if let (FaultStage::Reading { waiting, .. }, NodeNews::Exited { asked: true, .. }) =
                 (&active.stage, heard)
                 && waiting.contains(&node)
             {
@@ -340,7 +340,7 @@ impl ProcessEnvironment {
             match (&mut active.stage, heard) {
                 (
                     FaultStage::Killing { .. },
-                    Heard::Crashing {
+                    NodeNews::Crashing {
                         lost_records,
                         torn_bytes,
                     },
@@ -351,15 +351,15 @@ impl ProcessEnvironment {
                 // A node that dies again while it starts was started: what it died of is reported as its death.
                 (
                     FaultStage::Killing { waiting, .. } | FaultStage::Stopping { waiting, .. },
-                    Heard::Exited { .. },
+                    NodeNews::Exited { .. },
                 )
                 | (
                     FaultStage::Reading { waiting, .. } | FaultStage::Restarting { waiting, .. },
-                    Heard::Ready | Heard::Exited { .. },
+                    NodeNews::Ready | NodeNews::Exited { .. },
                 ) => {
                     waiting.remove(&node);
                 }
-                (FaultStage::Injected, Heard::Slowed | Heard::Exited { asked: true, .. })
+                (FaultStage::Injected, NodeNews::Slowed | NodeNews::Exited { asked: true, .. })
                     if active.hit.contains(&node) && active.fault.kind() == kinds::DISK =>
                 {
                     active.felt.insert(node);
@@ -453,9 +453,9 @@ impl ProcessEnvironment {
                 let Some(change) = &mut active.change else { return };
                 let progress = change.go_on(now, &self.nodes, &self.watch, &mut self.connections);
                 let result = match progress {
-                    Progress::Waiting => return,
-                    Progress::Done(evidence) => Ok(bite(true, evidence)),
-                    Progress::Failed(why) => Err(why),
+                    ChangeProgress::Waiting => return,
+                    ChangeProgress::Done(evidence) => Ok(fault_effect(true, evidence)),
+                    ChangeProgress::Failed(why) => Err(why),
                 };
                 active.change = None;
                 active.stage = FaultStage::Injected;
@@ -515,9 +515,9 @@ fn stopped_bite(active: &ActiveFault) -> FaultEffect {
     let who = list_nodes(&active.hit);
     let (lost, torn) = (active.lost_records, active.torn_bytes);
     match crash {
-        Crash::Kill => bite(!active.hit.is_empty(), format!("killed {who}")),
-        Crash::LoseUnsynced => bite(lost > 0, format!("killed {who}: lost {lost} records")),
-        Crash::TornWrite => bite(
+        Crash::Kill => fault_effect(!active.hit.is_empty(), format!("killed {who}")),
+        Crash::LoseUnsynced => fault_effect(lost > 0, format!("killed {who}: lost {lost} records")),
+        Crash::TornWrite => fault_effect(
             torn > 0,
             format!("killed {who}: lost {lost} records, of which {torn} bytes were left"),
         ),

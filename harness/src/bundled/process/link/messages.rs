@@ -9,26 +9,26 @@ use perjury_runner::{Fate, Message, Messages};
 use crate::bundled::node::FRAME_HEADER_BYTES;
 
 /// Messages that are kept of a run at most; at 32 bytes each this is 64 MB.
-const MOST: usize = 2_000_000;
+const MAX_MESSAGES: usize = 2_000_000;
 
 /// The kind of a message whose number no kind has.
 const UNKNOWN: &str = "unknown";
 
 /// The messages that passed all links of a cluster. The proxies' thread writes; another reads when it is over.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct LinkMessageLog {
     epoch: Instant,
     messages: Mutex<Messages>,
     kinds: usize,
 }
 
-impl Log {
+impl LinkMessageLog {
     pub fn new(kinds: &[&str]) -> Self {
-        let mut messages = Messages::new(MOST);
+        let mut messages = Messages::new(MAX_MESSAGES);
         for kind in kinds {
             messages.intern_kind(kind);
         }
-        Log {
+        LinkMessageLog {
             epoch: Instant::now(),
             messages: Mutex::new(messages),
             kinds: kinds.len(),
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn what_came_before_the_beginning_counts_as_of_then() {
-        let log = Log::new(&["A", "B"]);
+        let log = LinkMessageLog::new(&["A", "B"]);
         let link = Link {
             from: Node(1),
             to: Node(2),

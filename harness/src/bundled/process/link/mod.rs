@@ -25,8 +25,8 @@ use perjury_runner::Messages;
 
 use crate::bundled::environment::LinkTraffic;
 use held::HeldMessages;
-use messages::Log;
-use state::{Control, LinkState};
+use messages::LinkMessageLog;
+use state::{LinkState, ProxyControl};
 
 pub use crate::net::LinkFault;
 pub use crate::net::faults::Hits;
@@ -36,9 +36,9 @@ pub use held::{Arrivals, HoldSchedule, Nth};
 #[derive(Debug)]
 pub struct Links {
     links: BTreeMap<Link, Arc<LinkState>>,
-    control: Arc<Control>,
+    control: Arc<ProxyControl>,
     thread: Option<JoinHandle<()>>,
-    log: Option<Arc<Log>>,
+    log: Option<Arc<LinkMessageLog>>,
 }
 
 impl Links {
@@ -54,9 +54,9 @@ impl Links {
         kinds: Option<&[&str]>,
         holding: Option<&Arc<HoldSchedule>>,
     ) -> io::Result<Self> {
-        let log = kinds.map(|kinds| Arc::new(Log::new(kinds)));
+        let log = kinds.map(|kinds| Arc::new(LinkMessageLog::new(kinds)));
         let poll = Poll::new()?;
-        let control = Arc::new(Control::new(Waker::new(poll.registry(), proxy::WAKER)?));
+        let control = Arc::new(ProxyControl::new(Waker::new(poll.registry(), proxy::WAKER)?));
         let mut links = BTreeMap::new();
         let mut proxies = Vec::new();
         for (from, to) in nodes
@@ -76,7 +76,7 @@ impl Links {
             links.insert(link, state);
         }
         let for_thread = Arc::clone(&control);
-        let server = proxy::Server::new(poll, proxies)?;
+        let server = proxy::LinkServer::new(poll, proxies)?;
         let thread = std::thread::Builder::new()
             .name("links".into())
             .spawn(move || server.serve(&for_thread))?;

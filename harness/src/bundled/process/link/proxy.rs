@@ -17,15 +17,15 @@ use rand_chacha::ChaCha8Rng;
 
 use super::frames;
 use super::held::HeldMessages;
-use super::messages::Log;
-use super::state::{Control, LinkState};
-use crate::net::fate::{Fate, draw_fate};
+use super::messages::LinkMessageLog;
+use super::state::{LinkState, ProxyControl};
+use crate::net::fate::{PacketFate, draw_fate};
 
 /// The token of the control node's waker.
 pub(super) const WAKER: Token = Token(usize::MAX);
 
 /// Tokens of one link: 0 is the listener, 1 the connection to the receiver, the rest connections from the sender.
-const TOKENS: usize = 64;
+const TOKENS_PER_LINK: usize = 64;
 const LISTENER: usize = 0;
 const DOWN: usize = 1;
 const FIRST_UP: usize = 2;
@@ -41,7 +41,7 @@ pub(super) struct Proxy {
     state: Arc<LinkState>,
     listener: TcpListener,
     rng: ChaCha8Rng,
-    ups: Vec<Option<Up>>,
+    ups: Vec<Option<Upstream>>,
     down: Option<Downstream>,
     target: Option<SocketAddr>,
     retargeted: u64,
@@ -51,13 +51,13 @@ pub(super) struct Proxy {
     not_before: Option<Instant>,
     serial: u64,
     /// Where messages are taken down, and as whose.
-    log: Option<(Arc<Log>, Link)>,
+    log: Option<(Arc<LinkMessageLog>, Link)>,
     /// What is held back, if everything is.
     held: Option<HeldMessages>,
 }
 
 /// A connection from the sender, with the beginning of a frame whose rest has not come.
-struct Up {
+struct Upstream {
     stream: TcpStream,
     partial: Vec<u8>,
 }
@@ -78,24 +78,24 @@ struct DelayedFrame {
 }
 
 /// All links and the poll that tells which has something to do.
-pub(super) struct Server {
+pub(super) struct LinkServer {
     poll: Poll,
     proxies: Vec<Proxy>,
 }
 
-impl Server {
+impl LinkServer {
     pub fn new(poll: Poll, mut proxies: Vec<Proxy>) -> io::Result<Self> {
         for (index, proxy) in proxies.iter_mut().enumerate() {
             poll.registry().register(
                 &mut proxy.listener,
-                Token(index * TOKENS + LISTENER),
+                Token(index * TOKENS_PER_LINK + LISTENER),
                 Interest::READABLE,
             )?;
         }
-        Ok(Server { poll, proxies })
+        Ok(LinkServer { poll, proxies })
     }
 
-    pub fn serve(mut self, control: &Control) {
+    pub fn serve(mut self, control: &ProxyControl) {
         let mut events = Events::with_capacity(256);
         let mut scratch = vec![0; 64 << 10];
         while !control.is_stopped() {
@@ -114,8 +114,8 @@ impl Server {
                         proxy.retarget(registry, index);
                         proxy.let_through(registry, index);
                     }
-                } else if let Some(proxy) = self.proxies.get_mut(event.token().0 / TOKENS) {
-                    proxy.ready(registry, event, &mut scratch);
+                } else if let Some(proxy) = self.proxies.get_mut(event.token().0 / TOKENS_PER_LINK) {
+                    proxy.handle_event(registry, event, &mut scratch);
                 }
             }
             if next.is_some() {
@@ -133,7 +133,7 @@ impl Proxy {
         state: Arc<LinkState>,
         listener: TcpListener,
         rng: ChaCha8Rng,
-        log: Option<(Arc<Log>, Link)>,
+        log: Option<(Arc<LinkMessageLog>, Link)>,
     ) -> Self {
         Proxy {
             state,
@@ -174,9 +174,9 @@ impl Proxy {
         }
     }
 
-    fn ready(&mut self, registry: &Registry, event: &Event, scratch: &mut [u8]) {
-        let index = event.token().0 / TOKENS;
-        match event.token().0 % TOKENS {
+    fn handle_event(&mut self, registry: &Registry, event: &Event, scratch: &mut [u8]) {
+        let index = event.token().0 / TOKENS_PER_LINK;
+        match event.token().0 % TOKENS_PER_LINK {
             LISTENER => self.accept(registry, index),
             DOWN => self.down_ready(event, scratch),
             other => self.up_ready(
@@ -195,18 +195,18 @@ impl Proxy {
                 .iter()
                 .position(Option::is_none)
                 .unwrap_or(self.ups.len());
-            if free + FIRST_UP >= TOKENS {
+            if free + FIRST_UP >= TOKENS_PER_LINK {
                 // A node has one connection; dozens are a node that has gone mad.
                 continue;
             }
-            let token = Token(index * TOKENS + FIRST_UP + free);
+            let token = Token(index * TOKENS_PER_LINK + FIRST_UP + free);
             if registry.register(&mut stream, token, Interest::READABLE).is_err() {
                 continue;
             }
             if free == self.ups.len() {
                 self.ups.push(None);
             }
-            self.ups[free] = Some(Up {
+            self.ups[free] = Some(Upstream {
                 stream,
                 partial: Vec::new(),
             });
@@ -288,7 +288,7 @@ impl Proxy {
                 }
             } else {
                 let fate = draw_fate(&faults, &mut self.rng);
-                self.meet(registry, index, frame, fate);
+                self.apply_faults(registry, index, frame, fate);
             }
         }
         self.state.arrived.fetch_add(arrived, Ordering::Release);
@@ -326,7 +326,7 @@ impl Proxy {
         self.write_down();
     }
 
-    fn meet(&mut self, registry: &Registry, index: usize, frame: &[u8], fate: Fate) {
+    fn apply_faults(&mut self, registry: &Registry, index: usize, frame: &[u8], fate: PacketFate) {
         if fate.dropped {
             self.state.dropped.fetch_add(1, Ordering::Relaxed);
             self.record_message(frame, Instant::now(), None, Became::Dropped);
@@ -411,7 +411,7 @@ impl Proxy {
         let Ok(mut stream) = TcpStream::connect(target) else {
             return;
         };
-        let token = Token(index * TOKENS + DOWN);
+        let token = Token(index * TOKENS_PER_LINK + DOWN);
         if registry
             .register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)
             .is_ok()

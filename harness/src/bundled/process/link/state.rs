@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use mio::Waker;
 
 use super::Nth;
-use crate::net::faults::Faults;
+use crate::net::faults::LinkFaults;
 
 #[derive(Debug)]
 pub(super) struct LinkState {
@@ -15,7 +15,7 @@ pub(super) struct LinkState {
     pub address: SocketAddr,
     pub arrived: AtomicU64,
     pub dropped: AtomicU64,
-    pub faults: Faults,
+    pub faults: LinkFaults,
     target: Mutex<Option<SocketAddr>>,
     /// Counts changes of the target.
     retargeted: AtomicU64,
@@ -29,7 +29,7 @@ impl LinkState {
             address,
             arrived: AtomicU64::new(0),
             dropped: AtomicU64::new(0),
-            faults: Faults::default(),
+            faults: LinkFaults::default(),
             target: Mutex::new(None),
             retargeted: AtomicU64::new(0),
             let_through: Mutex::default(),
@@ -62,14 +62,14 @@ impl LinkState {
 
 /// How the thread is told that something changed.
 #[derive(Debug)]
-pub(super) struct Control {
+pub(super) struct ProxyControl {
     waker: Waker,
     stop: AtomicBool,
 }
 
-impl Control {
+impl ProxyControl {
     pub fn new(waker: Waker) -> Self {
-        Control {
+        ProxyControl {
             waker,
             stop: AtomicBool::new(false),
         }

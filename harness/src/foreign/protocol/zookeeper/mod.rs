@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use super::{Connection, Destination, Exchange, Reply, Settings};
 use session::{NoAnswer, Session};
-use wire::{Answer, Code, Command};
+use wire::{Answer, Command, ErrorCode};
 
 /// One client, with its session.
 struct ZooKeeper(Session);
@@ -38,22 +38,22 @@ pub fn open(_settings: &Settings) -> Result<Box<dyn Connection>, String> {
 }
 
 /// Why a request came to nothing.
-enum Stop {
+enum RequestError {
     /// The server refused a command, and so did nothing of it.
-    Refused(Code),
+    Refused(ErrorCode),
     Lost(NoAnswer),
 }
 
-impl From<NoAnswer> for Stop {
+impl From<NoAnswer> for RequestError {
     fn from(lost: NoAnswer) -> Self {
-        Stop::Lost(lost)
+        RequestError::Lost(lost)
     }
 }
 
 impl Connection for ZooKeeper {
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
-        let commands: Result<Vec<Line>, String> = request.split(';').map(Line::parse).collect();
+        let commands: Result<Vec<CommandLine>, String> = request.split(';').map(CommandLine::parse).collect();
         let commands = match commands {
             Ok(commands) => commands,
             Err(problem) => return Exchange::NotDone(problem),
@@ -66,12 +66,14 @@ impl Connection for ZooKeeper {
         for line in &commands {
             match self.carry_out(server, line, deadline) {
                 Ok(answer) => reply = answer,
-                Err(Stop::Refused(code)) if !changed => return Exchange::NotDone(code.to_string()),
-                Err(Stop::Lost(NoAnswer { sent: false, why })) if !changed => return Exchange::NotDone(why),
-                Err(Stop::Refused(code)) => return Exchange::Unknown(code.to_string()),
-                Err(Stop::Lost(lost)) => return Exchange::Unknown(lost.why),
+                Err(RequestError::Refused(code)) if !changed => return Exchange::NotDone(code.to_string()),
+                Err(RequestError::Lost(NoAnswer { sent: false, why })) if !changed => {
+                    return Exchange::NotDone(why);
+                }
+                Err(RequestError::Refused(code)) => return Exchange::Unknown(code.to_string()),
+                Err(RequestError::Lost(lost)) => return Exchange::Unknown(lost.why),
             }
-            changed |= line.changes();
+            changed |= line.is_write();
         }
         Exchange::Answered(reply)
     }
@@ -79,7 +81,7 @@ impl Connection for ZooKeeper {
 
 /// A command as it is written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Line {
+struct CommandLine {
     verb: Verb,
     path: String,
     data: String,
@@ -100,7 +102,7 @@ enum Verb {
 /// Any version will do.
 const ANY: i32 = -1;
 
-impl Line {
+impl CommandLine {
     fn parse(text: &str) -> Result<Self, String> {
         let wrong = |why: &str| Err(format!("{:?}: {why}", text.trim()));
         let Some(words) = shlex::split(text) else {
@@ -135,7 +137,7 @@ impl Line {
         let Ok(version) = version.map_or(Ok(ANY), |version| version.parse()) else {
             return wrong("a version is a number");
         };
-        Ok(Line {
+        Ok(CommandLine {
             verb,
             path: path.clone(),
             data: data.cloned().unwrap_or_default(),
@@ -143,14 +145,19 @@ impl Line {
         })
     }
 
-    fn changes(&self) -> bool {
+    fn is_write(&self) -> bool {
         !matches!(self.verb, Verb::Get | Verb::List | Verb::Sync)
     }
 }
 
 impl ZooKeeper {
-    fn carry_out(&mut self, server: &str, line: &Line, deadline: Instant) -> Result<Reply, Stop> {
-        let Line {
+    fn carry_out(
+        &mut self,
+        server: &str,
+        line: &CommandLine,
+        deadline: Instant,
+    ) -> Result<Reply, RequestError> {
+        let CommandLine {
             path, data, version, ..
         } = line;
         let set = Command::Set {
@@ -160,10 +167,10 @@ impl ZooKeeper {
         };
         let mut ask = |command: &Command<'_>| match self.0.send_command(server, command, deadline)? {
             Ok(answer) => Ok(answer),
-            Err(code) => Err(Stop::Refused(code)),
+            Err(code) => Err(RequestError::Refused(code)),
         };
         let nothing = |error| match error {
-            Stop::Refused(Code::NO_NODE) => Ok(Answer::Nothing),
+            RequestError::Refused(ErrorCode::NO_NODE) => Ok(Answer::Nothing),
             error => Err(error),
         };
         let answer = match line.verb {
@@ -180,43 +187,43 @@ impl ZooKeeper {
             // Each of these is refused where the other one would do, and what is refused does nothing.
             Verb::Put => loop {
                 match ask(&set) {
-                    Err(Stop::Refused(Code::NO_NODE)) => {}
+                    Err(RequestError::Refused(ErrorCode::NO_NODE)) => {}
                     answer => break answer,
                 }
                 match create(&mut ask, path, data) {
-                    Err(Stop::Refused(Code::NODE_EXISTS)) => {}
+                    Err(RequestError::Refused(ErrorCode::NODE_EXISTS)) => {}
                     answer => break answer,
                 }
             },
         }?;
-        Ok(reply(answer))
+        Ok(build_reply(answer))
     }
 }
 
 /// Creates a node, and first those above it that are missing.
 fn create(
-    ask: &mut impl FnMut(&Command<'_>) -> Result<Answer, Stop>,
+    ask: &mut impl FnMut(&Command<'_>) -> Result<Answer, RequestError>,
     path: &str,
     data: &str,
-) -> Result<Answer, Stop> {
+) -> Result<Answer, RequestError> {
     let command = Command::Create {
         path,
         data: data.as_bytes(),
     };
     match ask(&command) {
-        Err(Stop::Refused(Code::NO_NODE)) => {}
+        Err(RequestError::Refused(ErrorCode::NO_NODE)) => {}
         answer => return answer,
     }
     if let Some((above, _)) = path.rsplit_once('/').filter(|(above, _)| !above.is_empty()) {
         match create(ask, above, "") {
-            Ok(_) | Err(Stop::Refused(Code::NODE_EXISTS)) => {}
+            Ok(_) | Err(RequestError::Refused(ErrorCode::NODE_EXISTS)) => {}
             error => return error,
         }
     }
     ask(&command)
 }
 
-fn reply(answer: Answer) -> Reply {
+fn build_reply(answer: Answer) -> Reply {
     match answer {
         Answer::Nothing => Reply::default(),
         Answer::Version(version) => Reply {
@@ -246,7 +253,7 @@ mod tests {
 
     #[test]
     fn commands_are_written_as_in_zkcli() {
-        let line = |verb, path: &str, data: &str, version| Line {
+        let line = |verb, path: &str, data: &str, version| CommandLine {
             verb,
             path: path.to_owned(),
             data: data.to_owned(),
@@ -259,7 +266,7 @@ mod tests {
             ("create /s/7", line(Verb::Create, "/s/7", "", ANY)),
             ("delete /k0 3", line(Verb::Delete, "/k0", "", 3)),
         ] {
-            assert_eq!(Line::parse(text), Ok(expected), "{text}");
+            assert_eq!(CommandLine::parse(text), Ok(expected), "{text}");
         }
         for (text, problem) in [
             ("", "a verb and a path"),
@@ -271,7 +278,7 @@ mod tests {
             ("set /k0 '7", "quotation mark"),
             ("stat /k0", "there are get, set"),
         ] {
-            let error = Line::parse(text).expect_err(text);
+            let error = CommandLine::parse(text).expect_err(text);
             assert!(error.contains(problem), "{text}: {error}");
         }
     }

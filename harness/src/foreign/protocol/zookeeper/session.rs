@@ -4,18 +4,18 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use super::wire::{self, Answer, Code, Command, Identity};
+use super::wire::{self, Answer, Command, Credentials, ErrorCode};
 
 /// How long a server keeps a silent client's session, if its own limits allow it.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 
 /// A message longer than this is none: servers refuse nodes of more than a megabyte.
-const LONGEST: usize = 64 << 20;
+const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// A session, and its current connection.
 #[derive(Default)]
 pub struct Session {
-    identity: Identity,
+    identity: Credentials,
     open: Option<OpenSession>,
 }
 
@@ -40,7 +40,7 @@ impl Session {
         server: &str,
         command: &Command<'_>,
         deadline: Instant,
-    ) -> Result<Result<Answer, Code>, NoAnswer> {
+    ) -> Result<Result<Answer, ErrorCode>, NoAnswer> {
         let lost = |sent| {
             move |error: std::io::Error| NoAnswer {
                 sent,
@@ -54,7 +54,7 @@ impl Session {
         let here = self
             .open
             .take()
-            .filter(|open| open.server == server && open.lives());
+            .filter(|open| open.server == server && open.is_alive());
         let mut open = match here {
             Some(open) => open,
             None => self.connect(server, deadline).map_err(lost(false))?,
@@ -74,7 +74,7 @@ impl Session {
             }
             self.identity.seen = self.identity.seen.max(response.seen);
             return match response.answer {
-                Err(code) if !code.refuses() => Err(NoAnswer {
+                Err(code) if !code.is_refusal() => Err(NoAnswer {
                     sent: true,
                     why: code.to_string(),
                 }),
@@ -93,7 +93,7 @@ impl Session {
                 .to_socket_addrs()?
                 .next()
                 .ok_or_else(|| std::io::Error::other(format!("{server} has no address")))?;
-            let mut stream = TcpStream::connect_timeout(&address, left(deadline)?)?;
+            let mut stream = TcpStream::connect_timeout(&address, time_left(deadline)?)?;
             stream.set_nodelay(true)?;
             set_limits(&stream, deadline)?;
             stream.write_all(&wire::encode_hello(&self.identity, SESSION_TIMEOUT_MS))?;
@@ -120,7 +120,7 @@ impl Session {
 
 impl OpenSession {
     /// Whether the server has not closed it: a command that is sent after that would be of unknown outcome for nothing.
-    fn lives(&self) -> bool {
+    fn is_alive(&self) -> bool {
         let looked = self
             .stream
             .set_nonblocking(true)
@@ -133,7 +133,7 @@ impl OpenSession {
     }
 }
 
-fn left(deadline: Instant) -> std::io::Result<Duration> {
+fn time_left(deadline: Instant) -> std::io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() {
         return Err(ErrorKind::TimedOut.into());
@@ -142,7 +142,7 @@ fn left(deadline: Instant) -> std::io::Result<Duration> {
 }
 
 fn set_limits(stream: &TcpStream, deadline: Instant) -> std::io::Result<()> {
-    let left = left(deadline)?;
+    let left = time_left(deadline)?;
     stream.set_write_timeout(Some(left))?;
     stream.set_read_timeout(Some(left))
 }
@@ -152,7 +152,7 @@ fn receive(stream: &mut TcpStream, deadline: Instant) -> std::io::Result<Vec<u8>
     set_limits(stream, deadline)?;
     stream.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > LONGEST {
+    if length > MAX_MESSAGE_BYTES {
         return Err(ErrorKind::InvalidData.into());
     }
     let mut message = vec![0; length];

@@ -40,14 +40,14 @@ pub enum Answer {
 
 /// Why a server did nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Code(pub i32);
+pub struct ErrorCode(pub i32);
 
-impl Code {
-    pub const NO_NODE: Code = Code(-101);
-    pub const NODE_EXISTS: Code = Code(-110);
+impl ErrorCode {
+    pub const NO_NODE: ErrorCode = ErrorCode(-101);
+    pub const NODE_EXISTS: ErrorCode = ErrorCode(-110);
 
     /// Whether the server says that it did nothing. Its other errors are of its own making, and say nothing.
-    pub fn refuses(self) -> bool {
+    pub fn is_refusal(self) -> bool {
         self.name().is_some()
     }
 
@@ -72,7 +72,7 @@ impl Code {
     }
 }
 
-impl fmt::Display for Code {
+impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.name() {
             Some(name) => f.write_str(name),
@@ -83,7 +83,7 @@ impl fmt::Display for Code {
 
 /// The credentials that a client sends first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Identity {
+pub struct Credentials {
     /// 0 for a new session.
     pub session: i64,
     pub password: Vec<u8>,
@@ -94,12 +94,12 @@ pub struct Identity {
 const PASSWORD_BYTES: usize = 16;
 
 /// The first message of a connection.
-pub fn encode_hello(identity: &Identity, session_timeout_ms: i32) -> Vec<u8> {
+pub fn encode_hello(identity: &Credentials, session_timeout_ms: i32) -> Vec<u8> {
     let mut out = Message::new();
-    out.int(0);
-    out.long(identity.seen);
-    out.int(session_timeout_ms);
-    out.long(identity.session);
+    out.write_int(0);
+    out.write_long(identity.seen);
+    out.write_int(session_timeout_ms);
+    out.write_long(identity.session);
     if identity.password.is_empty() {
         out.bytes(&[0; PASSWORD_BYTES]);
     } else {
@@ -111,10 +111,10 @@ pub fn encode_hello(identity: &Identity, session_timeout_ms: i32) -> Vec<u8> {
 
 /// The answer to [`encode_hello`]: the session and its password; none if the session that was asked for is over.
 pub fn parse_welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
-    let mut from = Reader(message);
-    let _version = from.int()?;
-    let timeout_ms = from.int()?;
-    let session = from.long()?;
+    let mut from = WireReader(message);
+    let _version = from.read_int()?;
+    let timeout_ms = from.read_int()?;
+    let session = from.read_long()?;
     let password = from.bytes()?.to_vec();
     Some((timeout_ms > 0 && session != 0).then_some((session, password)))
 }
@@ -122,43 +122,43 @@ pub fn parse_welcome(message: &[u8]) -> Option<Option<(i64, Vec<u8>)>> {
 /// A numbered command.
 pub fn encode_request(number: i32, command: &Command<'_>) -> Vec<u8> {
     let mut out = Message::new();
-    out.int(number);
+    out.write_int(number);
     match *command {
         Command::Create { path, data } => {
-            out.int(1);
+            out.write_int(1);
             out.bytes(path.as_bytes());
             out.bytes(data);
             // Everybody may do everything.
-            out.int(1);
-            out.int(31);
+            out.write_int(1);
+            out.write_int(31);
             out.bytes(b"world");
             out.bytes(b"anyone");
             // It stays when the session ends.
-            out.int(0);
+            out.write_int(0);
         }
         Command::Delete { path, version } => {
-            out.int(2);
+            out.write_int(2);
             out.bytes(path.as_bytes());
-            out.int(version);
+            out.write_int(version);
         }
         Command::Get { path } => {
-            out.int(4);
+            out.write_int(4);
             out.bytes(path.as_bytes());
             out.0.push(0);
         }
         Command::Set { path, data, version } => {
-            out.int(5);
+            out.write_int(5);
             out.bytes(path.as_bytes());
             out.bytes(data);
-            out.int(version);
+            out.write_int(version);
         }
         Command::List { path } => {
-            out.int(8);
+            out.write_int(8);
             out.bytes(path.as_bytes());
             out.0.push(0);
         }
         Command::Sync { path } => {
-            out.int(9);
+            out.write_int(9);
             out.bytes(path.as_bytes());
         }
     }
@@ -172,17 +172,17 @@ pub struct Response {
     pub number: i32,
     /// The newest transaction that the server has carried out.
     pub seen: i64,
-    pub answer: Result<Answer, Code>,
+    pub answer: Result<Answer, ErrorCode>,
 }
 
 /// Takes apart the answer to a command; none if it is not one.
 pub fn parse_response(message: &[u8], command: &Command<'_>) -> Option<Response> {
-    let mut from = Reader(message);
-    let number = from.int()?;
-    let seen = from.long()?;
-    let code = from.int()?;
+    let mut from = WireReader(message);
+    let number = from.read_int()?;
+    let seen = from.read_long()?;
+    let code = from.read_int()?;
     let answer = match command {
-        _ if code != 0 => Err(Code(code)),
+        _ if code != 0 => Err(ErrorCode(code)),
         Command::Create { .. } | Command::Delete { .. } | Command::Sync { .. } => Ok(Answer::Nothing),
         Command::Set { .. } => Ok(Answer::Version(from.parse_version()?)),
         Command::Get { .. } => {
@@ -190,7 +190,7 @@ pub fn parse_response(message: &[u8], command: &Command<'_>) -> Option<Response>
             Ok(Answer::Data(data, from.parse_version()?))
         }
         Command::List { .. } => {
-            let count = from.int()?;
+            let count = from.read_int()?;
             let name = |_| Some(String::from_utf8_lossy(from.bytes()?).into_owned());
             Ok(Answer::Children((0..count).map(name).collect::<Option<_>>()?))
         }
@@ -206,16 +206,16 @@ impl Message {
         Message(vec![0; 4])
     }
 
-    fn int(&mut self, value: i32) {
+    fn write_int(&mut self, value: i32) {
         self.0.extend(value.to_be_bytes());
     }
 
-    fn long(&mut self, value: i64) {
+    fn write_long(&mut self, value: i64) {
         self.0.extend(value.to_be_bytes());
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        self.int(i32::try_from(bytes.len()).unwrap_or(i32::MAX));
+        self.write_int(i32::try_from(bytes.len()).unwrap_or(i32::MAX));
         self.0.extend(bytes);
     }
 
@@ -226,16 +226,16 @@ impl Message {
     }
 }
 
-struct Reader<'a>(&'a [u8]);
+struct WireReader<'a>(&'a [u8]);
 
-impl<'a> Reader<'a> {
-    fn int(&mut self) -> Option<i32> {
+impl<'a> WireReader<'a> {
+    fn read_int(&mut self) -> Option<i32> {
         let (bytes, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(i32::from_be_bytes(*bytes))
     }
 
-    fn long(&mut self) -> Option<i64> {
+    fn read_long(&mut self) -> Option<i64> {
         let (bytes, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(i64::from_be_bytes(*bytes))
@@ -243,7 +243,7 @@ impl<'a> Reader<'a> {
 
     /// Of what has no bytes, the length may be -1.
     fn bytes(&mut self) -> Option<&'a [u8]> {
-        let length = usize::try_from(self.int()?.max(0)).ok()?;
+        let length = usize::try_from(self.read_int()?.max(0)).ok()?;
         let (bytes, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(bytes)
@@ -252,9 +252,9 @@ impl<'a> Reader<'a> {
     /// The version in a node's statistics: four long numbers stand before it.
     fn parse_version(&mut self) -> Option<i32> {
         for _ in 0..4 {
-            self.long()?;
+            self.read_long()?;
         }
-        self.int()
+        self.read_int()
     }
 }
 
@@ -274,7 +274,7 @@ mod tests {
             ]
             .concat()
         );
-        let hello = encode_hello(&Identity::default(), 4_000);
+        let hello = encode_hello(&Credentials::default(), 4_000);
         assert_eq!(hello.len(), 4 + 45);
         let mut stat = vec![0; 68];
         stat[35] = 9;
@@ -304,10 +304,10 @@ mod tests {
 
     #[test]
     fn only_refusals_say_that_nothing_happened() {
-        assert!(Code::NODE_EXISTS.refuses());
+        assert!(ErrorCode::NODE_EXISTS.is_refusal());
         // ConnectionLoss, OperationTimeout, SystemError.
         for code in [-4, -7, -1] {
-            assert!(!Code(code).refuses(), "{code}");
+            assert!(!ErrorCode(code).is_refusal(), "{code}");
         }
     }
 }
