@@ -25,7 +25,7 @@ pub struct Budget {
 #[derive(Clone)]
 struct MemoryLimit {
     limit: u64,
-    held: Arc<dyn Fn() -> u64 + Send + Sync>,
+    used_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl Budget {
@@ -78,7 +78,7 @@ impl Budget {
     pub fn within_memory(mut self, limit: u64, held: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         self.memory = Some(MemoryLimit {
             limit,
-            held: Arc::new(held),
+            used_bytes: Arc::new(held),
         });
         self
     }
@@ -110,7 +110,7 @@ impl Budget {
             return Some(Spent::Time);
         }
         let memory = self.memory.as_ref()?;
-        ((memory.held)() > memory.limit).then_some(Spent::Bytes(memory.limit))
+        ((memory.used_bytes)() > memory.limit).then_some(Spent::Bytes(memory.limit))
     }
 }
 

@@ -46,8 +46,8 @@ fn a_cluster_serves_and_leaves_nothing_behind_but_its_logs() {
     assert_eq!(left.len(), 1, "only the logs stay: {left:?}");
 }
 
-/// Injects the faults one after the other into three Raft nodes under load, and heals each; every one has to bite.
-fn assert_bite_and_heal(faults: &[ResolvedFault]) {
+/// Injects the faults one after the other into three Raft nodes under load, and heals each; each has to take effect.
+fn assert_effect_and_heal(faults: &[ResolvedFault]) {
     let folder = tempfile::tempdir().expect("a directory");
     let mut todo = Vec::new();
     for (id, fault) in faults.iter().enumerate() {
@@ -64,7 +64,7 @@ fn assert_bite_and_heal(faults: &[ResolvedFault]) {
     assert_eq!(tally.injected.len(), faults.len(), "{tally:?}");
     for (id, result) in &tally.healed {
         assert!(
-            result.as_ref().is_ok_and(|bite| bite.bit),
+            result.as_ref().is_ok_and(|effect| effect.bit),
             "{:?}: {result:?}",
             faults[*id as usize]
         );
@@ -76,14 +76,14 @@ fn assert_bite_and_heal(faults: &[ResolvedFault]) {
 }
 
 #[test]
-fn network_faults_bite_and_heal() {
+fn network_faults_take_effect_and_heal() {
     let packets = Packets {
         delay_ms: 5,
         loss_percent: 10,
         duplicate_percent: 10,
         reorder_percent: 10,
     };
-    assert_bite_and_heal(&[
+    assert_effect_and_heal(&[
         ResolvedFault::Cut {
             links: links(&[1], &[2, 3]),
         },
@@ -99,7 +99,7 @@ fn network_faults_bite_and_heal() {
 
 #[test]
 fn clocks_bend_and_processes_freeze() {
-    assert_bite_and_heal(&[
+    assert_effect_and_heal(&[
         ResolvedFault::Pause { nodes: nodes(&[2]) },
         ResolvedFault::Clock {
             nodes: nodes(&[1, 3]),
@@ -121,7 +121,7 @@ fn clocks_bend_and_processes_freeze() {
 
 #[test]
 fn killed_nodes_lose_what_they_had_not_synced_and_start_again() {
-    assert_bite_and_heal(&[
+    assert_effect_and_heal(&[
         ResolvedFault::Kill {
             nodes: nodes(&[1]),
             crash: Crash::Kill,
@@ -143,7 +143,7 @@ fn disks_are_slow_full_and_rotten_and_repaired() {
         nodes: nodes(numbers),
         defect,
     };
-    assert_bite_and_heal(&[
+    assert_effect_and_heal(&[
         disk(&[1, 2], DiskFault::Slow { fsync_ms: 100 }),
         disk(&[2], DiskFault::Full),
         disk(&[1, 2, 3], DiskFault::Full),
@@ -178,14 +178,14 @@ fn a_disk_stays_slow_while_its_node_is_killed_and_started_again() {
         tally
             .healed
             .iter()
-            .all(|(_, result)| result.as_ref().is_ok_and(|bite| bite.bit)),
+            .all(|(_, result)| result.as_ref().is_ok_and(|effect| effect.bit)),
         "{tally:?}"
     );
 }
 
 #[test]
 fn every_node_can_leave_and_join_again_the_leader_too() {
-    assert_bite_and_heal(&[
+    assert_effect_and_heal(&[
         ResolvedFault::Leave { nodes: nodes(&[1]) },
         ResolvedFault::Leave { nodes: nodes(&[2]) },
         ResolvedFault::Leave { nodes: nodes(&[3]) },

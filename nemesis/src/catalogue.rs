@@ -122,7 +122,7 @@ pub const SWARM: &str = "swarm";
 pub const TRAITORS: &str = "traitors";
 
 /// Every nemesis that has a name, as `list nemeses` shows them.
-pub const MENU: &[NamedNemesis] = &[
+pub const CATALOGUE: &[NamedNemesis] = &[
     NamedNemesis {
         name: "none",
         about: "no faults",
@@ -299,12 +299,12 @@ pub const MENU: &[NamedNemesis] = &[
     },
     NamedNemesis {
         name: "all",
-        about: "everything above, in turn and together",
+        about: "everything above except traitors, in turn and together",
         parts: ALL_PARTS,
     },
     NamedNemesis {
         name: SWARM,
-        about: "each run draws a random subset of everything, how often faults come and how long they last",
+        about: "each run draws a random subset of the same, how often faults come and how long they last",
         parts: ALL_PARTS,
     },
 ];
@@ -411,11 +411,11 @@ impl FromStr for Nemesis {
     /// Reads names with commas between them.
     ///
     /// # Errors
-    /// A name that is not on the [`MENU`], with the closest one that is; `none` or `swarm` beside other names.
+    /// A name that is not on the [`CATALOGUE`], with the closest one that is; `none` or `swarm` beside other names.
     fn from_str(text: &str) -> Result<Self, NemesisError> {
         let mut entries: Vec<&'static NamedNemesis> = Vec::new();
         for name in text.split(',').map(str::trim) {
-            let entry = MENU
+            let entry = CATALOGUE
                 .iter()
                 .find(|entry| entry.name == name)
                 .ok_or_else(|| unknown_nemesis(name))?;
@@ -437,36 +437,20 @@ impl FromStr for Nemesis {
 }
 
 fn unknown_nemesis(name: &str) -> NemesisError {
-    let closest = MENU
+    let closest = CATALOGUE
         .iter()
-        .map(|entry| (edit_distance(name, entry.name), entry.name))
+        .map(|entry| (strsim::levenshtein(name, entry.name), entry.name))
         .min();
     let hint = match closest {
         Some((steps, closest)) if steps <= 1 + name.chars().count() / 3 => {
             format!("did you mean {closest:?}?")
         }
         _ => {
-            let names: Vec<&str> = MENU.iter().map(|entry| entry.name).collect();
+            let names: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
             format!("there are: {}", names.join(", "))
         }
     };
     NemesisError(format!("no nemesis is called {name:?}; {hint}"))
-}
-
-/// Levenshtein's distance.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (line, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = line + 1;
-        for (column, to) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(from != *to);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
@@ -506,7 +490,7 @@ mod tests {
                 .map(|nemesis| nemesis.parts())
                 .unwrap_or_default()
         };
-        let listed: BTreeSet<FaultSort> = MENU.iter().flat_map(|entry| entry.parts).copied().collect();
+        let listed: BTreeSet<FaultSort> = CATALOGUE.iter().flat_map(|entry| entry.parts).copied().collect();
         assert_eq!(parts("all"), listed);
         assert_eq!(
             listed.iter().map(|part| part.kind()).collect::<BTreeSet<_>>(),

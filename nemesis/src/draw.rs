@@ -101,7 +101,7 @@ const BENT: &[(TargetClass, u32)] = &[
     (TargetClass::All, 5),
 ];
 /// Packets matter most where there are many of them.
-const MISTREATED: &[(TargetClass, u32)] = &[
+const PACKET_TARGETS: &[(TargetClass, u32)] = &[
     (TargetClass::All, 45),
     (TargetClass::Leader, 25),
     (TargetClass::Minority, 15),
@@ -154,7 +154,7 @@ impl FaultGenerator<'_> {
             | FaultSort::PacketsLoss
             | FaultSort::PacketsDuplicate
             | FaultSort::PacketsReorder => Fault::Packets {
-                target: self.draw_target(MISTREATED),
+                target: self.draw_target(PACKET_TARGETS),
                 packets: self.draw_packets(part),
             },
             FaultSort::Membership => {

@@ -25,7 +25,7 @@ pub mod shapes;
 pub mod situation;
 pub mod streams;
 
-pub use catalogue::{FaultSort, MENU, NamedNemesis, Nemesis, NemesisError};
+pub use catalogue::{CATALOGUE, FaultSort, NamedNemesis, Nemesis, NemesisError};
 pub use describe::{describe, list_nodes};
 pub use draw::TargetClass;
 pub use fault::{

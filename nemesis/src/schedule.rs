@@ -380,7 +380,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::catalogue::MENU;
+    use crate::catalogue::CATALOGUE;
     use crate::fault::DiskFault;
     use crate::streams::stream;
 
@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn every_plan_is_valid_and_heals_what_it_breaks_before_the_end() {
-        for entry in MENU {
+        for entry in CATALOGUE {
             for nodes in entry.least_nodes()..=9 {
                 for limit_ms in [500, 1_000, 3_000, 10_000, 30_000, 120_000] {
                     for seed in 0..20 {
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn faults_leave_health_in_between() {
-        for entry in MENU {
+        for entry in CATALOGUE {
             for seed in 0..50 {
                 let options = Options::new(5, 60_000);
                 let mut broken = spans(&made(entry.name, &options, seed));

@@ -113,7 +113,12 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
         .iter()
         .map(|finding| finding.property.as_str())
         .partition(|property| *property == INVARIANTS);
-    let bit: u64 = verdict.coverage.faults.values().map(|bites| bites.bit).sum();
+    let bit: u64 = verdict
+        .coverage
+        .faults
+        .values()
+        .map(|fault_counts| fault_counts.bit)
+        .sum();
     let under = if verdict.is_check_only() {
         "checked".to_owned()
     } else if !evidence.test.traitors.is_empty() {

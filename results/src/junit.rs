@@ -41,7 +41,7 @@ pub fn render(evidence: &Evidence) -> String {
             false => format!(" (seed {})", test.seed),
         },
         headline: headline::sentence(evidence),
-        again: format!("Again: {}", words::sanitize(&test.command, 4_000)),
+        repeat_command: format!("Again: {}", words::sanitize(&test.command, 4_000)),
     };
     match &evidence.verdict {
         Some(verdict) => {
@@ -82,7 +82,7 @@ struct CaseBuilder {
     class: String,
     run: String,
     headline: String,
-    again: String,
+    repeat_command: String,
 }
 
 /// Why a case is no success.
@@ -123,7 +123,7 @@ impl CaseBuilder {
         status
             .set_type(what)
             .set_message(words::sanitize(&message, 1_000))
-            .set_description(format!("{text}\n\n{}", self.again));
+            .set_description(format!("{text}\n\n{}", self.repeat_command));
         self.named_case(name, status)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! A [`Store`] is a folder of runs. While a run goes on, its [`RunWriter`] listens to the runner's notices and
+//! A [`RunStore`] is a folder of runs. While a run goes on, its [`RunWriter`] listens to the runner's notices and
 //! writes the history as it happens; afterwards its [`RunFolder`] is read back as [`Evidence`], from which
 //! everything else is made: the report (one offline page), JUnit XML, the summary on the terminal. So a report
 //! can be written again at any time, also of a run whose control node was killed.

@@ -63,7 +63,7 @@ impl RunStore {
         Ok(doomed)
     }
 
-    /// Removes the runs that [`Store::prunable`] names, and lets `latest` point to the newest that is left.
+    /// Removes the runs that [`RunStore::prunable`] names, and lets `latest` point to the newest that is left.
     /// Returns what was removed; a run that someone began to use meanwhile is left alone.
     ///
     /// # Errors

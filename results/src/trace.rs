@@ -192,7 +192,7 @@ fn write_faults(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<imp
             .into_iter()
             .map(|node| node.to_string())
             .collect();
-        let args = json!({ "nodes": hit, "evidence": words::sanitize(&fault.bite.evidence, 200) });
+        let args = json!({ "nodes": hit, "evidence": words::sanitize(&fault.effect.evidence, 200) });
         for (phase, at) in [("b", from), ("e", fault.healed_at.unwrap_or(end))] {
             events.push(&json!({
                 "ph": phase, "cat": kind, "name": name, "id": fault.id, "pid": FAULTS, "tid": 0,

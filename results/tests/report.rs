@@ -257,7 +257,7 @@ fn hostile_values_are_text() {
     for (position, fault) in evidence.faults.iter_mut().enumerate() {
         fault.kind = hostile(position).to_owned();
         fault.description = hostile(position + 1).to_owned();
-        fault.bite.evidence = hostile(position).to_owned();
+        fault.effect.evidence = hostile(position).to_owned();
     }
     for log in &mut evidence.logs {
         log.node = hostile(1).to_owned();

@@ -37,7 +37,6 @@ const MAX_REDIRECTS: u8 = 2;
 /// One in so many changes that the believed leader refuses is not tried again.
 const GIVE_UP_ONE_IN: u32 = 3;
 
-/// One client.
 #[derive(Debug)]
 pub(crate) struct Client {
     /// Its number in the history; retired after an `info`.
@@ -50,14 +49,14 @@ pub(crate) struct Client {
     home: Node,
     leader: Option<Node>,
     /// The node that last carried out a change, until it refuses one.
-    obeyed: Option<Node>,
+    last_write_node: Option<Node>,
     /// Whether it stays at home, whatever it is answered there.
-    stays: bool,
+    pinned_to_home: bool,
     nodes: u16,
     /// How long it waits for an answer, at least a second.
     patience_ms: u64,
     /// For each node that let a request hang, until when it is avoided: for reads, and for changes.
-    shunned_ns: Vec<[u64; 2]>,
+    avoid_until_ns: Vec<[u64; 2]>,
     rng: ChaCha8Rng,
 }
 
@@ -66,7 +65,6 @@ pub(crate) struct Client {
 pub(crate) struct OpenOperation {
     /// Its place in the history.
     pub(crate) operation: usize,
-    /// The call.
     pub(crate) call: Call,
     /// Its session, if it changes anything.
     pub(crate) session: Option<(u64, u64)>,
@@ -78,7 +76,7 @@ pub(crate) struct OpenOperation {
     pub(crate) node: Node,
     /// Whether it is one of the final calls.
     pub(crate) last: bool,
-    doubt: bool,
+    may_have_applied: bool,
     hops: u8,
     pause_ms: u64,
 }
@@ -113,24 +111,24 @@ impl Client {
             sequence: 0,
             home,
             leader: None,
-            obeyed: None,
-            stays,
+            last_write_node: None,
+            pinned_to_home: stays,
             nodes,
             patience_ms: request_timeout_ms.max(1_000),
-            shunned_ns: vec![[0; 2]; usize::from(nodes)],
+            avoid_until_ns: vec![[0; 2]; usize::from(nodes)],
             rng: stream(seed, &format!("client/{number}")),
         }
     }
 
     /// The node to ask first.
     pub(crate) fn choose(&mut self, now_ns: u64, f: &Function) -> Node {
-        if self.stays {
+        if self.pinned_to_home {
             return self.home;
         }
         let mut node = self.preferred_node(f);
         // A node that let one request hang is mostly spared the next; else all clients would soon hang there.
         for _ in 1..self.nodes {
-            if now_ns >= self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
+            if now_ns >= self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
                 || self.rng.random_range(0..16) == 0
             {
                 break;
@@ -177,7 +175,7 @@ impl Client {
             attempt: None,
             node,
             last,
-            doubt: false,
+            may_have_applied: false,
             hops: 0,
             pause_ms: FIRST_PAUSE_MS * self.patience_ms / 1_000,
         });
@@ -204,7 +202,7 @@ impl Client {
             } => {
                 if changes_state(&open.call.f) {
                     self.leader = Some(node);
-                    self.obeyed = Some(node);
+                    self.last_write_node = Some(node);
                 }
                 let end = OperationResult {
                     outcome: Outcome::Ok,
@@ -224,7 +222,8 @@ impl Client {
             } => {
                 // A compare-and-set that differed is the session's answer to the request, whichever attempt
                 // carried it. Other refusals say nothing about an attempt before them.
-                let settled = !open.doubt || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
+                let settled =
+                    !open.may_have_applied || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
                 let outcome = if settled { Outcome::Fail } else { Outcome::Info };
                 NextAction::End(OperationResult {
                     outcome,
@@ -237,19 +236,19 @@ impl Client {
                 })
             }
             Answer::Unavailable { error, leader } => {
-                let deposed =
-                    changes_state(&open.call.f) && self.obeyed.take_if(|obeyed| *obeyed == node).is_some();
+                let deposed = changes_state(&open.call.f)
+                    && self.last_write_node.take_if(|obeyed| *obeyed == node).is_some();
                 let hint = leader.filter(|hint| *hint != node && hint.0 >= 1 && hint.0 <= self.nodes);
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
-                if self.stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
+                if self.pinned_to_home && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }
-                if deposed && !open.doubt && self.rng.random_range(0..GIVE_UP_ONE_IN) == 0 {
+                if deposed && !open.may_have_applied && self.rng.random_range(0..GIVE_UP_ONE_IN) == 0 {
                     return Some(NextAction::End(open.given_up(error)));
                 }
-                if !open.doubt
+                if !open.may_have_applied
                     && let Some((_, sequence)) = open.session.as_mut()
                 {
                     self.sequence += 1;
@@ -265,9 +264,10 @@ impl Client {
                 }
             }
             Answer::Unknown { error } => {
-                open.doubt = true;
+                open.may_have_applied = true;
                 let until_ns = now_ns.saturating_add(self.patience_ms * 1_000_000);
-                self.shunned_ns[usize::from(node.0 - 1)][usize::from(changes_state(&open.call.f))] = until_ns;
+                self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(changes_state(&open.call.f))] =
+                    until_ns;
                 if self.leader == Some(node) {
                     self.leader = None;
                 }
@@ -301,7 +301,7 @@ impl OpenOperation {
     /// The end of an operation that got no answer of its own.
     pub(crate) fn given_up(&self, error: Arc<str>) -> OperationResult {
         OperationResult {
-            outcome: if self.doubt || self.attempt.is_some() {
+            outcome: if self.may_have_applied || self.attempt.is_some() {
                 Outcome::Info
             } else {
                 Outcome::Fail
@@ -444,7 +444,7 @@ mod tests {
     fn a_doubtful_request_is_retried_until_it_is_settled_or_late() {
         for seed in 0..50 {
             let mut client = client(0, 3, seed);
-            client.obeyed = Some(Node(1));
+            client.last_write_node = Some(Node(1));
             let call = Call {
                 f: Function::Increment,
                 key: Key::from("k0"),

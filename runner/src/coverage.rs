@@ -135,10 +135,10 @@ impl CoverageCounter {
             coverage.functions.insert(row.name.clone(), row.counts);
         }
         for record in records {
-            let bites: &mut FaultCounts = coverage.faults.entry(record.kind.clone()).or_default();
+            let fault_counts: &mut FaultCounts = coverage.faults.entry(record.kind.clone()).or_default();
             if record.injected_at.is_some() {
-                bites.injected += 1;
-                bites.bit += u64::from(record.bite.bit);
+                fault_counts.injected += 1;
+                fault_counts.bit += u64::from(record.effect.bit);
                 let during = coverage.during.entry(record.kind.clone()).or_default();
                 if let (Some(place), true) = (kind_index(&record.kind), during.is_empty()) {
                     for row in self.rows.iter().filter(|row| row.during[place] > 0) {
@@ -163,7 +163,7 @@ fn cut_links(records: &[FaultRecord]) -> (u64, u64) {
             for link in cut {
                 links.entry(*link).or_default();
             }
-            for (link, packets) in &record.bite.links {
+            for (link, packets) in &record.effect.links {
                 if *packets > 0
                     && let Some(busy) = links.get_mut(link)
                 {
@@ -198,15 +198,15 @@ fn find_gaps(
         }
     }
     for kind in asked {
-        let bites = coverage.faults.get(*kind).copied().unwrap_or_default();
-        if bites.injected == 0 {
+        let fault_counts = coverage.faults.get(*kind).copied().unwrap_or_default();
+        if fault_counts.injected == 0 {
             missing.push(format!("no {kind} fault took hold"));
             continue;
         }
-        if bites.bit == 0 {
+        if fault_counts.bit == 0 {
             missing.push(format!(
                 "none of {} {kind} faults is known to have had an effect",
-                bites.injected
+                fault_counts.injected
             ));
         }
         let during: u64 = coverage

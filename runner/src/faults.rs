@@ -34,7 +34,6 @@ struct FaultProgress {
     tries: u32,
 }
 
-/// The result of a heal.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum HealResult {
     /// As it should, or it was not waited for.
@@ -176,7 +175,7 @@ impl FaultSchedule {
             fault: resolved.clone(),
             injected_at: None,
             healed_at: None,
-            bite: FaultEffect::default(),
+            effect: FaultEffect::default(),
             error: skipped.then(|| "every target was already down, out of the cluster, or bent".to_owned()),
         };
         let state = if skipped {
@@ -226,9 +225,9 @@ impl FaultSchedule {
             return;
         }
         match result {
-            Ok(bite) => {
+            Ok(effect) => {
                 record.injected_at = Some(out.now_ns);
-                record.bite = bite;
+                record.effect = effect;
                 let index = out.recorder.next_index();
                 out.recorder.record_nemesis(
                     out.now_ns,
@@ -301,15 +300,15 @@ impl FaultSchedule {
         }
         let record = &mut self.records[course.record];
         let (kind, error) = match result {
-            Ok(bite) => {
+            Ok(effect) => {
                 course.state = FaultState::Over;
                 record.healed_at = Some(out.now_ns);
                 // What bit once has bitten.
-                let bit = record.bite.bit || bite.bit;
-                if !bite.evidence.is_empty() || !bite.links.is_empty() || !record.bite.bit {
-                    record.bite = bite;
+                let bit = record.effect.bit || effect.bit;
+                if !effect.evidence.is_empty() || !effect.links.is_empty() || !record.effect.bit {
+                    record.effect = effect;
                 }
-                record.bite.bit = bit;
+                record.effect.bit = bit;
                 self.situation.heal(id);
                 (EventKind::Ok, None)
             }

@@ -59,7 +59,7 @@ pub struct Messages {
     /// How many messages of each kind met each fate, in the order of [`Fate::ALL`].
     pub counts: Vec<[u64; 4]>,
     kept: VecDeque<Message>,
-    most: usize,
+    capacity: usize,
     forgotten: u64,
 }
 
@@ -67,7 +67,7 @@ impl Messages {
     /// Nothing yet. At most `most` messages are kept, at 32 bytes each.
     pub fn new(most: usize) -> Self {
         Messages {
-            most,
+            capacity: most,
             ..Messages::default()
         }
     }
@@ -93,7 +93,7 @@ impl Messages {
         }
         self.counts[kind][message.fate as usize] += 1;
         self.kept.push_back(message);
-        if self.kept.len() > self.most {
+        if self.kept.len() > self.capacity {
             self.kept.pop_front();
             self.forgotten += 1;
         }

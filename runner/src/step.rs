@@ -227,7 +227,8 @@ pub struct FaultRecord {
     /// When it was healed.
     pub healed_at: Option<u64>,
     /// The known effect of the fault.
-    pub bite: FaultEffect,
+    #[serde(rename = "bite")]
+    pub effect: FaultEffect,
     /// Why it could not be injected or healed.
     pub error: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The summary of a test: three things that are told apart and never mixed.
+//! The summary of a test: what is proven of the system, what was covered, and whether the harness worked.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! A workload's call as a request, and a response as what a client may conclude from it: for the simulator and for HTTP alike.
 //!
-//! The soundness of every verdict rests on this file: an operation that may have happened must never be recorded as one that surely
-//! did not.
+//! Soundness rests on this file, and on what an environment makes of a request without a response:
+//! an operation that may have happened must never be recorded as one that surely did not.
 
 use std::sync::Arc;
 

@@ -114,7 +114,9 @@ impl RunSummary {
             events: outcome.events,
             virtual_ns: outcome.virtual_ns,
             operations: summary.operations,
-            faults: faults.map(|(kind, bites)| (kind.clone(), bites.bit)).collect(),
+            faults: faults
+                .map(|(kind, fault_counts)| (kind.clone(), fault_counts.bit))
+                .collect(),
             struck: outcome.struck.len() as u64,
             mutant: outcome.mutant,
             costs: costs.measure(outcome),

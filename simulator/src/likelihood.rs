@@ -59,7 +59,7 @@ pub struct Likelihood {
     /// as where the failure was certain from the start.
     pub decisive: Option<(usize, usize)>,
     /// The events in between, one line each: the last ones, if there are many.
-    pub happened: Vec<String>,
+    pub events_between: Vec<String>,
 }
 
 /// Lines that are told of the decisive moment.
@@ -142,7 +142,7 @@ pub fn likelihood(
         property,
         moments,
         decisive,
-        happened,
+        events_between: happened,
     }))
 }
 

@@ -158,7 +158,7 @@ impl MatrixRow {
 struct HuntJob {
     row: usize,
     campaign: u64,
-    watched: bool,
+    checks_invariants: bool,
 }
 
 /// Hunts each of its subjects. `clock` tells the time by which effort is counted, of the thread that asks; `each`
@@ -179,7 +179,7 @@ pub fn matrix(
             [true, false].map(|watched| HuntJob {
                 row,
                 campaign,
-                watched,
+                checks_invariants: watched,
             })
         })
         .collect();
@@ -210,7 +210,7 @@ pub fn matrix(
         for (job, hunted) in told {
             match hunted {
                 Ok(hunted) => {
-                    let place = 2 * job.campaign as usize + usize::from(!job.watched);
+                    let place = 2 * job.campaign as usize + usize::from(!job.checks_invariants);
                     hunts[job.row][place] = Some(hunted);
                 }
                 Err(problem) => {
@@ -294,7 +294,7 @@ fn hunt(
         None => Swarm::new(matrix.base.clone()),
     };
     let wanted = RunOptions {
-        invariants: job.watched,
+        invariants: job.checks_invariants,
         ..RunOptions::default()
     };
     // Far apart, so that campaigns share no run.
@@ -321,7 +321,10 @@ fn hunt(
         hunted.differed += u64::from(outcome.mutant.differed > 0);
         note_violations(&mut hunted, seed, &outcome);
         costs.count_run(outcome.summary.operations, &costs.measure(&outcome));
-        if job.watched && !costs.overspent.is_empty() && hunted.first_failure(ViolationKind::Cost).is_none() {
+        if job.checks_invariants
+            && !costs.overspent.is_empty()
+            && hunted.first_failure(ViolationKind::Cost).is_none()
+        {
             hunted.sightings.push(FirstFailure {
                 property: OVERSPENT.to_owned(),
                 kind: ViolationKind::Cost,
@@ -329,7 +332,7 @@ fn hunt(
                 spent: hunted.spent,
             });
         }
-        let over = match job.watched {
+        let over = match job.checks_invariants {
             true => !hunted.sightings.is_empty(),
             false => hunted.first_failure(ViolationKind::History).is_some(),
         };

@@ -183,7 +183,7 @@ pub struct Outcome {
     /// Everything that is wrong, what the history proves first; empty for a clean run.
     pub violations: Vec<Violation>,
     /// What the system's invariants have to tell though nothing broke them, such as how long rows were held.
-    pub measured: Option<String>,
+    pub measurements: Option<String>,
     /// How many events there were.
     pub events: u64,
     /// Virtual time at the end, in nanoseconds.
@@ -372,7 +372,7 @@ pub fn run_watched<R: Simulated>(
     environment.world.taps.turn_log = wanted.turn_log.then(TurnLog::default);
     if wanted.recording {
         environment.world.taps.recording = Some(Recording::default());
-        environment.asked = Some(Vec::new());
+        environment.operator_requests = Some(Vec::new());
     }
     let mut hashes = Vec::new();
     environment.branch = wanted.branch;
@@ -390,7 +390,7 @@ pub fn run_watched<R: Simulated>(
         leadership,
         struck,
         notices,
-        asked,
+        operator_requests: asked,
         branched_ns,
         ..
     } = environment;
@@ -463,7 +463,7 @@ pub fn run_watched<R: Simulated>(
         finished,
         summary,
         violations,
-        measured: world.describe_measurements(),
+        measurements: world.describe_measurements(),
         events: world.events,
         virtual_ns: world.now(),
         hash: world.hash.value(),

@@ -22,7 +22,8 @@ pub struct Script {
     pub deliveries: Vec<Delivery>,
     /// The faults of machines.
     #[serde(default)]
-    pub mishaps: Vec<ScriptedFault>,
+    #[serde(rename = "mishaps")]
+    pub faults: Vec<ScriptedFault>,
     /// The clients' operations.
     #[serde(default)]
     pub operations: Vec<ScriptedOperation>,
@@ -109,7 +110,7 @@ impl Script {
     pub fn len(&self) -> usize {
         self.timers.len()
             + self.deliveries.len()
-            + self.mishaps.len()
+            + self.faults.len()
             + self.operations.len()
             + self.requests.len()
     }
@@ -140,8 +141,8 @@ impl Script {
             there(&delivery.from, "delivery", place)?;
             there(&delivery.to, "delivery", place)?;
         }
-        for (place, mishap) in self.mishaps.iter().enumerate() {
-            there(&mishap.node, "mishap", place)?;
+        for (place, scripted_fault) in self.faults.iter().enumerate() {
+            there(&scripted_fault.node, "mishap", place)?;
         }
         for (place, asked) in self.requests.iter().enumerate() {
             there(&asked.node, "request", place)?;

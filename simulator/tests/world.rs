@@ -62,7 +62,7 @@ fn a_store_on_one_node_is_linearizable_whatever_breaks() {
 }
 
 #[test]
-fn faults_bite() {
+fn faults_take_effect() {
     for name in [
         "partition",
         "kill",

@@ -76,7 +76,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
         Ok(())
     }
 
-    /// Within which time [`Self::at_rest`] holds of a cluster that is whole again and of which nothing is asked; none if
+    /// Within which time [`Self::check_at_rest`] holds of a cluster that is whole again and of which nothing is asked; none if
     /// nothing is promised of it.
     fn rests_within(&self) -> Option<Duration> {
         None

@@ -68,7 +68,7 @@ pub struct StateMachine<P = u64> {
     sessions: Sessions,
     applied: P,
     /// This node's wall clock when it last looked for idle sessions.
-    looked: Duration,
+    expiry_checked_at: Duration,
     /// What a planted mistake keeps of transactions; none without one.
     aside: Option<Box<MutantState>>,
 }
@@ -92,7 +92,7 @@ impl MachineSnapshot {
             store: self.keys.into_iter().collect(),
             sessions: self.sessions.into_iter().collect(),
             applied,
-            looked: Duration::ZERO,
+            expiry_checked_at: Duration::ZERO,
             aside: None,
         }
     }
@@ -119,7 +119,6 @@ impl<P: Place> StateMachine<P> {
         self.applied
     }
 
-    /// The store.
     pub(crate) fn store(&self) -> &KvStore {
         &self.store
     }
@@ -185,9 +184,9 @@ impl<P: Place> StateMachine<P> {
         wall: Duration,
         conduct: &impl Conduct,
     ) -> ApplyResult {
-        let idle = wall.saturating_sub(self.looked);
+        let idle = wall.saturating_sub(self.expiry_checked_at);
         if self.has_sessions() && conduct.expires_sessions(idle) {
-            self.looked = wall;
+            self.expiry_checked_at = wall;
             self.sessions.expire_before(at.index());
         }
         self.applied = at;

@@ -10,7 +10,7 @@
 //! **Order.** One step is one atomic handler; what it wants done is carried out in order. Messages may be lost,
 //! duplicated, delayed and reordered unless the replica declares [`Replica::FIFO`]: then what a node sends to another
 //! arrives in order and without a gap, as long as their connection lasts; when it breaks, what is under way may be
-//! lost in either direction, and each of both ends that runs is told ([`Replica::disconnected`]) before anything of
+//! lost in either direction, and each of both ends that runs is told ([`Replica::on_disconnected`]) before anything of
 //! the next connection reaches it. What it sends before it is told is lost.
 
 use std::collections::BTreeMap;

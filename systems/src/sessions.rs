@@ -59,7 +59,7 @@ pub struct Sessions {
     clients: BTreeMap<u64, SessionEntry>,
     /// When clients were heard of, in that order: of those that were last heard of then and have an answer, the first
     /// is forgotten first. The others are of no use any more, and cleared away when there are too many.
-    heard: VecDeque<(u64, u64)>,
+    activity: VecDeque<(u64, u64)>,
     /// How many clients have an answer.
     answered: usize,
     hash: u64,
@@ -129,14 +129,14 @@ impl Sessions {
         };
         self.put(session.client, known);
         while self.answered > capacity {
-            let Some((position, client)) = self.heard.pop_front() else {
+            let Some((position, client)) = self.activity.pop_front() else {
                 break;
             };
             self.forget_answer(client, position);
         }
-        if self.heard.len() > 2 * self.answered + MAX_STALE_ENTRIES {
+        if self.activity.len() > 2 * self.answered + MAX_STALE_ENTRIES {
             let clients = &self.clients;
-            self.heard.retain(|(position, client)| {
+            self.activity.retain(|(position, client)| {
                 let kept = clients.get(client);
                 kept.is_some_and(|kept| kept.answered_at(*position))
             });
@@ -180,9 +180,13 @@ impl Sessions {
         if known.answer.is_some() {
             self.answered += 1;
             // Positions rise, but for tables that are read back.
-            let later = self.heard.iter().rev().take_while(|(at, _)| *at > known.touched);
-            let place = self.heard.len() - later.count();
-            self.heard.insert(place, (known.touched, client));
+            let later = self
+                .activity
+                .iter()
+                .rev()
+                .take_while(|(at, _)| *at > known.touched);
+            let place = self.activity.len() - later.count();
+            self.activity.insert(place, (known.touched, client));
         }
         if let Some(old) = self.clients.insert(client, SessionEntry { known, share }) {
             self.gone(&old);
@@ -271,7 +275,7 @@ mod tests {
         for position in 1..=1_000 {
             sessions.record(session(position % 3, position), position, answer(position), 3);
             assert!(
-                sessions.heard.len() <= 2 * 3 + MAX_STALE_ENTRIES,
+                sessions.activity.len() <= 2 * 3 + MAX_STALE_ENTRIES,
                 "what is of no use is cleared away"
             );
         }

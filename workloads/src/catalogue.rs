@@ -37,7 +37,7 @@ impl fmt::Debug for NamedWorkload {
 }
 
 /// Every workload, as `list workloads` shows them.
-pub const MENU: &[NamedWorkload] = &[
+pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "register",
         about: "reads and writes of a few keys; no value is written twice",
@@ -158,9 +158,9 @@ pub const MENU: &[NamedWorkload] = &[
 /// # Errors
 /// If none has this name; the error lists those that there are.
 pub fn build(name: &str, options: &Options) -> Result<Box<dyn Workload>, UnknownWorkload> {
-    match MENU
+    match CATALOGUE
         .iter()
-        .chain(maelstrom::MENU)
+        .chain(maelstrom::CATALOGUE)
         .find(|entry| entry.name == name)
     {
         Some(entry) => Ok(entry.make(options)),
@@ -179,7 +179,7 @@ pub struct UnknownWorkload(pub String);
 
 impl fmt::Display for UnknownWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = MENU.iter().map(|entry| entry.name).collect();
+        let names: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
         write!(
             f,
             "no workload is called {:?}; there are: {}",

@@ -18,7 +18,7 @@ pub(crate) struct RotatingKeys {
 #[derive(Clone, Debug)]
 struct ActiveKey {
     key: Key,
-    left: u64,
+    uses_left: u64,
 }
 
 impl RotatingKeys {
@@ -41,20 +41,20 @@ impl RotatingKeys {
         self.used.push(key.clone());
         ActiveKey {
             key,
-            left: self.share,
+            uses_left: self.share,
         }
     }
 
     /// Draws a key; says in which of the places it stands, and whether it is fresh there.
     pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> (usize, Key, bool) {
         let place = rng.random_range(0..self.active.len());
-        let spent = self.active[place].left == 0;
+        let spent = self.active[place].uses_left == 0;
         if spent {
             self.active[place] = self.fresh_key();
         }
         let active = &mut self.active[place];
-        let fresh = spent || active.left == self.share;
-        active.left -= 1;
+        let fresh = spent || active.uses_left == self.share;
+        active.uses_left -= 1;
         (place, active.key.clone(), fresh)
     }
 

@@ -32,6 +32,6 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use catalogue::{MENU, NamedWorkload, UnknownWorkload, build, can_judge};
+pub use catalogue::{CATALOGUE, NamedWorkload, UnknownWorkload, build, can_judge};
 pub use options::Options;
 pub use workload::{Call, Coverage, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

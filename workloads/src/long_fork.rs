@@ -19,7 +19,6 @@ use crate::options::Options;
 use crate::transactions::{step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// Keys of a group.
 const KEYS_PER_GROUP: usize = 3;
 /// Groups at a time.
 const GROUPS: usize = 2;

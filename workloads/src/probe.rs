@@ -43,7 +43,7 @@ enum ProbeWrite {
 /// The workloads `probe`, `probe-once` and `probe-add`.
 #[derive(Clone, Debug)]
 pub struct ProbeWorkload {
-    does: ProbeWrite,
+    write_kind: ProbeWrite,
     writes_per_key: u64,
     shared: Vec<KeySlot>,
     /// By client.
@@ -61,7 +61,7 @@ struct KeySlot {
     key: Key,
     before: Option<Key>,
     number: u64,
-    left: u64,
+    writes_left: u64,
 }
 
 impl KeySlot {
@@ -71,7 +71,7 @@ impl KeySlot {
             name,
             before: None,
             number: 0,
-            left: writes,
+            writes_left: writes,
         }
     }
 
@@ -79,7 +79,7 @@ impl KeySlot {
         self.number += 1;
         let fresh = format!("{}-{}", self.name, self.number).into();
         self.before = Some(std::mem::replace(&mut self.key, fresh));
-        self.left = writes;
+        self.writes_left = writes;
     }
 }
 
@@ -114,7 +114,7 @@ impl ProbeWorkload {
         let writes_per_key = options.ops_per_key.unwrap_or(usual).max(1);
         let shared = 0..options.keys.unwrap_or(SHARED_KEYS).max(1);
         let mut probe = ProbeWorkload {
-            does,
+            write_kind: does,
             writes_per_key,
             shared: shared
                 .map(|place| KeySlot::new(format!("all{place}"), writes_per_key))
@@ -147,11 +147,11 @@ impl ProbeWorkload {
 
     /// The key of the next write to a place.
     fn draw(&mut self, shared: bool, place: usize) -> Key {
-        if self.slot_mut(shared, place).left == 0 {
+        if self.slot_mut(shared, place).writes_left == 0 {
             self.renew(shared, place);
         }
         let place = self.slot_mut(shared, place);
-        place.left -= 1;
+        place.writes_left -= 1;
         place.key.clone()
     }
 }
@@ -176,7 +176,7 @@ pub fn additions_as_writes(mut history: History) -> History {
 
 impl Workload for ProbeWorkload {
     fn name(&self) -> &'static str {
-        match self.does {
+        match self.write_kind {
             ProbeWrite::Write => "probe",
             ProbeWrite::Once => "probe-once",
             ProbeWrite::Add => "probe-add",
@@ -208,12 +208,12 @@ impl Workload for ProbeWorkload {
             self.draw(false, client)
         };
         let value = Value::Int(self.values.next(rng));
-        if self.does == ProbeWrite::Once {
+        if self.write_kind == ProbeWrite::Once {
             let f = Function::Cas;
             let value = vec![Value::Nil, value].into();
             return Call { f, key, value };
         }
-        let f = if self.does == ProbeWrite::Add {
+        let f = if self.write_kind == ProbeWrite::Add {
             Function::Increment
         } else {
             Function::Write
@@ -254,7 +254,7 @@ impl Workload for ProbeWorkload {
     }
 
     fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
-        match self.does {
+        match self.write_kind {
             ProbeWrite::Write => quorum::judge(history, self.promise, options),
             ProbeWrite::Add => quorum::judge(&additions_as_writes(history.clone()), self.promise, options),
             ProbeWrite::Once => vec![perjury_checker::check(history, &Cell::cas_register(), options)],
@@ -262,7 +262,7 @@ impl Workload for ProbeWorkload {
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
-        let write = match self.does {
+        let write = match self.write_kind {
             ProbeWrite::Once => Function::Cas,
             ProbeWrite::Add => Function::Increment,
             ProbeWrite::Write => Function::Write,

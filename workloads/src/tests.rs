@@ -9,7 +9,7 @@ use perjury_checker::{Completion, Function, Key, Moment, Operation, Outcome, Val
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use crate::{Call, MENU, NamedWorkload, Options, Workload, build};
+use crate::{CATALOGUE, Call, NamedWorkload, Options, Workload, build};
 
 fn rng() -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(7)
@@ -94,7 +94,7 @@ fn a_key_is_replaced_when_it_has_had_its_share() {
         let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
         !of_clients && calls(entry.name, &Options::default(), 1)[0].f != Function::Txn
     };
-    for entry in MENU.iter().filter(filed) {
+    for entry in CATALOGUE.iter().filter(filed) {
         let options = Options {
             keys: Some(2),
             ops_per_key: Some(10),
@@ -229,8 +229,8 @@ fn the_final_calls_read_every_key_of_sets_and_counters() {
 }
 
 #[test]
-fn the_menu_is_what_it_says() {
-    for entry in MENU {
+fn the_catalogue_is_what_it_says() {
+    for entry in CATALOGUE {
         let workload = entry.make(&Options::default());
         assert_eq!(workload.name(), entry.name);
         for model in entry.models {
@@ -265,7 +265,7 @@ fn the_menu_is_what_it_says() {
 
 #[test]
 fn the_same_seed_draws_the_same_calls() {
-    for entry in MENU {
+    for entry in CATALOGUE {
         let options = Options::default();
         assert_eq!(
             calls(entry.name, &options, 300),

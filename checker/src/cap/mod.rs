@@ -12,9 +12,9 @@
 //! [`probe`] judges that from a history in which clients stayed at their nodes through a healthy phase, a partition, and
 //! the time after it ([`Partition`]). What a store promises counts: one that claims more than it keeps is *broken*.
 
-mod fate;
-mod serve;
+mod service;
 mod sessions;
+mod surviving_writes;
 mod verdict;
 
 use std::collections::BTreeSet;
@@ -27,12 +27,12 @@ use crate::history::{Function, Operation, Outcome, Value};
 use crate::verdict::Finding;
 use crate::words;
 
-pub use fate::Fate;
-pub use serve::{Served, Stretch};
+pub use service::{Served, Stretch};
 pub use sessions::{Guarantee, Lag, Session};
+pub use surviving_writes::Fate;
 pub use verdict::probe;
 
-pub(crate) use serve::is_read;
+pub(crate) use service::is_read;
 
 /// A partition, and the times before and after it, in nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]

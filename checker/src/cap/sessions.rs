@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{is_read, writes_by_key};
+use super::service::{is_read, writes_by_key};
 use super::{Partition, Phase, end_time, written_value};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::words;

@@ -11,8 +11,8 @@
 
 use std::collections::BTreeMap;
 
-use super::fate::find_fates;
-use super::serve::{Served, is_read, measure_service, operations_on_side, service_by_phase, writes_by_key};
+use super::service::{Served, is_read, measure_service, operations_on_side, service_by_phase, writes_by_key};
+use super::surviving_writes::find_fates;
 use super::{Kind, Partition, Phase, Probed, end_time, is_answered, missed_writes};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::linearizability::Options;

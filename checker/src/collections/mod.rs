@@ -99,7 +99,6 @@ fn find_conflict(
     }
 }
 
-/// The budget is spent.
 struct BudgetSpent;
 
 impl CollectionHistory<'_> {

@@ -59,7 +59,7 @@ pub(super) struct EdnReader<R> {
     /// The line of the last byte that is not white space.
     last: u64,
     /// Whether an error came from the end of the text.
-    ended: bool,
+    hit_end: bool,
     token: Vec<u8>,
     /// Keywords and symbols, one copy of each.
     names: BTreeSet<Arc<str>>,
@@ -73,7 +73,7 @@ impl<R: BufRead> EdnReader<R> {
             ahead: None,
             line: 1,
             last: 1,
-            ended: false,
+            hit_end: false,
             token: Vec::new(),
             names: BTreeSet::new(),
         }
@@ -86,7 +86,7 @@ impl<R: BufRead> EdnReader<R> {
 
     /// Whether the error that was given came from the end of the text.
     pub(super) fn hit_end(&self) -> bool {
-        self.ended
+        self.hit_end
     }
 
     fn error(&self, problem: impl Into<String>) -> FormatError {
@@ -99,7 +99,7 @@ impl<R: BufRead> EdnReader<R> {
 
     /// The error of a text that ends too early.
     fn truncation_error(&mut self, problem: impl Into<String>) -> FormatError {
-        self.ended = true;
+        self.hit_end = true;
         FormatError {
             line: self.last,
             ..self.error(problem)

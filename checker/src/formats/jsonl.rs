@@ -69,7 +69,7 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     }
     Ok(RawHistory {
         torn,
-        own: record.own,
+        is_native: record.own,
         ..RawHistory::of(sequence.finish()?)
     })
 }

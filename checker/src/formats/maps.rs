@@ -33,7 +33,7 @@ pub(super) fn read_events(
     })?;
     Ok(RawHistory {
         torn,
-        own: record.own,
+        is_native: record.own,
         ..RawHistory::of(sequence.finish()?)
     })
 }

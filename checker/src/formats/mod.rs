@@ -21,6 +21,7 @@
 //! [`open`] reads a file of others as its recorder meant it, and says what was a choice.
 
 mod clock;
+mod conventions;
 mod edn;
 mod etcd;
 mod input;
@@ -29,7 +30,6 @@ mod kv_log;
 mod lines;
 mod log;
 mod maps;
-mod meaning;
 mod operations;
 mod order;
 mod reading;
@@ -212,7 +212,7 @@ struct RawHistory {
     /// The number of the last line if it was cut short and left out.
     torn: Option<u64>,
     /// Whether the file says that it is Perjury's own.
-    own: bool,
+    is_native: bool,
     /// Whether `nil` is what a read finds where nothing is, and a compare-and-set fails only if it differed.
     certain: bool,
 }

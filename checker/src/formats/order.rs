@@ -105,7 +105,7 @@ pub(super) struct EventCollector {
     /// Whether something began at the very time at which something else had ended.
     ties: bool,
     /// All events, since one did not fit behind those before it.
-    kept: Option<Vec<RawEvent>>,
+    buffered: Option<Vec<RawEvent>>,
 }
 
 fn narrow_line_number(line: u64) -> u32 {
@@ -120,10 +120,10 @@ impl EventCollector {
 
     /// Converts all times so far, which turned out not to be nanoseconds.
     pub(super) fn rescale_times(&mut self, clock: TimeUnit) {
-        if let (None, Some(had)) = (&self.kept, self.had) {
+        if let (None, Some(had)) = (&self.buffered, self.had) {
             self.unpair(had);
         }
-        for entry in self.kept.iter_mut().flatten() {
+        for entry in self.buffered.iter_mut().flatten() {
             entry.event.time = clock.to_nanoseconds(entry.event.time).unwrap_or(u64::MAX);
         }
     }
@@ -134,7 +134,7 @@ impl EventCollector {
             self.first_time = entry.event.time;
         }
         let had = *self.had.get_or_insert((entry.indexed, entry.timed));
-        if self.kept.is_none() {
+        if self.buffered.is_none() {
             let in_time = had.0 || !had.1 || entry.event.time >= self.last_time;
             if !entry.indexed {
                 entry.event.index = self.next_index;
@@ -152,7 +152,7 @@ impl EventCollector {
             }
             self.unpair(had);
         }
-        self.kept.get_or_insert_default().push(entry);
+        self.buffered.get_or_insert_default().push(entry);
     }
 
     fn accept(&mut self, entry: RawEvent) {
@@ -193,7 +193,7 @@ impl EventCollector {
         let faults = faults.into_iter().zip(std::mem::take(&mut self.fault_lines));
         entries.extend(faults.map(|(event, line)| entry(event, line)));
         entries.sort_unstable_by_key(|entry| entry.event.index);
-        self.kept = Some(entries);
+        self.buffered = Some(entries);
     }
 
     /// The history, in order.
@@ -201,7 +201,7 @@ impl EventCollector {
     /// # Errors
     /// The first event that cannot follow those before it, with the line of the one that it is at odds with.
     pub(super) fn finish(mut self) -> Result<OrderedHistory, FormatError> {
-        let Some(mut entries) = self.kept.take() else {
+        let Some(mut entries) = self.buffered.take() else {
             let by_time = self.had == Some((false, true)) && self.first_time != self.last_time;
             return Ok(OrderedHistory {
                 ties: self.ties && by_time,

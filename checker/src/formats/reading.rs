@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use super::order::{Order, OrderedHistory};
-use super::{FileFormat, FormatError, Parsed, RawHistory, clock, input, meaning, tuples};
+use super::{FileFormat, FormatError, Parsed, RawHistory, clock, conventions, input, tuples};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
 
@@ -92,7 +92,7 @@ pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, 
 /// Interprets events that stand in order.
 fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, FormatError> {
     let options = format.options();
-    let (own, certain) = (raw.own || format == FileFormat::KvLog, raw.certain);
+    let (own, certain) = (raw.is_native || format == FileFormat::KvLog, raw.certain);
     let said = own || certain || format == FileFormat::EtcdOperations;
     let mut sequenced = raw.sequenced;
     let mut reading = Reading {
@@ -107,7 +107,7 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
     };
     if !own {
         if !certain {
-            meaning::distrust_errors(&mut sequenced);
+            conventions::distrust_errors(&mut sequenced);
         }
         match tuples::detect_keys(&sequenced)? {
             tuples::KeyLocation::Elsewhere => {}
@@ -122,11 +122,11 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
                     ..OrderedHistory::default()
                 };
                 tuples::take_apart(&mut apart.history);
-                meaning::normalize_operations(&mut apart);
+                conventions::normalize_operations(&mut apart);
                 reading.apart = Some(apart.history);
             }
         }
-        reading.blind = meaning::normalize_operations(&mut sequenced);
+        reading.blind = conventions::normalize_operations(&mut sequenced);
     }
     reading.history = sequenced.history;
     Ok(reading)
@@ -138,21 +138,21 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
     if let Some(loose) = sequenced.with_widened_windows().filter(|_| sequenced.instants) {
         sequenced = loose;
     }
-    if !raw.own && !matches!(format, FileFormat::Jsonl | FileFormat::KvLog) {
+    if !raw.is_native && !matches!(format, FileFormat::Jsonl | FileFormat::KvLog) {
         if !raw.certain {
-            meaning::distrust_errors(&mut sequenced);
+            conventions::distrust_errors(&mut sequenced);
         }
         match tuples::detect_keys(&sequenced)? {
             tuples::KeyLocation::Elsewhere => {}
             tuples::KeyLocation::Inside => tuples::take_apart(&mut sequenced.history),
             tuples::KeyLocation::Perhaps => refuse_ambiguous_cas(&sequenced)?,
         }
-        meaning::normalize_operations(&mut sequenced);
+        conventions::normalize_operations(&mut sequenced);
     }
     let options = format.options();
     Ok(Parsed {
         history: sequenced.history,
-        options: match raw.own {
+        options: match raw.is_native {
             true => ModelOptions {
                 nil_read: NilRead::Absent,
                 ..options

@@ -186,7 +186,7 @@ struct TransactionCollector {
     /// Whether the file cannot be taken as it stands.
     unusual: bool,
     /// Whether any event tells its process.
-    named: bool,
+    names_processes: bool,
 }
 
 /// The process of events that do not tell theirs: they have to come one after the other.
@@ -214,7 +214,7 @@ impl TransactionCollector {
         };
         self.index += 1;
         let process = event.process.unwrap_or(NAMELESS);
-        self.named |= process != NAMELESS;
+        self.names_processes |= process != NAMELESS;
         let outcome = match event.kind {
             b"invoke" => {
                 let mut value = self.spare.pop().unwrap_or_default();
@@ -288,7 +288,7 @@ impl TransactionCollector {
 
     /// Adds those that never ended.
     fn finish(&mut self) {
-        if !self.named {
+        if !self.names_processes {
             self.transactions.are_of_one_process();
         }
         let mut pending: Vec<_> = std::mem::take(&mut self.pending).into_iter().collect();

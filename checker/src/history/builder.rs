@@ -60,7 +60,7 @@ impl HistoryBuilder {
         self.open.get(&process).map(|&id| &self.history.operations[id])
     }
 
-    /// Takes an event that has no [problem](Self::problem), and gives the id of the operation that it belongs to.
+    /// Takes an event that has no [problem](Self::find_problem), and gives the id of the operation that it belongs to.
     pub(crate) fn accept(&mut self, event: Event) -> Option<usize> {
         self.last_index = Some(event.index);
         let moment = Moment {

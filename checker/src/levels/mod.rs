@@ -86,9 +86,8 @@ pub(crate) enum KeyVerdict {
     Unknown(String),
 }
 
-/// One key's levels.
 pub(crate) struct KeyLevels {
-    held: Vec<(Rank, KeyVerdict)>,
+    verdicts: Vec<(Rank, KeyVerdict)>,
     /// Between which bounds the smallest *k* lies for which it is *k*-atomic; no upper one if there is none.
     k: Option<(u64, Option<u64>)>,
 }
@@ -112,7 +111,7 @@ pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: 
     if operations.len() > MAX_OPERATIONS || budget.expired() {
         let reason = "it would have kept the verdict waiting".to_owned();
         return KeyLevels {
-            held: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
+            verdicts: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
             k: None,
         };
     }
@@ -122,7 +121,7 @@ pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: 
     let Some(register) = register else {
         let held = sequential::decide_by_search(model, operations, budget);
         return KeyLevels {
-            held: vec![(Rank::Sequential, held)],
+            verdicts: vec![(Rank::Sequential, held)],
             k: None,
         };
     };
@@ -135,7 +134,10 @@ pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: 
         (Rank::Safe, safe),
     ];
     held.extend(sessions::judge(&register));
-    KeyLevels { held, k: Some(k) }
+    KeyLevels {
+        verdicts: held,
+        k: Some(k),
+    }
 }
 
 /// Whether one order explains the operations of one key and agrees with each process's own.
@@ -182,7 +184,7 @@ pub(crate) fn merge(keys: &[(String, KeyLevels)], open: bool) -> Vec<Level> {
         }
         let judged = || {
             keys.iter().filter_map(|(key, levels)| {
-                let (_, held) = levels.held.iter().find(|(other, _)| *other == rank)?;
+                let (_, held) = levels.verdicts.iter().find(|(other, _)| *other == rank)?;
                 Some((key, held))
             })
         };
@@ -258,14 +260,14 @@ mod tests {
     #[test]
     fn no_level_holds_while_a_key_was_not_looked_at() {
         let judged = KeyLevels {
-            held: vec![
+            verdicts: vec![
                 (Rank::Sequential, KeyVerdict::Yes),
                 (Rank::Regular, KeyVerdict::Yes),
             ],
             k: Some((2, Some(2))),
         };
         let skipped = KeyLevels {
-            held: vec![(Rank::Sequential, KeyVerdict::Unknown("too long".to_owned()))],
+            verdicts: vec![(Rank::Sequential, KeyVerdict::Unknown("too long".to_owned()))],
             k: None,
         };
         let keys = [(String::new(), judged), (String::new(), skipped)];

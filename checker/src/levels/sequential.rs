@@ -177,7 +177,7 @@ pub(super) fn decide_by_search<M: Model>(
         processes: processes.into_values().collect(),
         seen: FxHashSet::default(),
         meter: BudgetMeter::new(budget),
-        held: 0,
+        memory_bytes: 0,
     };
     let start = Interleaving {
         positions: vec![0; search.processes.len()],
@@ -203,12 +203,12 @@ struct InterleavingSearch<'a, M: Model> {
     pending: Vec<(usize, usize, M::Action)>,
     seen: FxHashSet<Interleaving<M::State>>,
     meter: BudgetMeter<'a>,
-    held: u64,
+    memory_bytes: u64,
 }
 
 impl<M: Model> InterleavingSearch<'_, M> {
     fn run(&mut self, start: Interleaving<M::State>) -> KeyVerdict {
-        self.held = self.bytes(&start);
+        self.memory_bytes = self.bytes(&start);
         let mut todo = vec![start];
         match self.search(&mut todo) {
             Ok(true) => KeyVerdict::Yes,
@@ -221,7 +221,7 @@ impl<M: Model> InterleavingSearch<'_, M> {
 
     fn search(&mut self, todo: &mut Vec<Interleaving<M::State>>) -> Result<bool, Spent> {
         while let Some(mut place) = todo.pop() {
-            self.held -= self.bytes(&place);
+            self.memory_bytes -= self.bytes(&place);
             self.apply_reads(&mut place);
             let done = |(process, actions): (usize, &Vec<M::Action>)| {
                 place.positions[process] as usize == actions.len()
@@ -233,8 +233,8 @@ impl<M: Model> InterleavingSearch<'_, M> {
                 continue;
             }
             // What is remembered stands in a table that may be half empty.
-            self.held += 2 * self.bytes(&place);
-            self.meter.charge_configuration(self.held)?;
+            self.memory_bytes += 2 * self.bytes(&place);
+            self.meter.charge_configuration(self.memory_bytes)?;
             self.seen.insert(place.clone());
             for number in 0..self.pending.len() {
                 let (process, after, action) = &self.pending[number];
@@ -266,8 +266,8 @@ impl<M: Model> InterleavingSearch<'_, M> {
         place: Interleaving<M::State>,
         todo: &mut Vec<Interleaving<M::State>>,
     ) -> Result<(), Spent> {
-        self.held += self.bytes(&place);
-        self.meter.may_hold(self.held)?;
+        self.memory_bytes += self.bytes(&place);
+        self.meter.may_hold(self.memory_bytes)?;
         todo.push(place);
         Ok(())
     }

@@ -67,7 +67,6 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     }
 }
 
-/// A key of a history.
 struct KeyHistory<'h> {
     key: Option<&'h Key>,
     /// Its operations, in the order of invocation; if a pass over the history has already decided it, only those

@@ -9,7 +9,6 @@ use crate::models::Unsupported;
 use crate::verdict::{Finding, Linearization, Verdict, Witness};
 use crate::words;
 
-/// The result for one key.
 pub(super) struct KeyResult {
     pub decided: MethodOutcome,
     pub operations: u64,

@@ -95,9 +95,9 @@
 //! # Reading the source
 //!
 //! 1. `verification.rs` is the definition as code: it checks a given order.
-//! 2. `keys.rs` is the course of a check, from `partition.rs` to `merge.rs`.
+//! 2. `keys.rs` is the course of a check, from `partition.rs` to `merge.rs`. It tries the one-pass method and a model's own first.
 //! 3. `problem.rs` turns one key into numbers; `cells.rs` and `pieces.rs` do it for registers, lists and texts.
-//! 4. `decide.rs` chooses a method. `methods/mod.rs` is their index, simplest first.
+//! 4. `decide.rs` chooses among the other methods. `methods/mod.rs` is their index, simplest first.
 //! 5. `explain/mod.rs` leads from a violation to its story.
 //! 6. `online.rs` checks a history while it grows.
 //!

@@ -160,7 +160,6 @@ enum Waiting {
     Completion(u64),
 }
 
-/// One key.
 struct KeyMonitor<M: Model> {
     spec: CollectedModel<M>,
     frontier: Frontier<2>,

@@ -64,7 +64,7 @@ pub(crate) struct NumberedModel<'m, M: Model> {
     numbers: FxHashMap<M::State, u32>,
     transitions: FxHashMap<(u32, u32), Option<u32>>,
     /// The size of the states, in bytes.
-    held: usize,
+    state_bytes: usize,
 }
 
 impl<'m, M: Model> NumberedModel<'m, M> {
@@ -99,7 +99,7 @@ impl<'m, M: Model> NumberedModel<'m, M> {
             states: vec![initial],
             numbers,
             transitions: FxHashMap::default(),
-            held,
+            state_bytes: held,
         };
         Ok((ops, spec))
     }
@@ -137,7 +137,7 @@ impl<M: Model> Spec for NumberedModel<'_, M> {
             .step(&self.states[state as usize], &self.actions[class as usize])
             .map(|next| {
                 *self.numbers.entry(next).or_insert_with_key(|next| {
-                    self.held += self.model.bytes(next);
+                    self.state_bytes += self.model.bytes(next);
                     self.states.push(next.clone());
                     self.states.len() as u32 - 1
                 })
@@ -159,7 +159,7 @@ impl<M: Model> Spec for NumberedModel<'_, M> {
     }
 
     fn bytes(&self) -> u64 {
-        (2 * self.held + 8 * self.states.len() + 24 * self.transitions.capacity()) as u64
+        (2 * self.state_bytes + 8 * self.states.len() + 24 * self.transitions.capacity()) as u64
     }
 }
 

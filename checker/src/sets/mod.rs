@@ -92,7 +92,7 @@ fn judge(history: &History, every_read: bool) -> Finding {
 struct SetAnomalies {
     violations: u64,
     lost: u64,
-    doubled: u64,
+    duplicates: u64,
     made_up: u64,
     reads: u64,
     unknown: Vec<String>,
@@ -104,7 +104,7 @@ impl SetAnomalies {
         let mut parts = Vec::new();
         for (count, what) in [
             (self.lost, "missing although acknowledged or read before"),
-            (self.doubled, "present more than once"),
+            (self.duplicates, "present more than once"),
             (self.made_up, "present although never successfully added by then"),
         ] {
             if count > 0 {
@@ -171,7 +171,7 @@ impl<'h> SetHistory<'h> {
                         found.report(key, made_up(element, adds, read));
                     }
                 } else if *count == possible.max(1) + 1 && reported.insert(element, ()).is_none() {
-                    found.doubled += 1;
+                    found.duplicates += 1;
                     found.report(key, duplicate_witness(element, adds, read, possible));
                 }
             }

@@ -10,8 +10,8 @@ use super::cycles::{CycleFamily, find_families};
 use super::evidence::{Evidence, explain_cycle};
 use super::graph::{Graph, Order};
 use super::levels::{Anomaly, Isolation, Level};
-use super::oddities::explain_read_anomaly;
-use super::reads::{ReadAnomalies, ReadAnomaly, find_disordered, find_oddities};
+use super::read_anomalies::explain_read_anomaly;
+use super::reads::{ReadAnomalies, ReadAnomaly, find_disordered, find_read_anomalies};
 use super::record::{NONE, Object, Transactions};
 use super::registers::{Facts, Registers};
 use super::serial::{Gate, arrange, find_schedule, session_edges, verify, verify_snapshots};
@@ -24,7 +24,7 @@ pub struct Phenomenon {
     pub anomaly: Anomaly,
     /// The order that a cycle needs besides its dependencies.
     pub order: Order,
-    /// How often; for cycles, in how many separate knots of transactions.
+    /// How often; for cycles, in how many separate components of transactions.
     pub count: usize,
 }
 
@@ -46,7 +46,7 @@ pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
     pub(super) writers: Writers,
     /// The anomalies of single reads, each with the weakest level at which it follows.
-    pub(super) oddities: Vec<(Anomaly, Level, ReadAnomalies)>,
+    pub(super) read_anomalies: Vec<(Anomaly, Level, ReadAnomalies)>,
     /// Cycles, and the weakest level at which all their edges follow.
     pub(super) families: Vec<(Level, CycleFamily)>,
     /// Of each value of a list its place; empty if nothing is wrong.
@@ -83,7 +83,7 @@ fn build_analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis
         transactions,
         fault: find_defect(transactions, &writers),
         writers,
-        oddities: Vec::new(),
+        read_anomalies: Vec::new(),
         families: Vec::new(),
         places: Vec::new(),
         circles: Vec::new(),
@@ -129,7 +129,8 @@ impl Analysis<'_> {
         self.look_at_reads();
         let disordered = find_disordered(transactions, &self.writers, &orders);
         if disordered.count > 0 {
-            self.oddities.push((Anomaly::CyclicVersions, ANY, disordered));
+            self.read_anomalies
+                .push((Anomaly::CyclicVersions, ANY, disordered));
         }
         edges
             .edges
@@ -237,7 +238,7 @@ impl Analysis<'_> {
                 });
                 let first = first.collect();
                 let found = ReadAnomalies { count, first };
-                self.oddities.push((Anomaly::CyclicVersions, from, found));
+                self.read_anomalies.push((Anomaly::CyclicVersions, from, found));
             }
             let found = find_families(transactions, &[], &writers.committed, edges.nodes, &edges.edges);
             // What a weaker level shows already needs no more to be told.
@@ -260,8 +261,8 @@ impl Analysis<'_> {
     }
 
     fn look_at_reads(&mut self) {
-        let found = find_oddities(self.transactions, &self.writers).0;
-        self.oddities
+        let found = find_read_anomalies(self.transactions, &self.writers).0;
+        self.read_anomalies
             .extend(found.into_iter().map(|(anomaly, found)| (anomaly, ANY, found)));
     }
 
@@ -314,7 +315,7 @@ impl Analysis<'_> {
 
     /// Whether something that was found forbids the level.
     fn refutes_level(&self, level: Level) -> bool {
-        self.oddities
+        self.read_anomalies
             .iter()
             .any(|(anomaly, from, _)| level.forbids(*anomaly, Order::Free) && level.implies(*from))
             || self
@@ -358,15 +359,18 @@ impl Analysis<'_> {
 
     /// All anomalies.
     pub fn phenomena(&self) -> Vec<Phenomenon> {
-        let single = self.oddities.iter().map(|(anomaly, from, found)| Phenomenon {
-            anomaly: *anomaly,
-            order: from.order,
-            count: found.count,
-        });
+        let single = self
+            .read_anomalies
+            .iter()
+            .map(|(anomaly, from, found)| Phenomenon {
+                anomaly: *anomaly,
+                order: from.order,
+                count: found.count,
+            });
         let cycles = self.families.iter().map(|(from, family)| Phenomenon {
             anomaly: Anomaly::of(family.shape),
             order: family.order.max(from.order),
-            count: family.knots,
+            count: family.subgraph,
         });
         single.chain(cycles).collect()
     }
@@ -382,12 +386,12 @@ impl Analysis<'_> {
     /// The evidence that refutes a level, or shows that it is not the strongest: the plainest first.
     pub fn evidence(&self, level: Level) -> Vec<Evidence> {
         let single = self
-            .oddities
+            .read_anomalies
             .iter()
             .filter(|one| level.forbids(one.0, Order::Free) && level.implies(one.1));
         let mut evidence: Vec<Evidence> = single
             .flat_map(|(.., found)| &found.first)
-            .map(|oddity| explain_read_anomaly(self, oddity))
+            .map(|read_anomaly| explain_read_anomaly(self, read_anomaly))
             .collect();
         let families = self
             .families

@@ -24,17 +24,17 @@ pub(super) struct Cycle {
 pub(super) struct CycleFamily {
     pub shape: CycleShape,
     pub order: Order,
-    /// In how many separate knots of transactions it is the worst.
-    pub knots: usize,
-    /// Of some of the knots a cycle, the shortest first.
+    /// In how many separate components of transactions it is the worst.
+    pub subgraph: usize,
+    /// Of some of the components a cycle, the shortest first.
     pub cycles: Vec<Cycle>,
 }
 
-/// Of how many knots a cycle is looked for, and how many of these are kept.
+/// Of how many components a cycle is looked for, and how many of these are kept.
 const MAX_COMPONENTS: usize = 16;
 const SHOWN: usize = 3;
 
-/// How many edges a search for shorter cycles in one knot looks at.
+/// How many edges a search for shorter cycles in one component looks at.
 const MAX_EFFORT: usize = 2_000_000;
 
 /// Edges among the transactions that were not placed, with real time as a chain of barriers: everything that had ended leads
@@ -87,9 +87,9 @@ struct CyclicSubgraph {
     transactions: Vec<u32>,
     nodes: usize,
     edges: Vec<Edge>,
-    /// Of each node its knot.
-    knot: Vec<u32>,
-    knots: usize,
+    /// Of each node its component.
+    scc: Vec<u32>,
+    subgraph: usize,
 }
 
 impl CyclicSubgraph {
@@ -125,12 +125,12 @@ impl CyclicSubgraph {
                 .collect(),
             nodes: kept.len(),
             edges: renumber_edges(edges.into_iter().filter(together), &numbers),
-            knots: component
+            subgraph: component
                 .iter()
                 .flatten()
                 .max()
                 .map_or(0, |&last| last as usize + 1),
-            knot: component.into_iter().flatten().collect(),
+            scc: component.into_iter().flatten().collect(),
         }
     }
 }
@@ -159,7 +159,7 @@ fn renumber_edges(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edg
         .collect()
 }
 
-/// All kinds of cycles that exist. In each knot only those are told that no other one there implies.
+/// All kinds of cycles that exist. In each component only those are told that no other one there implies.
 ///
 /// `placed` are transactions that a serial order in real time begins with: these lie on no cycle.
 pub(super) fn find_families(
@@ -169,9 +169,9 @@ pub(super) fn find_families(
     nodes: usize,
     edges: &[Edge],
 ) -> Vec<CycleFamily> {
-    let knots = CyclicSubgraph::of(transactions, placed, committed, nodes, edges);
-    let graph = Graph::new(knots.nodes, &knots.edges);
-    let mut known: Vec<Vec<(CycleShape, Order)>> = vec![Vec::new(); knots.knots];
+    let subgraph = CyclicSubgraph::of(transactions, placed, committed, nodes, edges);
+    let graph = Graph::new(subgraph.nodes, &subgraph.edges);
+    let mut known: Vec<Vec<(CycleShape, Order)>> = vec![Vec::new(); subgraph.subgraph];
     let mut families = Vec::new();
     for order in Order::ALL {
         for shape in CycleShape::ALL {
@@ -180,71 +180,71 @@ pub(super) fn find_families(
             if known.iter().all(|known| implied(known)) {
                 continue;
             }
-            let open = |edge: &Edge| !implied(&known[knots.knot[edge.from as usize] as usize]);
+            let open = |edge: &Edge| !implied(&known[subgraph.scc[edge.from as usize] as usize]);
             let edges: Vec<Edge> = match shape {
                 // What an aborted transaction wrote may be overwritten at any level, and one of unknown end may have aborted.
                 CycleShape::Writes => {
                     let sure = |node: u32| {
-                        let own = knots.transactions.get(node as usize);
+                        let own = subgraph.transactions.get(node as usize);
                         own.is_none_or(|&own| transactions.frames[own as usize].outcome == Outcome::Ok)
                     };
                     let sure = |edge: &Edge| sure(edge.from) && sure(edge.to);
-                    knots.edges.iter().copied().filter(open).filter(sure).collect()
+                    subgraph.edges.iter().copied().filter(open).filter(sure).collect()
                 }
-                _ => knots.edges.iter().copied().filter(open).collect(),
+                _ => subgraph.edges.iter().copied().filter(open).collect(),
             };
-            let component = cyclic_components(knots.nodes, &edges, shape, order);
+            let component = cyclic_components(subgraph.nodes, &edges, shape, order);
             let search = CycleSearch {
                 graph: &graph,
-                transactions: knots.transactions.len() as u32,
+                transactions: subgraph.transactions.len() as u32,
                 shape,
                 order,
             };
             let starts = search.start_edges(&edges, &component);
-            let mut by_knot: Vec<Vec<Edge>> = vec![Vec::new(); knots.knots];
+            let mut by_component: Vec<Vec<Edge>> = vec![Vec::new(); subgraph.subgraph];
             for edge in starts {
-                by_knot[knots.knot[edge.from as usize] as usize].push(edge);
+                by_component[subgraph.scc[edge.from as usize] as usize].push(edge);
             }
-            let mut found: Vec<usize> = (0..knots.knots)
-                .filter(|&knot| !by_knot[knot].is_empty())
+            let mut found: Vec<usize> = (0..subgraph.subgraph)
+                .filter(|&scc| !by_component[scc].is_empty())
                 .collect();
             if shape == CycleShape::OneAnti {
-                let mut inside: Vec<Vec<Edge>> = vec![Vec::new(); knots.knots];
+                let mut inside: Vec<Vec<Edge>> = vec![Vec::new(); subgraph.subgraph];
                 for &edge in &edges {
-                    let knot = knots.knot[edge.from as usize] as usize;
-                    if !by_knot[knot].is_empty()
+                    let scc = subgraph.scc[edge.from as usize] as usize;
+                    if !by_component[scc].is_empty()
                         && is_base(edge.kind, shape, order)
                         && share_component(&component, edge)
                     {
-                        inside[knot].push(edge);
+                        inside[scc].push(edge);
                     }
                 }
-                found.retain(|&knot| {
-                    by_knot[knot] = returning_edges(&inside[knot], &by_knot[knot]);
-                    !by_knot[knot].is_empty()
+                found.retain(|&scc| {
+                    by_component[scc] = returning_edges(&inside[scc], &by_component[scc]);
+                    !by_component[scc].is_empty()
                 });
             }
             if found.is_empty() {
                 continue;
             }
-            found.iter().for_each(|&knot| known[knot].push((shape, order)));
+            found.iter().for_each(|&scc| known[scc].push((shape, order)));
             let family = CycleFamily {
                 shape,
                 order,
-                knots: found.len(),
+                subgraph: found.len(),
                 cycles: Vec::new(),
             };
-            found.sort_by_key(|&knot| by_knot[knot].len());
+            found.sort_by_key(|&scc| by_component[scc].len());
             let mut cycles: Vec<Cycle> = found
                 .iter()
                 .take(MAX_COMPONENTS)
-                .filter_map(|&knot| search.shortest_cycle(&by_knot[knot]))
+                .filter_map(|&scc| search.shortest_cycle(&by_component[scc]))
                 .map(|legs| Cycle {
                     shape,
                     order,
                     legs: legs
                         .into_iter()
-                        .map(|(one, kind)| (knots.transactions[one as usize], kind))
+                        .map(|(one, kind)| (subgraph.transactions[one as usize], kind))
                         .collect(),
                 })
                 .collect();

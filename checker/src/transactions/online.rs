@@ -18,7 +18,7 @@ struct OpenInvocation {
     operation: usize,
     at: Moment,
     node: Option<Arc<str>>,
-    asked: Value,
+    argument: Value,
 }
 
 /// Watches transactions for the first proven violation of a level.
@@ -66,7 +66,7 @@ impl Online {
         let ok = outcome == Outcome::Ok && event.value != Value::Nil;
         if self
             .transactions
-            .add_steps(if ok { &event.value } else { &pending.asked }, ok)
+            .add_steps(if ok { &event.value } else { &pending.argument }, ok)
             .is_err()
         {
             self.transactions.forget();
@@ -86,7 +86,7 @@ impl Online {
                 None,
                 Outcome::Info,
             );
-            if self.transactions.add_steps(&pending.asked, false).is_err() {
+            if self.transactions.add_steps(&pending.argument, false).is_err() {
                 self.transactions.forget();
             }
         }
@@ -115,7 +115,7 @@ impl Watch for Online {
                     operation,
                     at,
                     node: event.node.clone(),
-                    asked: event.value.clone(),
+                    argument: event.value.clone(),
                 };
                 self.pending.insert(process, pending);
                 return None;

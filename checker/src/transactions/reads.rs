@@ -59,7 +59,7 @@ impl FoundReadAnomalies {
 }
 
 /// Looks at every read on its own.
-pub(super) fn find_oddities(transactions: &Transactions, writers: &Writers) -> FoundReadAnomalies {
+pub(super) fn find_read_anomalies(transactions: &Transactions, writers: &Writers) -> FoundReadAnomalies {
     let mut found = FoundReadAnomalies::default();
     if transactions.object() == Object::Lists {
         check_chains(transactions, writers, &mut found);

@@ -15,7 +15,7 @@ pub(super) trait Gate {
     fn priority(&self, transaction: u32) -> u32 {
         transaction
     }
-    /// Whether it has to wait. Then [`Gate::placed`] says when it may be tried again.
+    /// Whether it has to wait. Then [`Gate::on_placed`] says when it may be tried again.
     fn holds_back(&mut self, _transaction: u32) -> bool {
         false
     }

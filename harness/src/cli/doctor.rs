@@ -187,7 +187,7 @@ fn check_root() -> Diagnostic {
 fn check_systems() -> Diagnostic {
     let found: Vec<String> = foreign::described_systems()
         .into_iter()
-        .map(|system| match system.missing {
+        .map(|system| match system.install_hint {
             None => format!("{} is installed", system.name),
             Some(how) => format!("{} is not installed ({how})", system.name),
         })

@@ -1,4 +1,4 @@
-//! Carries a test out, in either environment, and hands back what is to be judged.
+//! Carries a test out, in any environment, and hands back what is to be judged.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -245,7 +245,7 @@ fn on_processes(
     });
     Ok(ExecutedTest {
         finished,
-        more,
+        environment_findings: more,
         mutant,
         messages: summary.messages,
         gossip: traces::gossip::condense(&traced.observed),
@@ -373,7 +373,8 @@ fn run_in_simulation(
     let mut more = vec![match evidence.as_ref().zip(violation) {
         Some((evidence, violation)) => evidence.to_finding(&violation, method),
         None => {
-            let sentence = traces::describe_unbroken(outcome.events, "events", outcome.measured.as_deref());
+            let sentence =
+                traces::describe_unbroken(outcome.events, "events", outcome.measurements.as_deref());
             Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
         }
     }];
@@ -394,7 +395,7 @@ fn run_in_simulation(
     });
     Ok(ExecutedTest {
         finished: outcome.finished,
-        more,
+        environment_findings: more,
         mutant,
         messages: outcome.messages,
         gossip: traces::gossip::condense(&outcome.observations),
@@ -407,7 +408,7 @@ fn run_in_simulation(
 /// Writes notices down as they come. When that fails the run goes on, but the failure is the harness's.
 struct NoticeWriter<'a> {
     writer: &'a mut RunWriter,
-    flushed: Instant,
+    flushed_at: Instant,
     failed: Option<StoreError>,
     /// The wall clock at time zero of the history, which comes only after the cluster's processes were started.
     time_zero: Option<Timestamp>,
@@ -417,7 +418,7 @@ impl<'a> NoticeWriter<'a> {
     fn new(writer: &'a mut RunWriter) -> Self {
         NoticeWriter {
             writer,
-            flushed: Instant::now(),
+            flushed_at: Instant::now(),
             failed: None,
             time_zero: None,
         }
@@ -444,9 +445,9 @@ impl<'a> NoticeWriter<'a> {
             return;
         }
         let mut done = self.writer.write_notice(notice);
-        if self.flushed.elapsed() >= FLUSH_EVERY {
+        if self.flushed_at.elapsed() >= FLUSH_EVERY {
             done = done.and_then(|()| self.writer.flush());
-            self.flushed = Instant::now();
+            self.flushed_at = Instant::now();
         }
         self.failed = done.err();
     }

@@ -18,7 +18,7 @@ pub struct ExecutedTest {
     /// What clients saw, and what became of everything.
     pub finished: FinishedTest,
     /// What is known besides: the protocol's invariants.
-    pub more: Vec<Finding>,
+    pub environment_findings: Vec<Finding>,
     /// The steps behind one of these findings.
     pub breach: Option<BreachRecord>,
     /// When nodes began to lead, if they know better than the control node.
@@ -39,7 +39,7 @@ impl ExecutedTest {
     pub fn of(finished: FinishedTest) -> Self {
         ExecutedTest {
             finished,
-            more: Vec::new(),
+            environment_findings: Vec::new(),
             breach: None,
             elections: Vec::new(),
             mutant: None,

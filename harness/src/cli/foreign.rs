@@ -8,7 +8,7 @@ use perjury_checker::quorum::Promise;
 use perjury_results::{DescriptionRecord, TestRecord};
 use perjury_runner::{Action, Input, Notice, Runner, exit};
 use perjury_systems::registry;
-use perjury_workloads::MENU;
+use perjury_workloads::CATALOGUE;
 
 use super::args::{ALL_SYSTEMS, EnvironmentArg, TargetArg, TestArgs};
 use super::executed::{ExecutedTest, drive_to_end};
@@ -142,7 +142,7 @@ pub fn choose_workload<'a>(
             description.file
         )));
     }
-    if serves_workload(description, name) || !MENU.iter().any(|entry| entry.name == name) {
+    if serves_workload(description, name) || !CATALOGUE.iter().any(|entry| entry.name == name) {
         return Ok(name);
     }
     let lines: Vec<String> = OPERATIONS
@@ -270,7 +270,7 @@ pub fn describe(record: &mut TestRecord, description: &Description, network: Net
         network: network.name().map(str::to_owned),
     });
     record.recovery_limit_ms = description
-        .patience
+        .start_timeout
         .map_or(0, |patience| patience.as_millis() as u64)
         .max(record.recovery_limit_ms);
     if description.is_remote() {
@@ -337,14 +337,14 @@ pub struct DescribedSystem {
     /// What it is, and how its programs are installed.
     pub about: String,
     /// How its programs are installed, if they are not here.
-    pub missing: Option<String>,
+    pub install_hint: Option<String>,
 }
 
 /// The systems that come as descriptions.
 pub fn described_systems() -> Vec<DescribedSystem> {
     let of = |name| {
         let description = systems::find(name, &BTreeMap::new())?.ok()?;
-        let workloads: Vec<&str> = MENU
+        let workloads: Vec<&str> = CATALOGUE
             .iter()
             .map(|entry| entry.name)
             .filter(|workload| serves_workload(&description, workload))
@@ -356,7 +356,7 @@ pub fn described_systems() -> Vec<DescribedSystem> {
             promise: PROMISES.iter().find(promised)?.0,
             workloads: workloads.join(","),
             about: format!("{} ({install})", description.about),
-            missing: (!description.missing_programs().is_empty()).then_some(install),
+            install_hint: (!description.missing_programs().is_empty()).then_some(install),
         })
     };
     systems::names().filter_map(of).collect()

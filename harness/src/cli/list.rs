@@ -86,9 +86,9 @@ pub fn list_command(args: &ListArgs) -> Outcome {
     let rows = match args.what {
         ListSubject::Systems => list_systems(),
         ListSubject::Settings => settings(),
-        ListSubject::Workloads => perjury_workloads::MENU
+        ListSubject::Workloads => perjury_workloads::CATALOGUE
             .iter()
-            .chain(perjury_workloads::maelstrom::MENU)
+            .chain(perjury_workloads::maelstrom::CATALOGUE)
             .map(|entry| {
                 ListRow::new(
                     entry.name,
@@ -96,7 +96,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
                 )
             })
             .collect(),
-        ListSubject::Nemeses => perjury_nemesis::catalogue::MENU
+        ListSubject::Nemeses => perjury_nemesis::catalogue::CATALOGUE
             .iter()
             .map(|entry| ListRow::new(entry.name, &[("about", entry.about)]))
             .collect(),
@@ -133,7 +133,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
     }
     if args.what == ListSubject::Systems && !args.json {
         for system in foreign::described_systems() {
-            if let Some(how) = system.missing {
+            if let Some(how) = system.install_hint {
                 say!("{} is not installed here: {how}", system.name);
             }
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 use perjury_nemesis::{Nemesis, kinds};
 use perjury_results::TestRecord;
 use perjury_runner::{Notice, Runner};
-use perjury_workloads::maelstrom::MENU;
+use perjury_workloads::maelstrom::CATALOGUE;
 
 use super::CommandError;
 use super::args::{EnvironmentArg, TargetArg, TestArgs};
@@ -39,7 +39,7 @@ pub fn check<'a>(args: &'a TestArgs, settings: &BTreeMap<String, String>) -> Res
 
 fn parse(workload: &str, settings: &BTreeMap<String, String>) -> Result<(Dialect, Settings), CommandError> {
     let dialect = Dialect::for_workload(workload).ok_or_else(|| {
-        let names: Vec<&str> = MENU.iter().map(|entry| entry.name).collect();
+        let names: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
         CommandError::Usage(format!(
             "{workload} is no workload of Maelstrom's; there are: {}",
             names.join(", ")
@@ -146,7 +146,7 @@ pub fn run(
         more.push(efficiency::judge(history, messages, &settings.goals));
     }
     Ok(ExecutedTest {
-        more,
+        environment_findings: more,
         messages,
         ..ExecutedTest::of(finished)
     })

@@ -55,7 +55,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         .play(mutant.as_deref())
         .map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
     writeln!(out, "{}", schedule.about)?;
-    for sentence in &played.told {
+    for sentence in &played.story {
         writeln!(out, "  {sentence}")?;
     }
     for violation in &played.violations {

@@ -218,7 +218,7 @@ fn print_likelihood(out: &mut (impl Write + IsTerminal), found: &Likelihood) -> 
             first * 100.0
         )?;
     }
-    for line in &found.happened {
+    for line in &found.events_between {
         writeln!(out, "  {line}")?;
     }
     Ok(())
@@ -242,7 +242,7 @@ fn record(found: &Likelihood) -> LikelihoodRecord {
         decisive: found.decisive.map(|(from, to)| DecisiveRecord {
             from,
             to,
-            happened: found.happened.clone(),
+            happened: found.events_between.clone(),
         }),
     }
 }

@@ -143,7 +143,7 @@ pub fn run_once(
 ) -> Result<(u8, RunFolder, Comparison), CommandError> {
     let run = record_run(record, ready, how.store, how.check_limit, how.json)?;
     print_verdict(&run.folder, &run.evidence, how.json)?;
-    Ok((run.summary.exit_code, run.folder, run.compared))
+    Ok((run.summary.exit_code, run.folder, run.comparison))
 }
 
 /// A run that was judged and stored.
@@ -152,7 +152,7 @@ pub struct StoredRun {
     pub evidence: Evidence,
     pub summary: Summary,
     /// In simulation, its comparison with the run that it repeats.
-    pub compared: Comparison,
+    pub comparison: Comparison,
 }
 
 /// Runs a test, judges it and stores it, without printing the verdict.
@@ -179,7 +179,7 @@ pub fn record_run(
         .iter()
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
     ran.finished.coverage.missing.extend(missing);
-    full_disk::blame_harness(&mut ran.finished, &mut ran.more);
+    full_disk::blame_harness(&mut ran.finished, &mut ran.environment_findings);
     let took = began.elapsed();
 
     let checking = Instant::now();
@@ -190,10 +190,10 @@ pub fn record_run(
     };
     let summary = if record.expected.is_some() {
         let mut findings = execute::judge(record, &ran.finished.history, &options)?;
-        findings.extend(ran.more);
+        findings.extend(ran.environment_findings);
         ran.finished.sum_up(findings)
     } else {
-        ran.finished.judge_with(&options, ran.more)
+        ran.finished.judge_with(&options, ran.environment_findings)
     };
     let mut verdict = verdict::record(record, &summary, ran.mutant, took, checking.elapsed());
     // A full disk may have taken its finding away.
@@ -228,7 +228,7 @@ pub fn record_run(
         folder,
         evidence,
         summary,
-        compared,
+        comparison: compared,
     })
 }
 

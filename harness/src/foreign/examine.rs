@@ -480,7 +480,7 @@ impl<'a> Examination<'a> {
     fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, ExaminationError> {
         let patience = self
             .description
-            .patience
+            .start_timeout
             .unwrap_or(super::description::DEFAULT_START_TIMEOUT);
         let began = std::time::Instant::now();
         while began.elapsed() < patience {

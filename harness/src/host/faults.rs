@@ -32,7 +32,7 @@ struct ClockOffset {
     flips_every: Option<Duration>,
     since: Instant,
     shown_ms: i64,
-    looked: Instant,
+    scanned_at: Instant,
 }
 
 impl ClockOffset {
@@ -94,7 +94,7 @@ impl Faults {
             flips_every: flips_every_ms.map(Duration::from_millis),
             since: now,
             shown_ms: offset_ms,
-            looked: now,
+            scanned_at: now,
         });
         Ok(count)
     }
@@ -110,8 +110,8 @@ impl Faults {
             0
         };
         // What cannot be bent now was told when it was tried first; what ended needs no clock.
-        if bend.looked.elapsed() >= POLL_INTERVAL {
-            bend.looked = Instant::now();
+        if bend.scanned_at.elapsed() >= POLL_INTERVAL {
+            bend.scanned_at = Instant::now();
             let _ = clocks.set(std::process::id(), wanted);
         } else if wanted != bend.shown_ms {
             clocks.show(wanted);

@@ -50,7 +50,6 @@ pub struct MaelstromConfig {
     pub program: Option<PathBuf>,
 }
 
-/// An event of the loop.
 #[derive(Debug)]
 enum LoopEvent {
     Said {
@@ -77,7 +76,7 @@ pub struct MaelstromCluster {
     services: Services,
     faults: BTreeMap<u32, ResolvedFault>,
     events: Receiver<LoopEvent>,
-    happened: Sender<LoopEvent>,
+    event_sender: Sender<LoopEvent>,
 }
 
 impl MaelstromCluster {
@@ -103,7 +102,7 @@ impl MaelstromCluster {
             services: Services::new(stream(config.seed, "maelstrom services")),
             faults: BTreeMap::new(),
             events,
-            happened,
+            event_sender: happened,
             config,
         };
         for node in cluster.all() {
@@ -118,13 +117,13 @@ impl MaelstromCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::from_sender(self.happened.clone(), || LoopEvent::Interrupted)
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
     }
 
     /// Starts a node and tells it its name.
     fn start_node(&mut self, node: Node) -> Result<(), String> {
         self.ready.remove(&node);
-        let happened = self.happened.clone();
+        let happened = self.event_sender.clone();
         self.nodes.start(node, move |start, said| {
             // It fails only if the run is over.
             let _ = happened.send(LoopEvent::Said { node, start, said });
@@ -367,8 +366,8 @@ fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
 
 impl MaelstromCluster {
     fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
-        let mistreat = |network: &mut Network, links: &BTreeSet<Link>, how| {
-            network.mistreat_links(id, links.clone(), how);
+        let impair = |network: &mut Network, links: &BTreeSet<Link>, how| {
+            network.impair_links(id, links.clone(), how);
             Ok(fault_effect(false, format!("{} links", links.len())))
         };
         match fault {
@@ -387,9 +386,9 @@ impl MaelstromCluster {
                     .count();
                 Ok(fault_effect(frozen > 0, format!("froze {}", list_nodes(nodes))))
             }
-            ResolvedFault::Cut { links } => mistreat(&mut self.network, links, LinkFault::Cut),
+            ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
             ResolvedFault::Packets { links, packets } => {
-                mistreat(&mut self.network, links, LinkFault::Packets(*packets))
+                impair(&mut self.network, links, LinkFault::Packets(*packets))
             }
             _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
         }

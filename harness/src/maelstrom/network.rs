@@ -71,7 +71,7 @@ pub struct Network {
     latency: Latency,
     under_way: BinaryHeap<Reverse<InFlight>>,
     number: u64,
-    mistreated: BTreeMap<u32, ImpairedLinks>,
+    impaired: BTreeMap<u32, ImpairedLinks>,
     messages: Messages,
     rng: ChaCha8Rng,
 }
@@ -105,7 +105,7 @@ impl Ord for InFlight {
 
 #[derive(Debug)]
 struct ImpairedLinks {
-    how: LinkFault,
+    fault: LinkFault,
     links: BTreeSet<Link>,
     hits: BTreeMap<Link, u64>,
 }
@@ -116,21 +116,28 @@ impl Network {
             latency,
             under_way: BinaryHeap::new(),
             number: 0,
-            mistreated: BTreeMap::new(),
+            impaired: BTreeMap::new(),
             messages: Messages::new(MAX_MESSAGES),
             rng,
         }
     }
 
     /// Begins to do this to these links.
-    pub fn mistreat_links(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
+    pub fn impair_links(&mut self, fault: u32, links: BTreeSet<Link>, how: LinkFault) {
         let hits = BTreeMap::new();
-        self.mistreated.insert(fault, ImpairedLinks { how, links, hits });
+        self.impaired.insert(
+            fault,
+            ImpairedLinks {
+                fault: how,
+                links,
+                hits,
+            },
+        );
     }
 
     /// Ends it, and says how many messages it hit on each link.
     pub fn heal(&mut self, fault: u32) -> Vec<(Link, u64)> {
-        let mistreated = self.mistreated.remove(&fault);
+        let mistreated = self.impaired.remove(&fault);
         mistreated.map_or_else(Vec::new, |mistreated| {
             let hits = |link: &Link| mistreated.hits.get(link).copied().unwrap_or(0);
             mistreated.links.iter().map(|link| (*link, hits(link))).collect()
@@ -150,11 +157,11 @@ impl Network {
         };
         let mut fate = Fate::Delivered;
         let (mut delay, mut again) = (0, None);
-        for mistreated in self.mistreated.values_mut() {
+        for mistreated in self.impaired.values_mut() {
             if !mistreated.links.contains(&link) {
                 continue;
             }
-            let happens = match mistreated.how {
+            let happens = match mistreated.fault {
                 LinkFault::Cut => Some((Fate::Dropped, 0)),
                 LinkFault::Packets(packets) => draw_fate(packets, &mut self.rng),
             };
@@ -289,7 +296,7 @@ mod tests {
     #[test]
     fn a_cut_link_drops_what_is_sent_and_counts_it() {
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(1));
-        network.mistreat_links(7, BTreeSet::from([LINK]), LinkFault::Cut);
+        network.impair_links(7, BTreeSet::from([LINK]), LinkFault::Cut);
         network.send(0, message(1), Some(LINK));
         let back = Link {
             from: LINK.to,
@@ -314,7 +321,7 @@ mod tests {
             reorder_percent: 20,
         };
         let mut network = Network::new(Latency::default(), ChaCha8Rng::seed_from_u64(5));
-        network.mistreat_links(1, BTreeSet::from([LINK]), LinkFault::Packets(packets));
+        network.impair_links(1, BTreeSet::from([LINK]), LinkFault::Packets(packets));
         for number in 0..1_000 {
             network.send(number, message(number), Some(LINK));
         }

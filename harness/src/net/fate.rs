@@ -19,7 +19,6 @@ const PARETO_SHAPE: f64 = 2.5;
 /// No delay is longer than so many means.
 const LONGEST_DELAY_MEANS: f64 = 20.0;
 
-/// The fate of a packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PacketFate {
     pub dropped: bool,
@@ -41,7 +40,10 @@ pub(crate) fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketF
         copies: 1,
         ..PacketFate::default()
     };
-    for ActiveFault { how, counts, .. } in faults {
+    for ActiveFault {
+        fault: how, counts, ..
+    } in faults
+    {
         match how {
             LinkFault::Cut => {
                 bump(&counts.dropped);
@@ -98,7 +100,7 @@ mod tests {
     fn active(how: LinkFault) -> ActiveFault {
         ActiveFault {
             id: 1,
-            how,
+            fault: how,
             counts: Arc::default(),
         }
     }

@@ -52,13 +52,13 @@ impl HitCounters {
 #[derive(Clone, Debug)]
 pub(crate) struct ActiveFault {
     pub id: u32,
-    pub how: LinkFault,
+    pub fault: LinkFault,
     pub counts: Arc<HitCounters>,
 }
 
 /// Something was stopped by these faults: counts it for those that cut.
 pub(crate) fn count_stopped(faults: &[ActiveFault]) {
-    for fault in faults.iter().filter(|fault| fault.how == LinkFault::Cut) {
+    for fault in faults.iter().filter(|fault| fault.fault == LinkFault::Cut) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -76,7 +76,7 @@ impl LinkFaults {
         let mut active = self.lock();
         active.push(ActiveFault {
             id,
-            how,
+            fault: how,
             counts: Arc::default(),
         });
         self.any.store(true, Ordering::Release);
@@ -136,7 +136,7 @@ impl Links {
         faults.map(LinkFaults::active).unwrap_or_default()
     }
 
-    /// See [`Net::mistreat`](super::Net::mistreat).
+    /// See [`Net::impair_link`](super::Net::mistreat).
     pub fn impair_link(&self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         let faults = self.0.get(&link);
         let faults = faults.ok_or_else(|| format!("there is no link from {} to {}", link.from, link.to))?;

@@ -14,15 +14,15 @@ use crate::host::RemoteHost;
 
 pub(crate) mod fate;
 pub(crate) mod faults;
+mod loopback;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
-mod plain;
 pub(crate) mod ports;
 #[cfg(target_os = "linux")]
 mod proxies;
 
 pub use faults::Hits;
-pub use plain::LoopbackNet;
+pub use loopback::LoopbackNet;
 #[cfg(target_os = "linux")]
 pub use {namespaces::Namespaces, proxies::Proxies};
 

@@ -1,7 +1,7 @@
 //! The progress display of a running test: live lines on a terminal, plain lines without one. Everything goes to
 //! standard error; standard output is for data.
 
-mod tally;
+mod statistics;
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use perjury_runner::{Notice, Phase};
 
-pub use tally::LiveStatistics;
+pub use statistics::LiveStatistics;
 
 /// How often live lines are drawn.
 const DRAW_EVERY: Duration = Duration::from_millis(200);
@@ -22,7 +22,7 @@ const PRINT_EVERY: Duration = Duration::from_secs(5);
 pub struct ProgressDisplay {
     tally: LiveStatistics,
     show: Show,
-    drawn: Instant,
+    drawn_at: Instant,
     limit: Duration,
 }
 
@@ -55,7 +55,7 @@ impl ProgressDisplay {
         ProgressDisplay {
             tally: LiveStatistics::default(),
             show,
-            drawn: Instant::now(),
+            drawn_at: Instant::now(),
             limit,
         }
     }
@@ -69,7 +69,7 @@ impl ProgressDisplay {
                 if let Some(line) = told {
                     bar.suspend(|| say!("{line}"));
                 }
-                if self.drawn.elapsed() < DRAW_EVERY {
+                if self.drawn_at.elapsed() < DRAW_EVERY {
                     return;
                 }
                 let into = self.tally.into_main(self.limit);
@@ -81,18 +81,18 @@ impl ProgressDisplay {
                     self.limit.as_secs()
                 ));
                 bar.set_message(self.tally.lines().join("\n"));
-                self.drawn = Instant::now();
+                self.drawn_at = Instant::now();
                 self.tally.begin_window();
             }
             Show::Plain => {
                 if let Some(line) = told {
                     say!("{line}");
                 }
-                if self.drawn.elapsed() < PRINT_EVERY {
+                if self.drawn_at.elapsed() < PRINT_EVERY {
                     return;
                 }
                 say!("{}", self.tally.lines().join("; "));
-                self.drawn = Instant::now();
+                self.drawn_at = Instant::now();
                 self.tally.begin_window();
             }
         }

@@ -48,7 +48,7 @@ enum AgentInput {
 }
 
 struct Program {
-    kept: KeeperHandle,
+    keeper: KeeperHandle,
     log: ProgramLog,
 }
 
@@ -231,7 +231,7 @@ impl Agent {
         self.programs.insert(
             id,
             Program {
-                kept,
+                keeper: kept,
                 log: ProgramLog { file, sent: 0 },
             },
         );
@@ -239,7 +239,7 @@ impl Agent {
     }
 
     fn handle_control(&mut self, id: u64, control: ProgramRequest) -> io::Result<Json> {
-        let Program { kept, log } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        let Program { keeper: kept, log } = self.programs.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         match control {
             ProgramRequest::Tell(order) => kept.send_order(order).map(Json::from),
             ProgramRequest::Freeze => kept.freeze().map(Json::from),

@@ -6,6 +6,7 @@
 mod agreement;
 mod availability;
 mod charts;
+mod cycle;
 mod gossip;
 mod likelihood;
 mod logs;
@@ -14,7 +15,6 @@ mod nodes;
 mod page;
 mod picture;
 mod quorum;
-mod ring;
 mod scale;
 pub mod store;
 mod story;

@@ -12,11 +12,11 @@ use perjury_checker::{Verdict, Witness};
 
 use super::availability::Availability;
 use super::charts::Charts;
+use super::cycle::{self, CycleDrawing, Proof, Proofs};
 use super::logs::Logs;
 use super::messages;
 use super::picture::Picture;
 use super::quorum::QuorumSection;
-use super::ring::{self, CycleDrawing, Proof, Proofs};
 use super::story::{self, Piece, Sentence};
 use super::tables::{self, FaultRow, Table, VerdictRow};
 use super::timeline::Timeline;
@@ -358,7 +358,7 @@ fn build_case(
         argument,
         story,
         untold,
-        ring: proof.filter(|proof| !proof.legs.is_empty()).map(ring::draw),
+        ring: proof.filter(|proof| !proof.legs.is_empty()).map(cycle::draw),
         pictures,
         rows: witness
             .operations

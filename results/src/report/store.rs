@@ -41,7 +41,6 @@ struct Sheet {
     table: Table,
 }
 
-/// A run.
 #[derive(Default)]
 struct RunRow {
     id: String,

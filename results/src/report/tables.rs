@@ -136,8 +136,16 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         .values()
         .flat_map(|functions| functions.values())
         .sum();
-    let bit: u64 = coverage.faults.values().map(|bites| bites.bit).sum();
-    let injected: u64 = coverage.faults.values().map(|bites| bites.injected).sum();
+    let bit: u64 = coverage
+        .faults
+        .values()
+        .map(|fault_counts| fault_counts.bit)
+        .sum();
+    let injected: u64 = coverage
+        .faults
+        .values()
+        .map(|fault_counts| fault_counts.injected)
+        .sum();
     let (class, mark, word) = if coverage.missing.is_empty() {
         ("valid", "✓", "sufficient")
     } else {
@@ -261,11 +269,11 @@ pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
     let mut rows: Vec<Vec<String>> = coverage
         .faults
         .iter()
-        .map(|(kind, bites)| {
+        .map(|(kind, fault_counts)| {
             vec![
                 words::sanitize(kind, 20),
-                words::count(bites.injected),
-                words::count(bites.bit),
+                words::count(fault_counts.injected),
+                words::count(fault_counts.bit),
             ]
         })
         .collect();
@@ -333,14 +341,14 @@ pub(crate) fn fault_rows(evidence: &Evidence) -> (Vec<FaultRow>, usize) {
             (Some(from), None) => format!("{} {}", from / 1_000, evidence.end() / 1_000 + 1),
             (None, _) => String::new(),
         },
-        bit: if fault.bite.bit {
+        bit: if fault.effect.bit {
             "✓ yes"
         } else {
             "? no evidence"
         },
         evidence: match &fault.error {
             Some(error) => format!("error: {}", words::sanitize(error, 300)),
-            None => words::sanitize(&fault.bite.evidence, 300),
+            None => words::sanitize(&fault.effect.evidence, 300),
         },
     };
     let rows = evidence.faults.iter().take(MAX_FAULTS).map(row).collect();

@@ -355,7 +355,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
             },
             injected_at: Some(round * 5 * SECOND + 2 * SECOND),
             healed_at: Some(round * 5 * SECOND + 4 * SECOND),
-            bite: FaultEffect {
+            effect: FaultEffect {
                 bit: true,
                 links: Vec::new(),
                 evidence: "dropped 312 packets on 12 links".to_owned(),

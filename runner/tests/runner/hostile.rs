@@ -11,7 +11,7 @@ const MS: u64 = 1_000_000;
 fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
     let id = rng.random_range(0..20);
     let node = Node(rng.random_range(0..8));
-    let bite = || FaultEffect {
+    let effect = || FaultEffect {
         bit: true,
         links: Vec::new(),
         evidence: String::new(),
@@ -45,7 +45,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
         2 => Input::View(ClusterView::default()),
         3 => Input::Injected {
             id,
-            result: Ok(bite()),
+            result: Ok(effect()),
         },
         4 => Input::Injected {
             id,
@@ -53,7 +53,7 @@ fn anything(rng: &mut impl RngExt, attempts: &[u64]) -> Input {
         },
         5 => Input::Healed {
             id,
-            result: Ok(bite()),
+            result: Ok(effect()),
         },
         6 => Input::Healed {
             id,

@@ -293,7 +293,7 @@ impl Toy {
         match action {
             Action::Send(attempt) => self.send(attempt),
             Action::Inject { id, fault } => {
-                let bite = FaultEffect {
+                let effect = FaultEffect {
                     bit: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
@@ -301,20 +301,26 @@ impl Toy {
                 self.faults.insert(id, fault);
                 self.at(
                     self.now_ns + MS,
-                    Happening::Tell(Input::Injected { id, result: Ok(bite) }),
+                    Happening::Tell(Input::Injected {
+                        id,
+                        result: Ok(effect),
+                    }),
                 );
                 self.look();
             }
             Action::Heal { id } => {
                 self.faults.remove(&id);
-                let bite = FaultEffect {
+                let effect = FaultEffect {
                     bit: true,
                     links: Vec::new(),
                     evidence: "seen".to_owned(),
                 };
                 self.at(
                     self.now_ns + MS,
-                    Happening::Tell(Input::Healed { id, result: Ok(bite) }),
+                    Happening::Tell(Input::Healed {
+                        id,
+                        result: Ok(effect),
+                    }),
                 );
                 self.look();
             }

@@ -14,12 +14,12 @@ pub(crate) struct MessageDifference<'a> {
     pub(crate) receiver: &'a str,
     kind: &'a str,
     unchanged: Fields<'a>,
-    pub(crate) said: Fields<'a>,
+    pub(crate) falsified: Fields<'a>,
     truth: Fields<'a>,
 }
 
 impl<'a> MessageDifference<'a> {
-    /// The lie, if the step is a [`perjury_systems::traitor::Lied`].
+    /// The lie, if the step is a [`perjury_systems::traitor::FalseMessage`].
     pub(crate) fn from_step(step: &'a Datum) -> Option<Self> {
         let Datum::Record(_, fields) = step else {
             return None;
@@ -46,7 +46,7 @@ impl<'a> MessageDifference<'a> {
             receiver,
             kind: message.kind(),
             unchanged,
-            said,
+            falsified: said,
             truth,
         })
     }
@@ -61,7 +61,7 @@ impl fmt::Display for MessageDifference<'_> {
         write!(
             f,
             ": {} instead of {}",
-            list_fields(&self.said),
+            list_fields(&self.falsified),
             list_fields(&self.truth)
         )
     }

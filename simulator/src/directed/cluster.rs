@@ -75,7 +75,7 @@ pub(super) struct DirectedCluster<R: Simulated> {
     answered: Vec<RequestId>,
     events: Vec<Recorded>,
     keys: Vec<Arc<str>>,
-    told: Vec<String>,
+    story: Vec<String>,
 }
 
 impl<R: Simulated> DirectedCluster<R> {
@@ -103,7 +103,7 @@ impl<R: Simulated> DirectedCluster<R> {
             answered: Vec::new(),
             events: Vec::new(),
             keys: Vec::new(),
-            told: Vec::new(),
+            story: Vec::new(),
         };
         for node in stage.cluster.nodes.clone() {
             stage.start(node);
@@ -176,8 +176,8 @@ impl<R: Simulated> DirectedCluster<R> {
             Directive::Sync(node) => self.sync(*node),
             Directive::ExpectLeader(node) => {
                 if !self.leads(*node) {
-                    let last = self.told.len().saturating_sub(12);
-                    let told = self.told[last..].join("\n  ");
+                    let last = self.story.len().saturating_sub(12);
+                    let told = self.story[last..].join("\n  ");
                     return Err(format!("{node} does not lead; before that:\n  {told}"));
                 }
             }
@@ -253,7 +253,7 @@ impl<R: Simulated> DirectedCluster<R> {
         Ok((
             history.finish(),
             counts,
-            self.told,
+            self.story,
             breach.into_iter().chain(unserved).collect(),
         ))
     }
@@ -558,7 +558,7 @@ impl<R: Simulated> DirectedCluster<R> {
     }
 
     fn narrate(&mut self, node: NodeId, what: String) {
-        self.told.push(format!("{node} {what}"));
+        self.story.push(format!("{node} {what}"));
     }
 }
 

@@ -104,7 +104,7 @@ pub struct ScheduleOutcome {
     /// The counts of the planted bug.
     pub mutant: MutantCounts,
     /// The story, a sentence a step.
-    pub told: Vec<String>,
+    pub story: Vec<String>,
 }
 
 macro_rules! schedules {
@@ -193,7 +193,7 @@ fn play<R: Simulated>(schedule: &Schedule, mutant: Option<&str>) -> Result<Sched
     Ok(ScheduleOutcome {
         violations,
         mutant,
-        told,
+        story: told,
     })
 }
 
@@ -231,7 +231,7 @@ mod tests {
                 assert!(
                     !played.violations.is_empty(),
                     "{name} {mutant}: {:#?}",
-                    played.told
+                    played.story
                 );
                 assert!(played.mutant.differed > 0, "{name} {mutant}");
                 let seen = played.violations.iter().any(Violation::is_black_box);

@@ -52,7 +52,7 @@ pub(super) struct PendingChanges {
     next: u64,
     changes: BTreeMap<u64, MembershipChange>,
     /// Whom to ask next when nobody claims to lead.
-    asked: u16,
+    next_to_ask: u16,
 }
 
 impl<R: Replica> Environment<R> {
@@ -137,7 +137,7 @@ impl<R: Replica> Environment<R> {
             }
             None => {
                 let left = active.left.len();
-                active.told = true;
+                active.reported = true;
                 self.make_learners(fault);
                 let evidence = format!("{} left the cluster", plural(left as u64, "node"));
                 self.report_injected(
@@ -168,8 +168,8 @@ impl<R: Replica> Environment<R> {
         } else {
             self.world.leader().map_or_else(
                 || {
-                    self.admins.asked = self.admins.asked % nodes + 1;
-                    Node(self.admins.asked)
+                    self.admins.next_to_ask = self.admins.next_to_ask % nodes + 1;
+                    Node(self.admins.next_to_ask)
                 },
                 |(leader, _)| leader,
             )
@@ -349,7 +349,7 @@ impl<R: Replica> Environment<R> {
                 Err("the cluster did not take the nodes back in time".to_owned()),
             );
         } else {
-            active.told = true;
+            active.reported = true;
             self.report_injected(
                 fault,
                 Err("the cluster did not let the nodes go in time".to_owned()),

@@ -89,7 +89,7 @@ impl<R: Replica> Environment<R> {
                 if let Some((w, r)) = self.clients.quorums {
                     (request.wish.w, request.wish.r) = (Some(w), Some(r));
                 }
-                if let Some(asked) = &mut self.asked
+                if let Some(asked) = &mut self.operator_requests
                     && client >= self.clients.first_probe
                 {
                     // A probe; in a scripted run nobody probes.

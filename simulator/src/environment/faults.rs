@@ -27,7 +27,7 @@ pub(super) struct ActiveFault {
     /// For kills: nodes to be started again.
     pub(super) down: BTreeSet<Node>,
     pub(super) lost: u64,
-    pub(super) told: bool,
+    pub(super) reported: bool,
     pub(super) healing: bool,
     /// For faults of membership: who really left.
     pub(super) left: BTreeSet<Node>,
@@ -46,7 +46,7 @@ impl ActiveFault {
             pending: BTreeMap::new(),
             down: BTreeSet::new(),
             lost: 0,
-            told: false,
+            reported: false,
             healing: false,
             left: BTreeSet::new(),
             outside: VecDeque::new(),
@@ -102,10 +102,10 @@ impl<R: Replica> Environment<R> {
             ResolvedFault::Leave { .. } => told = None,
         }
         let leaves = matches!(active.fault, ResolvedFault::Leave { .. });
-        active.told = told.is_some();
+        active.reported = told.is_some();
         self.active.insert(id, active);
-        if let Some(bite) = told {
-            self.report_injected(id, Ok(bite));
+        if let Some(effect) = told {
+            self.report_injected(id, Ok(effect));
         } else if leaves {
             self.begin_leave(id);
         } else {
@@ -195,12 +195,12 @@ impl<R: Replica> Environment<R> {
         let Some(active) = self.active.get_mut(&fault) else {
             return;
         };
-        if !active.pending.is_empty() || active.told {
+        if !active.pending.is_empty() || active.reported {
             return;
         }
-        active.told = true;
-        let bite = kill_bite(active);
-        self.report_injected(fault, Ok(bite));
+        active.reported = true;
+        let effect = kill_effect(active);
+        self.report_injected(fault, Ok(effect));
         if self.active.get(&fault).is_some_and(|active| active.healing) {
             self.start_again(fault);
         }
@@ -212,7 +212,7 @@ impl<R: Replica> Environment<R> {
             return;
         };
         active.healing = true;
-        let bite = match active.fault.clone() {
+        let effect = match active.fault.clone() {
             ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
                 let mut hit = FaultEffect::default();
                 let mut sum = 0;
@@ -273,7 +273,7 @@ impl<R: Replica> Environment<R> {
             ResolvedFault::Leave { .. } => return self.begin_join(id),
         };
         self.active.remove(&id);
-        self.report_healed(id, Ok(bite));
+        self.report_healed(id, Ok(effect));
     }
 
     fn mend_disks(&mut self, id: u32, nodes: BTreeSet<Node>, defect: DiskFault) {
@@ -335,12 +335,12 @@ impl<R: Replica> Environment<R> {
             && active.down.is_empty()
             && active.pending.is_empty()
         {
-            let bite = match active.fault {
-                ResolvedFault::Disk { defect, .. } => disk_bite(active.hits, defect),
-                _ => kill_bite(active),
+            let effect = match active.fault {
+                ResolvedFault::Disk { defect, .. } => disk_effect(active.hits, defect),
+                _ => kill_effect(active),
             };
             self.active.remove(&id);
-            self.report_healed(id, Ok(bite));
+            self.report_healed(id, Ok(effect));
         }
     }
 }
@@ -362,7 +362,7 @@ pub(super) fn plural(number: u64, one: &str) -> String {
     }
 }
 
-fn disk_bite(hits: u64, defect: DiskFault) -> FaultEffect {
+fn disk_effect(hits: u64, defect: DiskFault) -> FaultEffect {
     let evidence = match defect {
         DiskFault::Slow { .. } => format!("{} took longer", plural(hits, "fsync")),
         DiskFault::Full => format!("{} stopped for want of space on disk", plural(hits, "node")),
@@ -371,7 +371,7 @@ fn disk_bite(hits: u64, defect: DiskFault) -> FaultEffect {
     fault_effect(hits > 0, evidence)
 }
 
-fn kill_bite(active: &ActiveFault) -> FaultEffect {
+fn kill_effect(active: &ActiveFault) -> FaultEffect {
     let has_to_lose = matches!(
         active.fault,
         ResolvedFault::Kill {

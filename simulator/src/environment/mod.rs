@@ -5,7 +5,7 @@ mod clients;
 mod deadlines;
 mod faults;
 mod leadership;
-mod rest;
+mod quiescence;
 mod scripted;
 mod step_counts;
 mod trial;
@@ -95,7 +95,7 @@ pub(crate) struct Environment<R: Replica> {
     pub(crate) has_trial: bool,
     trial: Option<QuorumTrial>,
     /// A majority that did not serve.
-    stalled: Option<Vec<Node>>,
+    stalled_quorum: Option<Vec<Node>>,
     wake: RunnerWakeup,
     booting: usize,
     phase: Phase,
@@ -111,7 +111,7 @@ pub(crate) struct Environment<R: Replica> {
     pub(crate) notices: Vec<Notice>,
     keeps_notices: bool,
     /// When whom the operator asked what, if somebody wants to know.
-    pub(crate) asked: Option<Vec<(u64, Node, Command)>>,
+    pub(crate) operator_requests: Option<Vec<(u64, Node, Command)>>,
     /// Where the noise is to be drawn anew, and when it was.
     pub(crate) branch: Option<Branch>,
     pub(crate) branched_ns: Option<u64>,
@@ -163,7 +163,7 @@ impl<R: Replica> Environment<R> {
             kinds: setup.plan.kinds(),
             has_trial: setup.quorum_trial,
             trial: None,
-            stalled: None,
+            stalled_quorum: None,
             wake: RunnerWakeup::NONE,
             booting: usize::from(setup.options.nodes),
             phase: Phase::Start,
@@ -175,7 +175,7 @@ impl<R: Replica> Environment<R> {
             struck: Vec::new(),
             notices: Vec::new(),
             keeps_notices,
-            asked: None,
+            operator_requests: None,
             branch: None,
             branched_ns: None,
             interrupted: false,
@@ -216,14 +216,14 @@ impl<R: Replica> Environment<R> {
                 self.interrupted = true;
                 self.inputs.push_back(Input::Interrupt);
             }
-            if self.world.breach.is_some() || self.stalled.is_some() {
+            if self.world.breach.is_some() || self.stalled_quorum.is_some() {
                 break;
             }
         }
         if let Some(breach) = self.world.breach.take() {
             return RunEnd::Broken(breach);
         }
-        if let Some(quorum) = self.stalled.take() {
+        if let Some(quorum) = self.stalled_quorum.take() {
             return RunEnd::Stalled(quorum);
         }
         self.wait_for_rest();
@@ -331,7 +331,7 @@ impl<R: Replica> Environment<R> {
 
     /// The operator asks a node.
     fn ask_as_operator(&mut self, at: u64, node: Node, ticket: u64, request: Request) {
-        if let Some(asked) = &mut self.asked {
+        if let Some(asked) = &mut self.operator_requests {
             asked.push((at, node, request.command.clone()));
         }
         self.world.plan_request(at, node, ticket, request);

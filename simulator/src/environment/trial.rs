@@ -34,7 +34,7 @@ pub(super) struct QuorumTrial {
     quorum: Vec<Node>,
     outside: Vec<Node>,
     until: u64,
-    asked: usize,
+    requests_sent: usize,
 }
 
 impl<R: Replica> Environment<R> {
@@ -57,7 +57,7 @@ impl<R: Replica> Environment<R> {
             quorum,
             outside,
             until,
-            asked: 0,
+            requests_sent: 0,
         });
         self.world.set_alarm(self.world.now(), Alarm::Trial);
     }
@@ -99,19 +99,19 @@ impl<R: Replica> Environment<R> {
             let quorum = std::mem::take(&mut trial.quorum);
             // A change that was decided before, and that nobody knew of, may ask for others.
             if self.is_quorum(&quorum, &self.world.configurations()) {
-                self.stalled = Some(quorum);
+                self.stalled_quorum = Some(quorum);
             } else {
                 self.end_trial();
             }
             return;
         }
-        let node = trial.quorum[trial.asked % trial.quorum.len()];
-        trial.asked += 1;
+        let node = trial.quorum[trial.requests_sent % trial.quorum.len()];
+        trial.requests_sent += 1;
         let request = Request::new(
             None,
             Command::Write {
                 key: "trial-of-a-quorum".into(),
-                value: Value::Int(trial.asked as i64),
+                value: Value::Int(trial.requests_sent as i64),
             },
         );
         self.ask_as_operator(now, node, TRIAL_TICKET, request);

@@ -10,7 +10,6 @@ pub(super) struct RunnerWakeup {
     planned: Option<u64>,
 }
 
-/// The result of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AlarmResult {
     /// The call is due.

@@ -42,15 +42,14 @@ struct OperationState {
     /// How many of them were refused.
     refused: u8,
     /// The outcome; none while that is open.
-    told: Option<ClientResult>,
+    result: Option<ClientResult>,
     /// The operations that were over before this one began: all that real time tells.
     after: u8,
 }
 
-/// One state of the clients.
 #[derive(Clone, Debug)]
 struct ClientsState {
-    known: Vec<OperationState>,
+    operations: Vec<OperationState>,
     /// One order of events that leads here; any other gives the same history but for the order of overlapping
     /// operations.
     events: Vec<ClientEvent>,
@@ -80,7 +79,7 @@ impl ClientStates {
         ClientStates {
             numbers: FxHashMap::from_iter([(known.clone(), 0)]),
             states: vec![ClientsState {
-                known,
+                operations: known,
                 events: Vec::new(),
                 lie: None,
             }],
@@ -103,8 +102,8 @@ impl ClientStates {
 
     /// How often an operation was sent, if it may be sent (again): none once its outcome is known.
     pub(super) fn count_attempts(&self, state: u32, operation: usize) -> Option<u8> {
-        let known = &self.states[state as usize].known[operation];
-        known.told.is_none().then_some(known.attempts)
+        let known = &self.states[state as usize].operations[operation];
+        known.result.is_none().then_some(known.attempts)
     }
 
     /// The request of an attempt, counted from 0. All attempts are one session's request, so that it is applied once.
@@ -143,7 +142,7 @@ impl ClientStates {
             clients.record_event(one.clone());
         }
         let next = self.states.len() as u32;
-        let number = *self.numbers.entry(clients.known.clone()).or_insert(next);
+        let number = *self.numbers.entry(clients.operations.clone()).or_insert(next);
         if number == next {
             clients.lie = self.lie(&clients.events);
             self.states.push(clients);
@@ -217,12 +216,12 @@ impl ClientStates {
 
 impl ClientsState {
     fn record_event(&mut self, seen: ClientEvent) {
-        let over = (0..self.known.len())
-            .filter(|place| self.known[*place].told.is_some())
+        let over = (0..self.operations.len())
+            .filter(|place| self.operations[*place].result.is_some())
             .fold(0, |mask, place| mask | 1 << place);
         match &seen {
             ClientEvent::Sent(operation) => {
-                let known = &mut self.known[*operation];
+                let known = &mut self.operations[*operation];
                 known.attempts += 1;
                 if known.attempts > 1 {
                     return;
@@ -230,8 +229,8 @@ impl ClientsState {
                 known.after = over;
             }
             ClientEvent::Answered(operation, told) => {
-                let known = &mut self.known[*operation];
-                if known.told.is_some() {
+                let known = &mut self.operations[*operation];
+                if known.result.is_some() {
                     // Another attempt was answered before.
                     return;
                 }
@@ -241,7 +240,7 @@ impl ClientsState {
                         return;
                     }
                 }
-                known.told = Some(told.clone());
+                known.result = Some(told.clone());
             }
         }
         self.events.push(seen);

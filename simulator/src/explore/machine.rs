@@ -40,7 +40,6 @@ pub(super) enum MachineInput<R: Explored> {
     Crash(usize),
 }
 
-/// A node.
 #[derive(Clone, Debug)]
 pub(super) struct ExploredNode<R: Explored> {
     driver: Driver<R>,
@@ -51,7 +50,6 @@ pub(super) struct ExploredNode<R: Explored> {
     incarnation: u8,
 }
 
-/// The result of a step.
 #[derive(Debug)]
 pub(super) struct StepResult<R: Explored> {
     pub(super) machine: ExploredNode<R>,

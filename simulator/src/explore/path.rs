@@ -23,7 +23,11 @@ fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) 
         NodeEvent::Message(message) => {
             let sent = &tables.messages[message as usize];
             let from = node_id(usize::from(sent.from));
-            let again = if step.again { ", and will once more" } else { "" };
+            let again = if step.redeliver {
+                ", and will once more"
+            } else {
+                ""
+            };
             format!("{me} receives from {from}: {}{again}", in_words(&sent.message))
         }
         NodeEvent::Timer(_) => format!("{me}: {}", tables.timer_name(step.what)),

@@ -43,7 +43,7 @@ pub(super) struct Transition {
     /// The event.
     pub(super) what: NodeEvent,
     /// The message stays on its way, to be delivered again.
-    pub(super) again: bool,
+    pub(super) redeliver: bool,
     pub(super) outcome: u32,
     /// The state that it leads to, before nodes are renamed.
     pub(super) next: GlobalState,
@@ -270,7 +270,7 @@ impl<R: Explored> StateSearch<R> {
         let number = self.tables.successor_of(state.words[node], what)?;
         let outcome = *self.tables.outcome(number);
         // A message that does nothing is as good as one that never arrives.
-        if outcome.nothing {
+        if outcome.is_noop {
             return Ok(());
         }
         let mut next = *state;
@@ -300,7 +300,7 @@ impl<R: Explored> StateSearch<R> {
         found.push(Transition {
             node,
             what,
-            again: spent == Some(Resource::Duplicates),
+            redeliver: spent == Some(Resource::Duplicates),
             outcome: number,
             next,
             hash: 0,

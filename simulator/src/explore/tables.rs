@@ -66,14 +66,13 @@ pub(super) struct NodeTransition {
     /// Which invariant the node's own past says is broken, counted from 1.
     pub(super) breach: u32,
     /// Nothing follows at all.
-    pub(super) nothing: bool,
+    pub(super) is_noop: bool,
     /// What the nodes did together is to be looked at.
     pub(super) shared: bool,
     /// The states of other nodes too.
     pub(super) around: bool,
 }
 
-/// All tables.
 pub(super) struct TransitionTables<R: Explored> {
     pub(super) world: ExploreConfig,
     pub(super) nodes: usize,
@@ -340,7 +339,7 @@ impl<R: Explored> TransitionTables<R> {
                 sent: sent[permutation],
                 seen,
                 breach,
-                nothing: unchanged && (refused || silent && seen == 0),
+                is_noop: unchanged && (refused || silent && seen == 0),
                 shared: !silent,
                 around,
             });

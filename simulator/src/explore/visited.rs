@@ -34,7 +34,6 @@ impl VisitedStates {
         self.len
     }
 
-    /// A state.
     pub(super) fn state(&self, number: u32) -> &[u32] {
         let (block, place) = (
             number as usize / STATES_PER_BLOCK,

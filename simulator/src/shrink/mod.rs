@@ -52,10 +52,10 @@ impl RunSize {
     pub fn of(setup: &Setup, outcome: &Outcome) -> Self {
         let written = setup.script.as_ref().map_or(0, |script| {
             let starts = script
-                .mishaps
+                .faults
                 .iter()
-                .filter(|mishap| mishap.what == ScriptedFaultKind::Start);
-            script.requests.len() + script.mishaps.len() - starts.count()
+                .filter(|scripted_fault| scripted_fault.what == ScriptedFaultKind::Start);
+            script.requests.len() + script.faults.len() - starts.count()
         });
         RunSize {
             actions: coarse::count_faults(setup) + written,
@@ -111,7 +111,7 @@ pub fn shrink(
         property: violation.property(),
         setup: setup.clone(),
         outcome,
-        wanted,
+        run_options: wanted,
         effort,
         runs: 1,
         events: 0,
@@ -147,7 +147,7 @@ struct Shrinker<'a> {
     property: String,
     setup: Setup,
     outcome: Outcome,
-    wanted: RunOptions,
+    run_options: RunOptions,
     effort: ShrinkBudget,
     runs: u64,
     events: u64,
@@ -180,7 +180,7 @@ impl Shrinker<'_> {
                 return;
             }
             let noise = Some(noise.wrapping_add(restart << 32));
-            let Ok(outcome) = run(&self.setup, &self.wanted) else {
+            let Ok(outcome) = run(&self.setup, &self.run_options) else {
                 return;
             };
             let best = (self.setup.clone(), outcome);
@@ -210,7 +210,7 @@ impl Shrinker<'_> {
         }
         self.runs += 1;
         // A candidate that cannot be run (too few nodes for the plan) is none.
-        let Ok(outcome) = run(&candidate, &self.wanted) else {
+        let Ok(outcome) = run(&candidate, &self.run_options) else {
             return false;
         };
         // What a run costs besides its events: it is set up, and judged.

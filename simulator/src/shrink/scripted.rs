@@ -67,7 +67,7 @@ impl Shrinker<'_> {
         }
         let wanted = RunOptions {
             recording: true,
-            ..self.wanted
+            ..self.run_options
         };
         self.runs += 1;
         let Ok(outcome) = run(&self.setup, &wanted) else {
@@ -97,7 +97,8 @@ impl Shrinker<'_> {
             let ends_ns = new.ends_ns;
             new.operations.retain(|operation| operation.at_ns <= ends_ns);
             new.requests.retain(|asked| asked.at_ns <= ends_ns);
-            new.mishaps.retain(|mishap| mishap.at_ns <= ends_ns);
+            new.faults
+                .retain(|scripted_fault| scripted_fault.at_ns <= ends_ns);
             candidate
                 .plan
                 .steps
@@ -149,7 +150,7 @@ impl Shrinker<'_> {
                 .retain(|delivery| delivery.from != node && delivery.to != node);
             script.operations.retain(|operation| operation.node != node);
             script.requests.retain(|asked| asked.node != node);
-            script.mishaps.retain(|mishap| mishap.node != node);
+            script.faults.retain(|scripted_fault| scripted_fault.node != node);
             if self.try_candidate(candidate) {
                 self.remove_ineffective();
             }
@@ -255,7 +256,7 @@ fn removable_items(setup: &Setup) -> Vec<Removable> {
     );
     items.extend(
         (0..)
-            .zip(&script.mishaps)
+            .zip(&script.faults)
             .map(|(place, one)| (one.at_ns, Removable::ScriptedFault(place))),
     );
     items.extend(
@@ -284,7 +285,7 @@ fn without(setup: &Setup, gone: &BTreeSet<Removable>) -> Setup {
         script.operations = filter_by_index(&script.operations, |place| {
             !gone.contains(&Removable::Operation(place))
         });
-        script.mishaps = filter_by_index(&script.mishaps, |place| {
+        script.faults = filter_by_index(&script.faults, |place| {
             !gone.contains(&Removable::ScriptedFault(place))
         });
         script.requests = filter_by_index(&script.requests, |place| {
@@ -308,7 +309,7 @@ fn event_times(setup: &Setup) -> Vec<u64> {
         moments.extend(script.timers.iter().map(|one| one.at_ns));
         moments.extend(script.deliveries.iter().map(|one| one.at_ns));
         moments.extend(script.operations.iter().map(|one| one.at_ns));
-        moments.extend(script.mishaps.iter().map(|one| one.at_ns));
+        moments.extend(script.faults.iter().map(|one| one.at_ns));
         moments.extend(script.requests.iter().map(|one| one.at_ns));
         moments.push(script.ends_ns);
         moments.extend(script.weather_ns.map(|(from, _)| from));
@@ -350,7 +351,7 @@ fn compress_gaps(setup: &mut Setup, chosen: &[bool], gap_ns: u64) {
         for one in &mut script.requests {
             one.at_ns = moved(one.at_ns);
         }
-        for one in &mut script.mishaps {
+        for one in &mut script.faults {
             one.at_ns = moved(one.at_ns);
         }
         if let Some((from, until)) = &mut script.weather_ns {
@@ -430,8 +431,8 @@ fn write_out(setup: &Setup, outcome: &Outcome, at_its_node: bool, late: bool) ->
                 command: command.clone(),
             })
             .collect(),
-        mishaps: recording
-            .mishaps
+        faults: recording
+            .faults
             .iter()
             .map(|(at, node, what)| ScriptedFault {
                 at_ns: *at,
@@ -490,7 +491,10 @@ fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
                 target: nodes(who),
                 defect: *defect,
             }),
-            _ => None,
+            ResolvedFault::Cut { .. }
+            | ResolvedFault::Kill { .. }
+            | ResolvedFault::Packets { .. }
+            | ResolvedFault::Leave { .. } => None,
         }
     };
     let steps = setup.plan.steps.iter().filter_map(|step| {

@@ -82,7 +82,7 @@ fn likely_lies<'a>(
     };
     [
         last(&|lie| breaking.iter().any(|one| one.node.to_string() == lie.receiver)),
-        last(&|lie| lie.said.iter().any(|value| values.contains(value))),
+        last(&|lie| lie.falsified.iter().any(|value| values.contains(value))),
     ]
 }
 

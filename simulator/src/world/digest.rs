@@ -17,7 +17,6 @@ impl RollingHash {
         x ^ (x >> 29)
     }
 
-    /// Mixes in a word.
     #[inline]
     pub(crate) fn mix_word(&mut self, word: u64) {
         // The addition keeps leading zeros from being nothing.
@@ -26,7 +25,6 @@ impl RollingHash {
             .wrapping_add(1);
     }
 
-    /// Mixes in a value.
     #[inline]
     pub(crate) fn mix_value(&mut self, value: &impl Serialize) {
         // Hashing writes nothing, so nothing can fail but a type's own refusal, and that hashes alike everywhere.

@@ -98,7 +98,6 @@ pub(crate) enum WorldNotice {
     Struck { trigger: usize, node: Node },
 }
 
-/// The result of an event.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum EventResult<A> {
     /// A node did something.

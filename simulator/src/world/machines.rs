@@ -177,7 +177,7 @@ impl<R: Replica, A> World<R, A> {
         if let Some(recording) = &mut self.taps.recording {
             let what = ScriptedFaultKind::Crash { keeps: kept };
             recording
-                .mishaps
+                .faults
                 .push((self.now + 1, Node(place as u16 + 1), what));
         }
         self.end_process(place, kept);
@@ -247,7 +247,7 @@ impl<R: Replica, A> World<R, A> {
     /// Kills a node in the middle of its next step: some of what the step wants done is done. Nothing that was not
     /// durable survives.
     pub(crate) fn doom_node(&mut self, node: Node) {
-        self.machine_mut(node).doomed = true;
+        self.machine_mut(node).kill_in_next_step = true;
     }
 
     /// How many writes of a node are not durable.
@@ -260,7 +260,7 @@ impl<R: Replica, A> World<R, A> {
         if let Some(recording) = &mut self.taps.recording {
             let for_ns = until - self.now;
             recording
-                .mishaps
+                .faults
                 .push((self.now, node, ScriptedFaultKind::Stall { for_ns }));
         }
         let disk = &mut self.machine_mut(node).disk;
@@ -289,7 +289,7 @@ impl<R: Replica, A> World<R, A> {
         let ran = self.kill(node, CrashSurvival::Prefix).is_some();
         if ran && let Some(recording) = &mut self.taps.recording {
             // The fault is in the plan that goes with the script.
-            recording.mishaps.pop();
+            recording.faults.pop();
         }
         let rots = !self.machine(node).disk.is_rotten() && self.corrupt_record(usize::from(node.0) - 1);
         if ran {

@@ -4,24 +4,24 @@
 //! moves from event to event; between two events no time passes and nothing happens, so an idle cluster costs nothing.
 //! Everything that it draws comes from streams named after what draws (`network`, `machine/2`, `node/2/0`).
 
-mod agenda;
 mod chance;
 mod clock;
 mod digest;
 mod disk;
+mod event_queue;
 mod events;
+pub(crate) mod invariants;
 mod machines;
 mod messages;
 mod network;
 mod node;
-mod play;
 mod scheduler;
-mod slots;
+mod script_player;
+mod slab;
 mod steps;
 mod transcript;
 mod triggers;
 pub(crate) mod turns;
-pub(crate) mod watch;
 mod weather;
 
 use perjury_nemesis::{Link, Node, Packets, stream};
@@ -35,29 +35,29 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::datum::{Datum, in_words, variant_name};
 use crate::script::Script;
-use agenda::EventQueue;
 pub(crate) use chance::{
     MILLION, chance_percent, chance_ppm, draw_below, draw_between, draw_exponential, exponential_of,
     hash_uniform, heavy_tailed, pick,
 };
 use clock::Clock;
 pub(crate) use digest::RollingHash;
+use event_queue::EventQueue;
 use events::PlannedEvent;
 pub(crate) use events::{EventResult, WorldNotice};
+pub use invariants::{Invariants, NoInvariants};
 pub(crate) use messages::MessageLog;
 use network::Network;
 pub(crate) use network::usual_delay;
 use node::SimulatedNode;
-pub(crate) use play::ScriptPlayer;
-pub use play::{Recording, ScriptEffects};
 pub use scheduler::Scheduler;
-use slots::Slab;
+pub(crate) use script_player::ScriptPlayer;
+pub use script_player::{Recording, ScriptEffects};
+use slab::Slab;
 pub(crate) use transcript::Transcript;
 pub use transcript::{Topic, TranscriptLine};
 use triggers::Triggers;
 pub use triggers::{Trigger, TriggerOn, TriggeredFault};
 use turns::{TurnKind, TurnLog};
-pub use watch::{Invariants, NoInvariants};
 pub use weather::Weather;
 
 pub(crate) const MILLISECOND: u64 = 1_000_000;
@@ -70,7 +70,6 @@ pub(crate) enum CrashSurvival {
     Prefix,
 }
 
-/// Counts of packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PacketCounts {
     pub(crate) sent: u64,
@@ -98,7 +97,7 @@ pub(crate) struct World<R: Replica, A> {
     cluster: Cluster,
     weather: Weather,
     /// The weather without faults.
-    calmed: Weather,
+    calm_weather: Weather,
     calm: bool,
     agenda: EventQueue<PlannedEvent<A>>,
     machines: Vec<SimulatedNode<R>>,
@@ -156,7 +155,7 @@ impl<R: Replica, A> World<R, A> {
             now: 0,
             seed,
             weather,
-            calmed: weather.without_faults(),
+            calm_weather: weather.without_faults(),
             calm: true,
             agenda: EventQueue::default(),
             machines,
@@ -316,9 +315,9 @@ impl<R: Replica, A> World<R, A> {
             let at = self.now + firing.at_ns.saturating_sub(1);
             self.agenda.plan(at, PlannedEvent::Permit { timer, node });
         }
-        for mishap in &script.mishaps {
-            let (node, what) = (mishap.node.0 - 1, mishap.what);
-            let at = self.now + mishap.at_ns;
+        for scripted_fault in &script.faults {
+            let (node, what) = (scripted_fault.node.0 - 1, scripted_fault.what);
+            let at = self.now + scripted_fault.at_ns;
             self.agenda.plan(at, PlannedEvent::Befall { node, what });
         }
     }

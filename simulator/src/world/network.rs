@@ -31,7 +31,7 @@ struct SimulatedLink {
     slowness: u64,
     /// What its latency exceeds the least one by has a heavy tail.
     heavy: bool,
-    afflictions: Vec<ActiveLinkFault>,
+    active_faults: Vec<ActiveLinkFault>,
     /// From when until when what is sent waits.
     clogged: (u64, u64),
     /// With connections: when the last packet arrives.
@@ -95,7 +95,7 @@ pub(crate) struct Network {
     lines: Vec<SimulatedLink>,
     weather: Weather,
     /// The weather without faults.
-    calmed: Weather,
+    calm_weather: Weather,
     /// Nodes talk over connections.
     pub(crate) connected: bool,
     /// Who is to be told of a connection that broke.
@@ -122,7 +122,7 @@ impl Network {
             nodes,
             lines,
             weather,
-            calmed: weather.without_faults(),
+            calm_weather: weather.without_faults(),
             connected,
             broken: Vec::new(),
             calm: true,
@@ -153,7 +153,7 @@ impl Network {
 
     /// Links from `from` to `to` (counted from 0) suffer from a fault: a cut, or mistreated packets.
     pub(crate) fn impair_link(&mut self, fault: u32, from: usize, to: usize, packets: Option<Packets>) {
-        self.link_mut(from, to).afflictions.push(ActiveLinkFault {
+        self.link_mut(from, to).active_faults.push(ActiveLinkFault {
             fault,
             packets,
             hits: 0,
@@ -163,7 +163,7 @@ impl Network {
     /// How many packets of a link a fault has hit so far.
     pub(crate) fn count_hits(&self, fault: u32, from: usize, to: usize) -> u64 {
         let line = &self.lines[from * self.nodes + to];
-        line.afflictions
+        line.active_faults
             .iter()
             .filter(|one| one.fault == fault)
             .map(|one| one.hits)
@@ -173,7 +173,7 @@ impl Network {
     /// A link does not suffer from a fault any more.
     pub(crate) fn restore_link(&mut self, fault: u32, from: usize, to: usize) {
         self.link_mut(from, to)
-            .afflictions
+            .active_faults
             .retain(|one| one.fault != fault);
     }
 
@@ -231,7 +231,7 @@ impl Network {
             nodes,
             lines,
             weather,
-            calmed,
+            calm_weather: calmed,
             connected,
             calm,
             rng,
@@ -255,9 +255,9 @@ impl Network {
                 *held_back = true;
             }
         }
-        for affliction in &mut line.afflictions {
-            let Some(packets) = affliction.packets else {
-                affliction.hits += 1;
+        for active_fault in &mut line.active_faults {
+            let Some(packets) = active_fault.packets else {
+                active_fault.hits += 1;
                 dropped = true;
                 continue;
             };
@@ -274,7 +274,7 @@ impl Network {
             if overtaken {
                 arrival += weather.scale_time(OVERTAKEN_AFTER) + delay;
             }
-            affliction.hits += u64::from(gone || doubled || overtaken || delay > 0);
+            active_fault.hits += u64::from(gone || doubled || overtaken || delay > 0);
             *held_back |= overtaken || delay > 0;
         }
         if !*calm {
@@ -357,7 +357,7 @@ mod tests {
             ..Weather::FAIR
         };
         let mut network = network(weather, true);
-        let mut agenda = super::super::agenda::EventQueue::default();
+        let mut agenda = super::super::event_queue::EventQueue::default();
         for turn in 0..4_000 {
             agenda.plan(turn * MILLISECOND, (turn as usize % 2, Happens::Send));
         }

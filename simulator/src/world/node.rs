@@ -33,7 +33,7 @@ pub(crate) struct SimulatedNode<R: Replica> {
     /// It is not to be started for now.
     pub(crate) barred: bool,
     /// It is to be killed in the middle of its next step.
-    pub(crate) doomed: bool,
+    pub(crate) kill_in_next_step: bool,
     /// When the next look at its timers is planned; `u64::MAX` for never.
     pub(crate) looks_at: u64,
     /// Requests that it has not answered, with what the clients call them.
@@ -62,7 +62,7 @@ impl<R: Replica> SimulatedNode<R> {
             dead: false,
             wiped: false,
             barred: false,
-            doomed: false,
+            kill_in_next_step: false,
             looks_at: u64::MAX,
             waiting: BTreeMap::new(),
             next_request: 0,
@@ -107,7 +107,7 @@ impl<R: Replica> SimulatedNode<R> {
             self.marks = self.marks.and(driver.replica().marks());
         }
         self.paused = false;
-        self.doomed = false;
+        self.kill_in_next_step = false;
         self.looks_at = u64::MAX;
         self.next_request = 0;
         self.syncs = 0;

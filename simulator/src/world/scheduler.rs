@@ -103,7 +103,7 @@ pub(crate) struct Chains {
     /// What a message of each chain waits for; or nothing fixed, once it lost its priority.
     waits: Vec<Option<u64>>,
     /// Per node: what is under way to it, by its arrival.
-    coming: Vec<BinaryHeap<Reverse<(u64, usize)>>>,
+    in_flight: Vec<BinaryHeap<Reverse<(u64, usize)>>>,
     /// Per node: the chain that its next message goes on.
     current: Vec<Option<usize>>,
     sent: u64,
@@ -121,7 +121,7 @@ impl SchedulerState {
                 changes: (0..changes).map(|_| draw_below(&mut rng, MESSAGES)).collect(),
                 rng,
                 waits: Vec::new(),
-                coming: (0..nodes).map(|_| BinaryHeap::new()).collect(),
+                in_flight: (0..nodes).map(|_| BinaryHeap::new()).collect(),
                 current: vec![None; nodes],
                 sent: 0,
             }),
@@ -140,10 +140,10 @@ impl SchedulerState {
 
 impl Chains {
     fn arrival(&mut self, now: u64, from: usize, to: usize, timed: u64) -> u64 {
-        while let Some(Reverse((arrival, chain))) = self.coming[from].peek().copied()
+        while let Some(Reverse((arrival, chain))) = self.in_flight[from].peek().copied()
             && arrival <= now
         {
-            self.coming[from].pop();
+            self.in_flight[from].pop();
             self.current[from] = Some(chain);
         }
         let chain = self.current[from].take().unwrap_or_else(|| {
@@ -156,7 +156,7 @@ impl Chains {
         self.sent += 1;
         let wait = self.waits[chain].unwrap_or_else(|| draw_below(&mut self.rng, LOST_PRIORITY_WAIT));
         let arrival = timed + wait;
-        self.coming[to].push(Reverse((arrival, chain)));
+        self.in_flight[to].push(Reverse((arrival, chain)));
         arrival
     }
 }

@@ -165,9 +165,7 @@ impl<R: Replica, A> World<R, A> {
         if incarnation > 0
             && let Some(recording) = &mut self.taps.recording
         {
-            recording
-                .mishaps
-                .push((now, Node(me.0), ScriptedFaultKind::Start));
+            recording.faults.push((now, Node(me.0), ScriptedFaultKind::Start));
         }
         self.describe(place, Topic::Fault, |_| {
             format!("starts with {} durable writes", durable.end.0)
@@ -210,7 +208,7 @@ impl<R: Replica, A> World<R, A> {
         }
         self.kill_at(place, CrashSurvival::Prefix);
         if let Some(recording) = &mut self.taps.recording {
-            recording.mishaps.pop();
+            recording.faults.pop();
         }
         self.machines[place].dead = true;
         let node = Node(place as u16 + 1);
@@ -229,7 +227,7 @@ impl<R: Replica, A> World<R, A> {
         let mut out = std::mem::take(&mut self.out);
         let mut carried_out = 0u64;
         let mut doom = None;
-        if self.machines[place].doomed && !out.is_empty() {
+        if self.machines[place].kill_in_next_step && !out.is_empty() {
             let machine = &mut self.machines[place];
             doom = Some(draw_below(&mut machine.rng, out.len() as u64 + 1));
         }
@@ -299,7 +297,7 @@ impl<R: Replica, A> World<R, A> {
                 && let Some(recording) = &mut self.taps.recording
             {
                 // The trigger strikes again.
-                recording.mishaps.pop();
+                recording.faults.pop();
             }
             if let Some(damage) = damage {
                 self.damage_disk(place, damage);
@@ -473,7 +471,11 @@ impl<R: Replica, A> World<R, A> {
         if let Some(post) = &mut self.taps.messages {
             post.syncs.push((self.now, Node(place as u16 + 1)));
         }
-        let weather = if self.calm { &self.calmed } else { &self.weather };
+        let weather = if self.calm {
+            &self.calm_weather
+        } else {
+            &self.weather
+        };
         // How long it takes depends on nothing but which fsync it is.
         machine.syncs += 1;
         self.fsyncs += 1;

@@ -103,12 +103,12 @@ impl TurnLog {
         let turns = self
             .events
             .iter()
-            .filter(|(_, cue)| matches!(cue, LockstepEvent::Turn(_)));
+            .filter(|(_, event)| matches!(event, LockstepEvent::Turn(_)));
         turns.count()
     }
 
     pub(crate) fn last_turn(&mut self) -> Option<&mut Turn> {
-        self.events.iter_mut().rev().find_map(|(_, cue)| match cue {
+        self.events.iter_mut().rev().find_map(|(_, event)| match event {
             LockstepEvent::Turn(turn) => Some(turn),
             _ => None,
         })

@@ -28,8 +28,8 @@ impl Commit {
             self.deliver(cx);
         }
         while let Some((_, asked)) = self.queue.front() {
-            let idle = self.open.is_empty() && self.runs.is_empty() && self.telling.is_empty();
-            let audited = self.open.values().any(|open| open.asked.only_reads());
+            let idle = self.open.is_empty() && self.runs.is_empty() && self.announcements.is_empty();
+            let audited = self.open.values().any(|open| open.request.only_reads());
             let reads = asked.only_reads();
             let closed = !reads || !self.has_broker() || self.are_books_closed(cx);
             let may = if reads {

@@ -20,7 +20,7 @@ pub(super) fn back_off(last: Duration, settings: &Settings) -> Duration {
 pub(super) struct Announcement {
     commit: bool,
     participants: usize,
-    left: BTreeMap<NodeId, Vec<MicroOp>>,
+    unacknowledged: BTreeMap<NodeId, Vec<MicroOp>>,
     /// When they are told again.
     at: Duration,
     /// How long after that once more.
@@ -53,11 +53,11 @@ impl Commit {
         let telling = Announcement {
             commit,
             participants: branches.len(),
-            left: branches.iter().cloned().collect(),
+            unacknowledged: branches.iter().cloned().collect(),
             at,
             pause: self.settings.retry,
         };
-        self.telling.insert(tx, telling);
+        self.announcements.insert(tx, telling);
         self.retell_at.get_or_insert(at);
     }
 
@@ -77,13 +77,13 @@ impl Commit {
         if self.has_broker() && self.me != self.coordinator {
             return self.on_published(tx, cx);
         }
-        let Some(telling) = self.telling.get_mut(&tx) else {
+        let Some(telling) = self.announcements.get_mut(&tx) else {
             return;
         };
-        telling.left.remove(&from);
-        let done = telling.participants - telling.left.len();
+        telling.unacknowledged.remove(&from);
+        let done = telling.participants - telling.unacknowledged.len();
         if self.rules.may_forget(done, telling.participants) {
-            self.telling.remove(&tx);
+            self.announcements.remove(&tx);
             self.write(Record::Over(tx), cx);
             cx.trace(Trace::Forgotten { tx });
         }
@@ -96,20 +96,20 @@ impl Commit {
         }
         // Thousands pile up while a participant is away: the more there are, the less often they are looked through.
         let retry = self.settings.retry;
-        let pause = back_off(retry * (self.telling.len() / 32) as u32, &self.settings);
-        self.retell_at = (!self.telling.is_empty()).then_some(cx.now + pause);
+        let pause = back_off(retry * (self.announcements.len() / 32) as u32, &self.settings);
+        self.retell_at = (!self.announcements.is_empty()).then_some(cx.now + pause);
         let late = |(tx, telling): (&Tx, &Announcement)| (telling.at <= cx.now).then_some(*tx);
-        let late: Vec<Tx> = self.telling.iter().filter_map(late).collect();
+        let late: Vec<Tx> = self.announcements.iter().filter_map(late).collect();
         for tx in late {
             if !self.rules.tells_again() {
-                self.telling.remove(&tx);
+                self.announcements.remove(&tx);
                 self.write(Record::Over(tx), cx);
                 continue;
             }
-            if let Some(telling) = self.telling.get_mut(&tx) {
+            if let Some(telling) = self.announcements.get_mut(&tx) {
                 telling.pause = back_off(telling.pause, &self.settings);
                 telling.at = cx.now + telling.pause;
-                for (node, parts) in &telling.left {
+                for (node, parts) in &telling.unacknowledged {
                     cx.send(*node, send_outcome(tx, telling.commit, parts));
                 }
             }

@@ -27,7 +27,7 @@ pub(super) struct ClosedBooks {
     /// Until then; they open by themselves, so that nobody waits for a broker that is gone.
     pub(super) until: Duration,
     /// The broker was told.
-    told: bool,
+    broker_informed: bool,
 }
 
 impl Commit {
@@ -95,21 +95,24 @@ impl Commit {
             self.closed = Some(ClosedBooks {
                 round,
                 until,
-                told: false,
+                broker_informed: false,
             });
         } else if let Some(closed) = self.closed.as_mut().filter(|closed| closed.round == round) {
-            closed.told = false;
+            closed.broker_informed = false;
         }
     }
 
     /// Tells the broker once nothing is under way here, and opens the books when that has taken too long.
     pub(super) fn keep_books(&mut self, cx: &mut Cx) {
         self.closed = self.closed.filter(|closed| closed.until > cx.now);
-        if let Some(closed) = self.closed.filter(|closed| !closed.told)
+        if let Some(closed) = self.closed.filter(|closed| !closed.broker_informed)
             && self.orders.is_empty()
             && self.next_event().is_none()
         {
-            self.closed = Some(ClosedBooks { told: true, ..closed });
+            self.closed = Some(ClosedBooks {
+                broker_informed: true,
+                ..closed
+            });
             cx.send(self.coordinator, Message::Closed { round: closed.round });
         }
     }

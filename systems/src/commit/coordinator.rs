@@ -26,7 +26,7 @@ pub(super) struct TransactionRequest {
 /// A transaction that is not decided.
 #[derive(Clone, Debug)]
 pub(super) struct OpenTransaction {
-    pub(super) asked: TransactionRequest,
+    pub(super) request: TransactionRequest,
     /// Each participant, with its vote if it has voted.
     votes: BTreeMap<NodeId, Option<Vote>>,
     /// What each participant is told again when it is over.
@@ -96,7 +96,7 @@ impl Commit {
             self.write(Record::Begun { tx, branches }, cx);
         }
         let open = OpenTransaction {
-            asked,
+            request: asked,
             votes: participants.iter().map(|node| (*node, None)).collect(),
             branches,
             due: Some(cx.now + self.settings.vote_timeout),
@@ -134,7 +134,7 @@ impl Commit {
     fn first_unfinished(&self) -> Tx {
         let firsts = [
             self.open.keys().next(),
-            self.telling.keys().next(),
+            self.announcements.keys().next(),
             self.state.log.keys().next(),
             self.state.sagas.keys().next(),
         ];
@@ -263,13 +263,13 @@ impl Commit {
         commit: bool,
         because: DecisionReason,
     ) -> Result<(RequestId, Result<Reply, Failure>), TransactionRequest> {
-        let id = open.asked.id;
+        let id = open.request.id;
         if commit {
             return Ok((id, Ok(self.read(open))));
         }
         match refusal(because) {
             Some(failure) => Ok((id, Err(failure))),
-            None if open.asked.attempt < self.settings.attempts => Err(open.asked),
+            None if open.request.attempt < self.settings.attempts => Err(open.request),
             None => Ok((id, Err(unavailable(None, describe_hindrance(because))))),
         }
     }
@@ -282,7 +282,7 @@ impl Commit {
                 read.insert(node, values.into_iter());
             }
         }
-        let parts = open.asked.parts.iter().map(|part| {
+        let parts = open.request.parts.iter().map(|part| {
             let values = read.get_mut(&self.owner_of(part.key()));
             values.and_then(Iterator::next).unwrap_or_default()
         });

@@ -20,11 +20,11 @@ pub(super) struct Doubt {
     pause: Duration,
     asked: bool,
     /// 3PC: the record of its own stage, which counts towards a quorum only once it is durable.
-    moved: Lsn,
+    stage_record: Lsn,
     /// It has restarted since it voted.
     restarted: bool,
     /// 3PC: this is the coordinator, and all voted yes.
-    agreed: bool,
+    all_voted_yes: bool,
     /// How far the others are that do not know either.
     answers: BTreeMap<NodeId, BranchStage>,
 }
@@ -37,9 +37,9 @@ impl Doubt {
             at: now + patience,
             pause: Duration::ZERO,
             asked: false,
-            moved: Lsn(0),
+            stage_record: Lsn(0),
             restarted: false,
-            agreed: false,
+            all_voted_yes: false,
             answers: BTreeMap::new(),
         }
     }
@@ -124,7 +124,7 @@ impl Commit {
         };
         asked.push(self.coordinator);
         for node in asked.into_iter().filter(|node| *node != self.me) {
-            let message = if doubt.agreed {
+            let message = if doubt.all_voted_yes {
                 Message::PreCommit { tx }
             } else {
                 Message::Ask { tx }
@@ -186,7 +186,7 @@ impl Commit {
     /// All voted yes: they are told so, and enough of them have to know before anybody commits.
     pub(super) fn pre_commit(&mut self, tx: Tx, cx: &mut Cx) {
         let doubt = Doubt {
-            agreed: true,
+            all_voted_yes: true,
             ..Doubt::new(cx.now, self.settings.retry)
         };
         self.doubts.insert(tx, doubt);
@@ -218,7 +218,7 @@ impl Commit {
         if let Some(doubt) = self.doubts.get_mut(&tx) {
             doubt.at = cx.now + self.settings.doubt_timeout;
             doubt.pause = Duration::ZERO;
-            doubt.moved = cx.written();
+            doubt.stage_record = cx.written();
         }
     }
 
@@ -231,7 +231,7 @@ impl Commit {
             return;
         };
         let stages: Vec<BranchStage> = doubt.answers.values().copied().chain(own).collect();
-        if stages.is_empty() || doubt.moved > cx.durable() {
+        if stages.is_empty() || doubt.stage_record > cx.durable() {
             return;
         }
         let to_commit = self.rules.commit_quorum(party.len());
@@ -245,14 +245,14 @@ impl Commit {
         if !self.settings.quorum {
             // Whoever has not answered by now is taken for crashed: if any that is left knows that all agreed, they commit.
             if late || commits == party.len() {
-                let commit = doubt.agreed || commits > 0;
+                let commit = doubt.all_voted_yes || commits > 0;
                 self.conclude_together(tx, commit, party, cx);
             }
         } else if commits >= to_commit {
             self.conclude_together(tx, true, party, cx);
         } else if aborts >= to_abort {
             self.conclude_together(tx, false, party, cx);
-        } else if !late || doubt.agreed {
+        } else if !late || doubt.all_voted_yes {
             // Whoever has not answered may still do so; the coordinator asks again.
         } else if commits > 0 && commits + waiting >= to_commit {
             self.move_all(tx, BranchStage::PreCommitted, party, cx);

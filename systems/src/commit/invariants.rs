@@ -38,7 +38,7 @@ pub struct TransactionHistories {
     transactions: BTreeMap<Tx, TransactionHistory>,
     doubts: BTreeMap<Tx, DoubtRecord>,
     /// How often each node has started.
-    lives: BTreeMap<NodeId, u32>,
+    start_counts: BTreeMap<NodeId, u32>,
 }
 
 /// A transaction that somebody voted for and did not know the outcome of.
@@ -174,9 +174,9 @@ impl TransactionHistories {
 
     /// Checks what needs every step of every node, in their true order: only a simulation has that.
     fn check_in_order(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
-        let life = self.lives.get(&node).copied().unwrap_or_default();
+        let life = self.start_counts.get(&node).copied().unwrap_or_default();
         match *trace {
-            Trace::Recovered { .. } => *self.lives.entry(node).or_default() += 1,
+            Trace::Recovered { .. } => *self.start_counts.entry(node).or_default() += 1,
             // A life that never became durable leaves its names to the next.
             Trace::Ordered { tx } => self.history_mut(tx).rolled_back = false,
             Trace::Decided { tx, commit: true, .. } => self.all_agreed(tx)?,

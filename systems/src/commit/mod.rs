@@ -14,7 +14,7 @@
 //! overdrawn: that is how a participant comes to refuse.
 //!
 //! Participants are the same for all: a branch is prepared, then committed or taken back, each at most once, and what is
-//! over is a fence against what comes late. What it means to prepare differs ([`types::Kind`]).
+//! over is a fence against what comes late. What it means to prepare differs ([`types::BranchKind`]).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -104,7 +104,7 @@ pub struct Commit {
     /// Those that wait until others are over, each with until when it may.
     queue: VecDeque<(Duration, TransactionRequest)>,
     /// Decisions that some participant may not know.
-    telling: BTreeMap<Tx, Announcement>,
+    announcements: BTreeMap<Tx, Announcement>,
     /// When they are looked through for those that are due.
     retell_at: Option<Duration>,
     /// Transactions whose outcome this node does not know, though it has to.
@@ -112,9 +112,9 @@ pub struct Commit {
     /// Local transactions under way.
     orders: BTreeMap<Tx, LocalTransaction>,
     /// The last row of the table that was published.
-    relayed: u64,
+    last_published: u64,
     /// When the event is published again that is on its way to the broker.
-    relaying: Option<Duration>,
+    republish_at: Option<Duration>,
     /// The broker wants the books closed.
     books: Option<Books>,
     /// This producer's are.
@@ -122,7 +122,7 @@ pub struct Commit {
     /// Clients that wait for a row.
     readers: Vec<BlockedRead>,
     /// When the timer runs out.
-    planned: Option<Duration>,
+    timer_at: Option<Duration>,
     /// Records since the last snapshot.
     records: u64,
 }
@@ -171,7 +171,7 @@ impl Replica for Commit {
             Event::Message { from, message } => self.receive(from, message, cx),
             Event::Request { id, request } => self.request(id, request, cx),
             Event::Timer(Timer::Retry) => {
-                self.planned = None;
+                self.timer_at = None;
                 self.run_due_work(cx);
             }
             Event::Durable(_) => {}
@@ -248,7 +248,7 @@ impl Commit {
         self.expire_queue(cx);
         self.go_on_with_orders(cx);
         self.ask_to_close(cx);
-        if self.relaying.is_some_and(|at| at <= cx.now) {
+        if self.republish_at.is_some_and(|at| at <= cx.now) {
             self.relay_next_event(true, cx);
         }
     }
@@ -264,15 +264,15 @@ impl Commit {
             self.doubts.values().map(|doubt| doubt.at).min(),
             self.readers.iter().map(|reader| reader.deadline).min(),
             self.orders.values().map(|order| order.due).min(),
-            self.relaying,
+            self.republish_at,
             self.books.as_ref().map(|books| books.at),
             self.closed.map(|closed| closed.until),
         ];
         let next = dues.into_iter().flatten().min();
-        if next == self.planned {
+        if next == self.timer_at {
             return;
         }
-        self.planned = next;
+        self.timer_at = next;
         match next {
             Some(at) => cx.arm(Timer::Retry, at.saturating_sub(cx.now)),
             None => cx.disarm(Timer::Retry),

@@ -211,14 +211,14 @@ impl Commit {
     /// Publishes the first event that the broker does not have, or says that it is not only half a message any more.
     /// `again`: also if that was done already, and came to nothing.
     pub(super) fn relay_next_event(&mut self, again: bool, cx: &mut Cx) {
-        if self.relaying.is_some() && !again {
+        if self.republish_at.is_some() && !again {
             return;
         }
-        self.relaying = None;
+        self.republish_at = None;
         if let Some(event) = self.next_event().cloned() {
             let (tx, steps) = (event.tx, event.steps);
-            self.relayed = self.relayed.max(event.row);
-            self.relaying = Some(cx.now + self.settings.retry);
+            self.last_published = self.last_published.max(event.row);
+            self.republish_at = Some(cx.now + self.settings.retry);
             let message = match self.settings.scheme {
                 Scheme::Mq => Message::Commit { tx },
                 _ => Message::Publish { tx, steps },
@@ -232,7 +232,7 @@ impl Commit {
 
     /// The first event that the broker does not have, as the relay sees it.
     pub(super) fn next_event(&self) -> Option<&Event> {
-        let polled = |event: &&Event| self.rules.polls(event.row < self.relayed);
+        let polled = |event: &&Event| self.rules.polls(event.row < self.last_published);
         self.state.outbox.values().find(polled)
     }
 
@@ -240,7 +240,7 @@ impl Commit {
     pub(super) fn on_published(&mut self, tx: Tx, cx: &mut Cx) {
         if self.state.outbox.contains_key(&tx) {
             self.write(Record::Relayed(tx), cx);
-            self.relaying = None;
+            self.republish_at = None;
             self.relay_next_event(false, cx);
         }
     }

@@ -162,7 +162,6 @@ impl Commit {
             && self.current_step(tx).is_some_and(|(node, _)| *node == from)
     }
 
-    /// A step is done.
     pub(super) fn step_done(&mut self, from: NodeId, tx: Tx, cx: &mut Cx) {
         if self.is_at(from, tx, false)
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()
@@ -172,7 +171,6 @@ impl Commit {
         }
     }
 
-    /// A step is compensated.
     pub(super) fn step_compensated(&mut self, from: NodeId, tx: Tx, cx: &mut Cx) {
         if self.is_at(from, tx, true)
             && let Some(mut saga) = self.state.sagas.get(&tx).cloned()

@@ -22,7 +22,7 @@ pub(super) struct Suspicion {
     /// The period in which `health` was set.
     pub(super) since: u64,
     /// The period of the oldest unanswered ping.
-    pub(super) asked: Option<u64>,
+    pub(super) oldest_ping: Option<u64>,
     /// Who else suspects the member, sorted, and when each last said so.
     pub(super) reports: Vec<(NodeId, Duration)>,
 }
@@ -32,7 +32,7 @@ impl Gossip {
         cx.arm(Timer::Ping, self.settings.ping);
         self.period += 1;
         self.doubts.retain(|_, doubt| {
-            doubt.health != Health::Alive || doubt.asked.is_some() || !doubt.reports.is_empty()
+            doubt.health != Health::Alive || doubt.oldest_ping.is_some() || !doubt.reports.is_empty()
         });
         match self.settings.detector {
             Detector::Majority => self.send_heartbeats(cx),

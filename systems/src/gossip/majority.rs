@@ -24,7 +24,7 @@ const UNDO_AFTER: u64 = 2;
 impl Gossip {
     fn is_silent(&self, doubt: &Suspicion) -> bool {
         doubt
-            .asked
+            .oldest_ping
             .is_some_and(|asked| self.period - asked >= self.timeout)
     }
 
@@ -89,7 +89,7 @@ impl Gossip {
         self.doubts
             .entry(node)
             .or_default()
-            .asked
+            .oldest_ping
             .get_or_insert(self.period);
         cx.send_now(
             node,
@@ -143,7 +143,7 @@ impl Gossip {
     pub(super) fn on_pong(&mut self, from: NodeId, about: Vec<(NodeId, Health)>, cx: &mut Cx) {
         if let Some(doubt) = self.doubts.get_mut(&from) {
             self.last_pongs[usize::from(from.0)] = self.period;
-            doubt.asked = None;
+            doubt.oldest_ping = None;
             if doubt.health != Health::Failed || self.period - doubt.since >= UNDO_AFTER * self.timeout {
                 self.set_health(from, Health::Alive, cx);
             }

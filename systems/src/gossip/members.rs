@@ -245,7 +245,7 @@ impl Gossip {
             return;
         }
         self.others = others;
-        self.untold.clear();
+        self.next_rumour_peers.clear();
         self.swim.unprobed.clear();
         let gone: Vec<NodeId> = self
             .doubts

@@ -87,14 +87,14 @@ pub struct Gossip {
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions of this incarnation from those of others.
-    life: u32,
+    incarnation: u32,
     /// The greatest counter of a version that the node has heard of (Lamport, 1978).
     clock: u64,
     entries: BTreeMap<Arc<str>, StoredEntry>,
     rumours: BTreeMap<Arc<str>, Rumour>,
     spreading: bool,
     /// Members that have not had their turn to be told rumours.
-    untold: Vec<NodeId>,
+    next_rumour_peers: Vec<NodeId>,
     /// The digest that was sent last; empty before the first.
     digest: Vec<(KeyRange, Versions)>,
     digest_is_stale: bool,
@@ -323,7 +323,7 @@ impl Gossip {
         let tag = Tag {
             counter: self.rules.counter(self.clock, held),
             node: self.me,
-            life: self.life,
+            life: self.incarnation,
         };
         let entry = Entry::new(&key, tag, value);
         self.store_entry(&key, entry, None, cx);

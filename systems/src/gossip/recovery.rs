@@ -14,7 +14,6 @@ use super::types::{Entry, Record, Timer, Trace};
 use super::{Cx, Gossip, StoredEntry, mutants};
 use crate::replica::{Cluster, Durable, NodeId};
 
-/// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
 struct SnapshotContents {
     clock: u64,
@@ -37,12 +36,12 @@ impl Gossip {
             timeout: settings.timeout_periods().into(),
             settings: settings.into(),
             rules: mutants::rules(cluster.mutant.as_deref()),
-            life: cx.rng.next_u32(),
+            incarnation: cx.rng.next_u32(),
             clock: 0,
             entries: BTreeMap::new(),
             rumours: BTreeMap::new(),
             spreading: false,
-            untold: Vec::new(),
+            next_rumour_peers: Vec::new(),
             digest: Vec::new(),
             digest_is_stale: true,
             period: 0,

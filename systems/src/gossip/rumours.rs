@@ -68,7 +68,7 @@ impl Gossip {
         }
         let mut peers = Vec::with_capacity(count);
         while peers.len() < count {
-            let peer = draw_unvisited(&mut self.untold, &self.others, cx);
+            let peer = draw_unvisited(&mut self.next_rumour_peers, &self.others, cx);
             peers.extend(peer.filter(|peer| !peers.contains(peer)));
         }
         peers

@@ -64,7 +64,7 @@ impl Nwr {
             stored: Vec::new(),
             cell: Vec::new(),
             chosen: self.view.epoch,
-            told: false,
+            store_sent: false,
             replied: false,
             hinted: BTreeSet::new(),
             since: cx.now,
@@ -147,7 +147,7 @@ impl Nwr {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        operation.told = true;
+        operation.store_sent = true;
         let (key, cell, chosen) = (
             Arc::clone(&operation.key),
             operation.cell.clone(),
@@ -350,7 +350,7 @@ impl Nwr {
         let tag = Tag {
             counter,
             node: self.me,
-            life: self.life,
+            life: self.incarnation,
         };
         let (mut clock, mut replaces) = (Clock::new(), Vec::new());
         let mut value = value;
@@ -369,7 +369,7 @@ impl Nwr {
                 value = elements_with(&merged, Some(&value)).into();
             }
             // Each node counts its own writes, all keys together, from the beginning of its life.
-            let actor = (self.me, self.rules.actor_life(self.life));
+            let actor = (self.me, self.rules.actor_life(self.incarnation));
             self.acted += 1;
             clock.insert(actor, self.acted);
         }
@@ -508,9 +508,9 @@ impl Nwr {
         let stored = operation.stored.len() as u16;
         cx.trace(Trace::GaveUp {
             id,
-            stored: operation.told.then_some(stored),
+            stored: operation.store_sent.then_some(stored),
         });
-        match self.rules.short_of_quorum(operation.told) {
+        match self.rules.short_of_quorum(operation.store_sent) {
             PartialWriteAnswer::Unknown => {
                 self.rules.reach(Place::PartialWrite as u8);
                 let reason = format!("{stored} of {} replicas are known to have stored it", operation.w);

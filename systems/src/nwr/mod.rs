@@ -70,7 +70,7 @@ pub struct Nwr {
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions and actors of this incarnation from those of others.
-    life: u32,
+    incarnation: u32,
 
     // What is durable.
     identity: Identity,
@@ -105,7 +105,7 @@ pub struct Nwr {
     acted: u64,
     own: BTreeMap<Arc<str>, types::Version>,
     /// Whom it compared itself with last.
-    compared: usize,
+    last_compared_with: usize,
 }
 
 impl Replica for Nwr {

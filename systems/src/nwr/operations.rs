@@ -45,7 +45,6 @@ impl CountedReplica {
     }
 }
 
-/// An operation.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) id: RequestId,
@@ -72,7 +71,7 @@ pub(super) struct Operation {
     /// Under which view that was chosen.
     pub(super) chosen: Epoch,
     /// Whether a replica was told to store anything.
-    pub(super) told: bool,
+    pub(super) store_sent: bool,
     /// Whether the client was answered.
     pub(super) replied: bool,
     /// Replicas for which it is kept elsewhere.

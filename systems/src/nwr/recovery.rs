@@ -15,7 +15,6 @@ use crate::replica::{Cluster, Durable, Lsn, NodeId};
 use crate::ring::Ring;
 use crate::skeleton::Loopback;
 
-/// The contents of a snapshot.
 #[derive(Serialize, Deserialize)]
 struct SnapshotContents {
     identity: Identity,
@@ -40,7 +39,7 @@ impl Nwr {
             nodes: cluster.nodes.iter().copied().collect(),
             settings: settings.into(),
             rules,
-            life,
+            incarnation: life,
             identity: Identity::default(),
             view: RingView {
                 epoch: 0,
@@ -67,7 +66,7 @@ impl Nwr {
             loopback: Loopback::new(me),
             acted: 0,
             own: Default::default(),
-            compared: 0,
+            last_compared_with: 0,
         };
         let empty = durable.snapshot.is_none() && durable.records.is_empty();
         let cells = node.replay(durable);
@@ -165,7 +164,7 @@ impl Nwr {
         if self.is_to_renew(view) && self.settings.forgets_removals() {
             return cells.clear();
         }
-        let mut ring = Ring::new(self.settings.shape(), u64::from(self.life));
+        let mut ring = Ring::new(self.settings.shape(), u64::from(self.incarnation));
         ring.become_of(view.agreed_members(), &self.rules);
         let n = self.settings.n;
         cells.retain(|key, _| ring.replicas(key, n, &self.rules).contains(&self.me));

@@ -33,7 +33,7 @@ use crate::replica::NodeId;
 #[derive(Clone, Debug, Default)]
 pub(super) struct UntrustedVersion {
     /// The newest version that it was told of.
-    told: Option<Tag>,
+    newest_reported: Option<Tag>,
     /// Who held nothing as new.
     denied: BTreeSet<NodeId>,
 }
@@ -131,9 +131,9 @@ impl Nwr {
     pub(super) fn ask_whether(&mut self, key: &Arc<str>, cell: &[Version], cx: &mut Cx) {
         self.rules.reach(Place::Doubted as u8);
         let doubt = self.doubts.entry(Arc::clone(key)).or_default();
-        if doubt.told < newest_tag(cell) {
+        if doubt.newest_reported < newest_tag(cell) {
             *doubt = UntrustedVersion {
-                told: newest_tag(cell),
+                newest_reported: newest_tag(cell),
                 denied: BTreeSet::new(),
             };
         }
@@ -158,7 +158,7 @@ impl Nwr {
         let doubt = self
             .doubts
             .get(key)
-            .filter(|doubt| doubt.told >= newest_tag(cell));
+            .filter(|doubt| doubt.newest_reported >= newest_tag(cell));
         let denies = |doubt: &UntrustedVersion| {
             self.other_replicas(key)
                 .iter()
@@ -196,7 +196,7 @@ impl Nwr {
         let Some(doubt) = self.doubts.get_mut(key) else {
             return;
         };
-        if newest_tag(&cell) < doubt.told {
+        if newest_tag(&cell) < doubt.newest_reported {
             doubt.denied.insert(from);
         } else {
             self.doubts.remove(key);

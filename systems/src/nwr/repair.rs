@@ -80,7 +80,7 @@ impl Nwr {
             let fresh = Tag {
                 counter: version.tag.counter + 1,
                 node: self.me,
-                life: self.life,
+                life: self.incarnation,
             };
             version.tag = self.rules.repair_tag(version.tag, fresh);
         }
@@ -210,7 +210,6 @@ impl Nwr {
         self.append(Record::HandedOver { node, key, cell }, cx);
     }
 
-    /// The repair timer.
     pub(super) fn on_repair_timer(&mut self, cx: &mut Cx) {
         self.arm_repair(cx);
         let hints: Vec<(Ticket, Hint)> = self
@@ -242,8 +241,8 @@ impl Nwr {
         if others.is_empty() || !self.view.members.contains(&self.me) {
             return;
         }
-        self.compared += 1;
-        let peer = others[(self.compared + usize::from(self.me.0)) % others.len()];
+        self.last_compared_with += 1;
+        let peer = others[(self.last_compared_with + usize::from(self.me.0)) % others.len()];
         let (epoch, hashes) = (self.view.epoch, self.branch_hashes(peer));
         self.send(peer, Message::Tree { epoch, at: 0, hashes }, cx);
     }

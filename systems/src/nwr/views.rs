@@ -15,7 +15,7 @@ pub(super) struct Steward {
     /// Who holds all that it has to under the view; once all do, who knows that.
     synced: BTreeSet<NodeId>,
     /// Who asked for the change under way: node and ticket.
-    asked: BTreeSet<(NodeId, Ticket)>,
+    requester: BTreeSet<(NodeId, Ticket)>,
     /// Clients of this node that wait for a change.
     waiting: BTreeMap<Ticket, (RequestId, Reconfigure, std::time::Duration)>,
 }
@@ -114,10 +114,10 @@ impl Nwr {
                 cx,
             ),
             None => {
-                self.steward.asked.insert((from, ticket));
+                self.steward.requester.insert((from, ticket));
                 self.start_change(members, Vec::new(), cx);
             }
-            Some(_) if same => drop(self.steward.asked.insert((from, ticket))),
+            Some(_) if same => drop(self.steward.requester.insert((from, ticket))),
             // It is asked again.
             Some(_) => self.rules.reach(Place::ChangeWaits as u8),
         }
@@ -212,7 +212,7 @@ impl Nwr {
         if !settled {
             return;
         }
-        for (node, ticket) in std::mem::take(&mut self.steward.asked) {
+        for (node, ticket) in std::mem::take(&mut self.steward.requester) {
             self.send(
                 node,
                 Message::Changed {

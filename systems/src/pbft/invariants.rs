@@ -46,7 +46,7 @@ impl SequenceHistory {
 pub struct TraceJudge {
     traitors: Vec<NodeId>,
     /// The correct replicas that any quorum contains.
-    needed: usize,
+    min_correct: usize,
     facts: BTreeMap<Seq, SequenceHistory>,
     applied: BTreeMap<(NodeId, Timestamp), Seq>,
     /// Sequence numbers whose quorums are still to be counted; that needs the traces of all nodes up to then.
@@ -63,7 +63,7 @@ impl TraceJudge {
             .unwrap_or(nodes);
         TraceJudge {
             traitors: cluster.traitors.keys().copied().collect(),
-            needed: quorum.saturating_sub(cluster.traitors.len()),
+            min_correct: quorum.saturating_sub(cluster.traitors.len()),
             ..TraceJudge::default()
         }
     }
@@ -83,7 +83,7 @@ impl TraceJudge {
     }
 
     fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), (Name, String)> {
-        let needed = self.needed;
+        let needed = self.min_correct;
         match *trace {
             Trace::Recovered { seq, hash } | Trace::StateInstalled { seq, hash } => {
                 self.check_state(node, seq, hash)?
@@ -163,7 +163,7 @@ impl Judge<Trace> for TraceJudge {
     }
 
     fn finish(&mut self) -> Result<(), Breach> {
-        let needed = self.needed;
+        let needed = self.min_correct;
         while let Some(seq) = self.uncounted.pop() {
             let facts = self.history_mut(seq);
             if let Some((node, digest)) = facts.executed

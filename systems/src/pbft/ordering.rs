@@ -22,7 +22,6 @@ pub(super) struct PendingRequest {
     pub(super) proposed: bool,
 }
 
-/// The kind of a vote.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum VoteKind {
     Prepare,

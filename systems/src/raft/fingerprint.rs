@@ -78,7 +78,7 @@ impl Raft {
             write!(
                 out,
                 ",{node} {} {} {:?} {} {active}",
-                progress.matched, progress.next, progress.feed, progress.confirmed
+                progress.matched, progress.next, progress.mode, progress.confirmed
             )?;
         }
         Ok(())

@@ -50,7 +50,7 @@ pub struct Progress {
     /// The next place to send (figure 2, nextIndex).
     pub next: Index,
     /// How it is being fed.
-    pub feed: ReplicationMode,
+    pub mode: ReplicationMode,
     /// The latest round of heartbeats that it answered.
     pub confirmed: u64,
     /// When it last answered.
@@ -70,7 +70,7 @@ impl Progress {
         Progress {
             matched: 0,
             next,
-            feed: ReplicationMode::Probe { waiting: false },
+            mode: ReplicationMode::Probe { waiting: false },
             confirmed: 0,
             answered_at: Duration::ZERO,
             active: false,
@@ -81,7 +81,7 @@ impl Progress {
 
     /// The place of the last entry of the oldest unanswered append.
     pub fn oldest_in_flight(&self) -> Option<Index> {
-        match &self.feed {
+        match &self.mode {
             ReplicationMode::Stream { in_flight } => in_flight.front().copied(),
             _ => None,
         }
@@ -93,7 +93,7 @@ impl Progress {
     pub fn on_match(&mut self, acked: Index) {
         let answered = acked + 1 >= self.next;
         self.next = self.next.max(self.matched + 1);
-        match &mut self.feed {
+        match &mut self.mode {
             ReplicationMode::Stream { in_flight } => {
                 while in_flight.front().is_some_and(|last| *last <= self.matched) {
                     in_flight.pop_front();
@@ -107,7 +107,7 @@ impl Progress {
     /// The follower's log agrees up to what is matched: stream from there.
     pub fn begin_streaming(&mut self) {
         self.next = self.matched + 1;
-        self.feed = ReplicationMode::Stream {
+        self.mode = ReplicationMode::Stream {
             in_flight: VecDeque::new(),
         };
     }
@@ -126,6 +126,6 @@ impl Progress {
     /// The follower refused: look for the place where the logs agree, from `next` down.
     pub fn begin_probing(&mut self, next: Index) {
         self.next = next.max(self.matched + 1);
-        self.feed = ReplicationMode::Probe { waiting: false };
+        self.mode = ReplicationMode::Probe { waiting: false };
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct LocalRead {
     pub(crate) command: Command,
     pub(crate) deadline: Duration,
     /// When the leader was asked last.
-    pub(crate) asked: Option<Duration>,
+    pub(crate) asked_at: Option<Duration>,
     /// The read index, once known.
     pub(crate) index: Option<Index>,
 }
@@ -58,7 +58,7 @@ impl Raft {
             id,
             command,
             deadline: cx.now + self.settings.request_timeout,
-            asked: None,
+            asked_at: None,
             index: None,
         };
         self.requests.reads.insert(ticket, read);
@@ -71,7 +71,7 @@ impl Raft {
             return;
         };
         if let Some(read) = self.requests.reads.get_mut(&ticket) {
-            read.asked = Some(cx.now);
+            read.asked_at = Some(cx.now);
         }
         if leader == self.me {
             self.lead_read(self.me, ticket, cx);
@@ -100,7 +100,7 @@ impl Raft {
         let overdue = |asked: Option<Duration>| asked.is_none_or(|at| cx.now.saturating_sub(at) >= patience);
         let waiting = self.requests.reads.iter();
         let tickets: Vec<u64> = waiting
-            .filter(|(_, read)| read.index.is_none() && overdue(read.asked))
+            .filter(|(_, read)| read.index.is_none() && overdue(read.asked_at))
             .map(|(ticket, _)| *ticket)
             .collect();
         for ticket in tickets {

@@ -69,7 +69,7 @@ impl Raft {
                 return;
             };
             let snapshot_wanted = self.rules.needs_snapshot(progress.next, self.log.base().index);
-            match &mut progress.feed {
+            match &mut progress.mode {
                 ReplicationMode::Snapshot { .. } => {
                     self.send_chunk(to, cx);
                     return;
@@ -94,7 +94,7 @@ impl Raft {
             let entries = self
                 .log
                 .entries(progress.next, self.settings.max_entries_per_append);
-            let streaming = match &mut progress.feed {
+            let streaming = match &mut progress.mode {
                 ReplicationMode::Stream { in_flight } => {
                     progress.next += entries.len() as u64;
                     in_flight.push_back(progress.next - 1);
@@ -124,7 +124,7 @@ impl Raft {
         };
         leader.ticks += 1;
         for progress in leader.progress.values_mut() {
-            match &mut progress.feed {
+            match &mut progress.mode {
                 ReplicationMode::Probe { waiting } | ReplicationMode::Snapshot { waiting, .. } => {
                     *waiting = false
                 }
@@ -137,7 +137,7 @@ impl Raft {
             let State::Leader(leader) = &self.state else {
                 return;
             };
-            let snapshot = leader.progress.get(node).map(|progress| &progress.feed);
+            let snapshot = leader.progress.get(node).map(|progress| &progress.mode);
             if matches!(snapshot, Some(ReplicationMode::Snapshot { .. })) {
                 self.replicate_to(node, cx);
             }
@@ -154,7 +154,7 @@ impl Raft {
         };
         leader.start_round(cx.now);
         for (node, progress) in leader.progress.iter() {
-            let prev = match progress.feed {
+            let prev = match progress.mode {
                 ReplicationMode::Snapshot { .. } => Position::default(),
                 _ => self.log.position_before(progress.next),
             };
@@ -376,7 +376,7 @@ impl Raft {
                 progress.on_match(acked);
             }
             AppendOutcome::Conflict { prev, first, term } if prev > progress.matched && prev <= last => {
-                let awaited = match &progress.feed {
+                let awaited = match &progress.mode {
                     ReplicationMode::Probe { .. } => prev == progress.next - 1,
                     ReplicationMode::Stream { .. } => true,
                     ReplicationMode::Snapshot { .. } => false,

@@ -12,7 +12,6 @@ use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
 use crate::snapshot_transfer::{Chunk, ChunkResult, IncomingSnapshot};
 
-/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotContents {
     last: Position,
@@ -117,7 +116,7 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(to) else {
             return false;
         };
-        progress.feed = ReplicationMode::Snapshot {
+        progress.mode = ReplicationMode::Snapshot {
             image: image.clone(),
             offset: 0,
             waiting: false,
@@ -137,7 +136,7 @@ impl Raft {
             offset,
             waiting,
             ..
-        }) = leader.progress.get_mut(to).map(|progress| &mut progress.feed)
+        }) = leader.progress.get_mut(to).map(|progress| &mut progress.mode)
         else {
             return;
         };
@@ -316,7 +315,7 @@ impl Raft {
             offset,
             waiting,
             rewound,
-        } = &mut progress.feed
+        } = &mut progress.mode
             && image.last == last
         {
             // An answer that says nothing new sends nothing: if each copy of an answer sent a chunk, which is

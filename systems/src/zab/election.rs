@@ -20,7 +20,7 @@ const NOBODY: NodeId = NodeId(0);
 #[derive(Clone, Debug)]
 pub(super) struct LeaderSearch {
     /// What speaks for itself.
-    own: Vote,
+    own_vote: Vote,
     /// The last vote of each voter in this round.
     votes: BTreeMap<NodeId, Vote>,
     /// What those say that do not look for a leader.
@@ -42,7 +42,7 @@ impl LeaderSearch {
     /// Nothing was heard yet.
     pub(super) fn new(own: Vote, wait: Duration) -> Self {
         LeaderSearch {
-            own,
+            own_vote: own,
             votes: BTreeMap::new(),
             settled: BTreeMap::new(),
             finalizing: false,
@@ -200,7 +200,7 @@ impl Zab {
             return;
         };
         self.round = round;
-        let own = search.own;
+        let own = search.own_vote;
         let kept = self.rules.keeps_votes(search.votes.len());
         while search.votes.len() > kept {
             search.votes.pop_first();

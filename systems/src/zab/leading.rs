@@ -117,7 +117,7 @@ impl Zab {
                 // It shall look elsewhere.
                 if let Message::FollowerInfo { session, .. } = message {
                     cx.send_now(from, Message::Close { session });
-                    self.closed.insert(from, session);
+                    self.closed_sessions.insert(from, session);
                 }
                 return;
             }
@@ -125,7 +125,7 @@ impl Zab {
             State::Looking(_) => return,
         };
         if let Message::FollowerInfo { session, accepted } = message {
-            if self.closed.get(&from) == Some(&session) {
+            if self.closed_sessions.get(&from) == Some(&session) {
                 // The learner does not know yet. What it says was meant for an earlier leadership.
                 return;
             }
@@ -208,7 +208,7 @@ impl Zab {
                 for (node, learner) in &leading.learners {
                     let session = learner.session;
                     cx.send_now(*node, Message::Close { session });
-                    self.closed.insert(*node, session);
+                    self.closed_sessions.insert(*node, session);
                 }
                 cx.trace(Trace::SteppedDown {
                     epoch: leading.epoch,

@@ -33,7 +33,7 @@ pub(super) struct Following {
     pub(super) step: LearnerStage,
     epoch: Epoch,
     /// The last transaction that it was told to be committed, while it does not serve yet.
-    told: Zxid,
+    announced_commit: Zxid,
     heard_at: Duration,
     /// A leader's state that is arriving.
     pub(super) incoming: Option<IncomingState>,
@@ -48,7 +48,7 @@ impl Zab {
             session: self.session,
             step: LearnerStage::Asking,
             epoch: 0,
-            told: Zxid::default(),
+            announced_commit: Zxid::default(),
             heard_at: cx.now,
             incoming: None,
         }));
@@ -209,7 +209,7 @@ impl Zab {
                 .ensure(zxid <= self.log.last(), "what is committed was proposed before");
             self.commit_to(zxid.min(self.log.last()), false, cx);
         } else {
-            following.told = following.told.max(zxid);
+            following.announced_commit = following.announced_commit.max(zxid);
         }
     }
 
@@ -222,7 +222,7 @@ impl Zab {
             following.step == LearnerStage::Serving,
             following.step >= LearnerStage::Complete,
         );
-        following.told = following.told.max(zxid);
+        following.announced_commit = following.announced_commit.max(zxid);
         self.log_txn(txn, !complete, cx);
         self.rules.reach(Place::Informed as u8);
         if serving {
@@ -270,7 +270,7 @@ impl Zab {
             return;
         }
         following.step = LearnerStage::Serving;
-        let (epoch, told) = (following.epoch, following.told);
+        let (epoch, told) = (following.epoch, following.announced_commit);
         cx.disarm(Timer::Init);
         self.adopt_epoch_at(SyncPoint::UpToDate, epoch, cx);
         cx.trace(Trace::Serving { epoch });

@@ -86,7 +86,7 @@ pub struct Zab {
     /// Sessions with leaders so far, from a number of this incarnation on.
     session: u64,
     /// The last session of each learner that this node has ended, as a leader or before it was one.
-    closed: BTreeMap<NodeId, u64>,
+    closed_sessions: BTreeMap<NodeId, u64>,
     /// The slow state machine is at work.
     applying: bool,
     requests: Requests,

@@ -38,7 +38,7 @@ impl Zab {
             vote: nobody,
             state: State::Looking(LeaderSearch::new(nobody, settings.notify)),
             session: nonce,
-            closed: BTreeMap::new(),
+            closed_sessions: BTreeMap::new(),
             applying: false,
             requests: Requests::new(nonce),
             settings: settings.into(),

@@ -13,7 +13,6 @@ use crate::kv::Versioned;
 use crate::replica::NodeId;
 use crate::sessions::SessionState;
 
-/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotContents {
     /// Everything up to here is in it.

@@ -17,7 +17,7 @@ use perjury_checker::{Function, History, Moment, Outcome};
 use crate::catalogue::NamedWorkload;
 
 /// Maelstrom's workloads.
-pub const MENU: &[NamedWorkload] = &[
+pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "echo",
         about: "Maelstrom's: a node answers what it was sent",

@@ -72,7 +72,7 @@ pub(crate) struct Frontier<const N: usize> {
     next: ConfigurationSet<N>,
     forced: ConfigurationSet<N>,
     /// The most configurations that are kept; if more are dropped, an empty frontier proves nothing.
-    most: usize,
+    max_configurations: usize,
     cut: bool,
     effects: Option<Vec<TrailEntry>>,
     events: u32,
@@ -106,7 +106,7 @@ impl<const N: usize> Frontier<N> {
             now,
             next: ConfigurationSet::default(),
             forced: ConfigurationSet::default(),
-            most,
+            max_configurations: most,
             cut: false,
             effects: trace.then(Vec::new),
             events: 0,
@@ -237,7 +237,7 @@ impl<const N: usize> Frontier<N> {
         self.leave(slot);
         std::mem::swap(&mut self.now, &mut self.next);
         self.now.remove_dead();
-        if self.now.configs.len() > self.most {
+        if self.now.configs.len() > self.max_configurations {
             let live = self.live;
             let idle = |config: &Configuration<N>| {
                 let mut waiting = live;
@@ -246,7 +246,7 @@ impl<const N: usize> Frontier<N> {
                 }
                 set_bits(waiting).count()
             };
-            self.now.keep_best(self.most, idle);
+            self.now.keep_best(self.max_configurations, idle);
             self.cut = true;
         }
         if self.now.configs.is_empty() {

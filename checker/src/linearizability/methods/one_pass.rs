@@ -361,7 +361,7 @@ impl<'h> KeyState<'h> {
         let (mut count, mut unwritten, mut breaks) = (0, false, false);
         for slot in &self.table.slots {
             unwritten |= !slot.is_empty() & !slot.written;
-            breaks |= slot.broken;
+            breaks |= slot.read_before_write;
             // Neither those that are empty, nor those of which only a write is known that never completed.
             zones[count] = pack_zone(slot.first, slot.last);
             count += usize::from(slot.first < NEVER);
@@ -372,7 +372,7 @@ impl<'h> KeyState<'h> {
         }
         zones.truncate(count);
         let broken: Vec<i64> = if breaks {
-            let broken = self.table.values().filter(|slot| slot.broken);
+            let broken = self.table.values().filter(|slot| slot.read_before_write);
             broken.map(|slot| slot.value).collect()
         } else {
             Vec::new()

@@ -34,7 +34,6 @@ use super::configurations::{Bits, clear, has_bit, set, set_bits};
 use crate::budget::{BudgetMeter, Spent};
 use crate::linearizability::problem::{NEVER, Op, Spec};
 
-/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SearchResult {
     /// There is a legal order.
@@ -242,7 +241,7 @@ pub(crate) struct DepthFirstSearch<'a, const N: usize> {
     /// For each frame, how many of each pending action it has used.
     used: Vec<u32>,
     /// The same of the configuration that is being made.
-    using: Vec<u32>,
+    next_used: Vec<u32>,
     /// The first event that no order found so far gets past.
     furthest: usize,
     states: u64,
@@ -268,7 +267,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             older: Memo::default(),
             stack: Vec::new(),
             used: Vec::new(),
-            using: vec![0; plan.pending.len()],
+            next_used: vec![0; plan.pending.len()],
             furthest: 0,
             states: 0,
             progress: 0,
@@ -347,7 +346,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             };
             self.root = root;
             self.seek_event(0);
-            self.using.fill(0);
+            self.next_used.fill(0);
             if let Some(answer) = self.push_configuration(spec, meter, root, [0; N], None) {
                 return Some(answer);
             }
@@ -460,10 +459,10 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             taken,
             fresh,
         };
-        if self.memo.dominates(&place, &self.using) || self.older.dominates(&place, &self.using) {
+        if self.memo.dominates(&place, &self.next_used) || self.older.dominates(&place, &self.next_used) {
             return None;
         }
-        self.memo.insert(place, &self.using);
+        self.memo.insert(place, &self.next_used);
         self.states += 1;
         if let Err(spent) = meter.charge_configuration(self.bytes() + spec.bytes()) {
             return Some(SearchResult::Spent(spent));
@@ -475,7 +474,7 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
             fresh,
             choice: 0,
         });
-        self.used.extend_from_slice(&self.using);
+        self.used.extend_from_slice(&self.next_used);
         None
     }
 
@@ -506,8 +505,8 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
         let returning = self.plan.steps[step as usize].op;
         let own = self.plan.slot[returning as usize];
         let width = self.plan.width as u32;
-        let before = self.used.len() - self.using.len();
-        self.using.copy_from_slice(&self.used[before..]);
+        let before = self.used.len() - self.next_used.len();
+        self.next_used.copy_from_slice(&self.used[before..]);
         loop {
             let mut taken = taken;
             let this = choice;
@@ -544,13 +543,13 @@ impl<'a, const N: usize> DepthFirstSearch<'a, N> {
                         return Some(None);
                     };
                     let twin = |slot| self.occupant(slot).class == class;
-                    if self.using[position] >= self.available[position]
+                    if self.next_used[position] >= self.available[position]
                         || self.waiting_slots(&taken).any(twin)
                     {
                         continue;
                     }
                     let next = spec.step(state, class).filter(|next| *next != state);
-                    self.using[position] += u32::from(next.is_some());
+                    self.next_used[position] += u32::from(next.is_some());
                     next
                 }
             };

@@ -16,7 +16,7 @@ pub(crate) struct ValueSlot {
     /// Whether somebody wrote it.
     pub(crate) written: bool,
     /// Whether a read of it completed before its write was invoked.
-    pub(crate) broken: bool,
+    pub(crate) read_before_write: bool,
 }
 
 pub(crate) const EMPTY: ValueSlot = ValueSlot {
@@ -25,7 +25,7 @@ pub(crate) const EMPTY: ValueSlot = ValueSlot {
     last: 0,
     begun: NONE,
     written: false,
-    broken: false,
+    read_before_write: false,
 };
 
 impl ValueSlot {
@@ -43,7 +43,7 @@ impl ValueSlot {
 
     /// Adds an operation. They come in the order of their invocations.
     pub(crate) fn add(&mut self, invoked: u32, returned: u32, writes: bool) {
-        self.broken |= writes & (self.first < invoked);
+        self.read_before_write |= writes & (self.first < invoked);
         self.written |= writes;
         self.first = self.first.min(returned);
         self.begun = self.begun.min(invoked);
@@ -65,7 +65,7 @@ pub(crate) struct SlotTable {
     pub(crate) slots: Vec<ValueSlot>,
     pub(crate) used: usize,
     /// How many values there may be before it grows.
-    most: usize,
+    capacity: usize,
     /// How many bits of a value say nothing, since the values of a key are that far apart.
     shift: u32,
     scattered: bool,
@@ -87,7 +87,7 @@ impl SlotTable {
 
     /// The slot of a value, which is there from now on, even if the slot is still empty.
     pub(crate) fn find(&mut self, value: i64) -> &mut ValueSlot {
-        let home = if self.used < self.most {
+        let home = if self.used < self.capacity {
             self.home_slot(value)
         } else {
             usize::MAX
@@ -105,7 +105,7 @@ impl SlotTable {
     /// Where a value is that is not at home, or may come.
     #[inline(never)]
     fn probe_for(&mut self, value: i64) -> usize {
-        if self.used >= self.most {
+        if self.used >= self.capacity {
             self.rebuild((self.slots.len() * 2).max(64));
         }
         loop {
@@ -139,7 +139,7 @@ impl SlotTable {
         self.shift = apart.max(1).ilog2();
         let old = std::mem::replace(&mut self.slots, vec![EMPTY; room]);
         self.used = 0;
-        self.most = room / 4 * if self.scattered { 2 } else { 3 };
+        self.capacity = room / 4 * if self.scattered { 2 } else { 3 };
         for slot in old.into_iter().filter(|slot| !slot.is_empty()) {
             *self.find(slot.value) = slot;
         }

@@ -25,7 +25,6 @@ pub(super) struct Stamp {
     pub number: u64,
 }
 
-/// Bytes of a stamp.
 pub(super) const STAMP_BYTES: usize = 24;
 
 impl Stamp {

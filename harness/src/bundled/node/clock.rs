@@ -36,7 +36,7 @@ pub struct NodeClock {
     /// Real monotonic time when it was last bent.
     anchor: Duration,
     /// What the monotonic clock showed then.
-    shown: Duration,
+    base_reading: Duration,
 }
 
 impl NodeClock {
@@ -45,13 +45,13 @@ impl NodeClock {
         NodeClock {
             bends,
             anchor: real,
-            shown: start,
+            base_reading: start,
         }
     }
 
     /// Bends it anew. The monotonic clock never jumps; the wall clock may, that is the point.
     pub fn set_fault(&mut self, real: Duration, bends: ClockSkew) {
-        self.shown = self.monotonic(real);
+        self.base_reading = self.monotonic(real);
         self.anchor = real;
         self.bends = bends;
     }
@@ -60,14 +60,15 @@ impl NodeClock {
     pub fn monotonic(&self, real: Duration) -> Duration {
         let elapsed = real.saturating_sub(self.anchor);
         if self.bends.rate_ppm == 0 {
-            return self.shown + elapsed;
+            return self.base_reading + elapsed;
         }
-        self.shown + elapsed.mul_f64(self.rate())
+        self.base_reading + elapsed.mul_f64(self.rate())
     }
 
     /// The wall clock, given the machine's. Drift counts from the moment when the clock was bent.
     pub fn wall(&self, real: Duration, machine: Duration) -> Duration {
-        let drift = nanos(self.monotonic(real)) - nanos(self.shown) - nanos(real.saturating_sub(self.anchor));
+        let drift =
+            nanos(self.monotonic(real)) - nanos(self.base_reading) - nanos(real.saturating_sub(self.anchor));
         let strobe = match self.bends.strobe {
             Some(strobe) => {
                 let half = u128::from(strobe.every_ms.max(1)) * 1_000_000;

@@ -36,7 +36,7 @@ pub struct NodeConfig {
     pub disk: DiskCondition,
     /// Its first turn, if it is led through a run in step: then it does nothing but what it is told with
     /// [`NodeCommand::Turn`].
-    pub in_step: Option<NextTurn>,
+    pub lockstep_run: Option<NextTurn>,
 }
 
 /// A further line on a node's standard input.

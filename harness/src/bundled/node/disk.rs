@@ -59,14 +59,14 @@ impl DiskHandle {
     /// Starts the thread; `tell` is called on it.
     pub fn start(
         store: LogWriter,
-        ailment: DiskCondition,
+        disk_condition: DiskCondition,
         rng: ChaCha8Rng,
         tell: impl Fn(DiskEvent) + Send + 'static,
     ) -> io::Result<Self> {
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new()
             .name("disk".into())
-            .spawn(move || run_disk_thread(FaultyDisk::new(store, ailment, rng), &inbox, &tell))?;
+            .spawn(move || run_disk_thread(FaultyDisk::new(store, disk_condition, rng), &inbox, &tell))?;
         Ok(DiskHandle {
             jobs,
             pending: Vec::new(),
@@ -118,8 +118,8 @@ impl DiskHandle {
     }
 
     /// This is wrong with the disk from now on.
-    pub fn set_disk_fault(&mut self, ailment: DiskCondition) {
-        let _ = self.jobs.send(DiskJob::Ail(ailment));
+    pub fn set_disk_fault(&mut self, disk_condition: DiskCondition) {
+        let _ = self.jobs.send(DiskJob::Ail(disk_condition));
     }
 
     /// Writes nothing more, and dies in a moment.
@@ -139,8 +139,8 @@ fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, tell: 
                     return;
                 }
             }
-            DiskJob::Ail(ailment) => {
-                disk.ailment = ailment;
+            DiskJob::Ail(disk_condition) => {
+                disk.disk_condition = disk_condition;
                 disk.slowed = false;
             }
             DiskJob::Crash(tail) => crash::crash(&mut disk.store, tail, inbox, disk.rng),
@@ -151,17 +151,17 @@ fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, tell: 
 /// The storage, with its current fault.
 struct FaultyDisk {
     store: LogWriter,
-    ailment: DiskCondition,
+    disk_condition: DiskCondition,
     /// Whether an fsync took longer since it is slow.
     slowed: bool,
     rng: ChaCha8Rng,
 }
 
 impl FaultyDisk {
-    fn new(store: LogWriter, ailment: DiskCondition, rng: ChaCha8Rng) -> Self {
+    fn new(store: LogWriter, disk_condition: DiskCondition, rng: ChaCha8Rng) -> Self {
         FaultyDisk {
             store,
-            ailment,
+            disk_condition,
             slowed: false,
             rng,
         }
@@ -172,7 +172,7 @@ impl FaultyDisk {
         for (index, piece) in pieces.into_iter().enumerate() {
             match piece {
                 DiskOperation::Frames { bytes, last, .. } => {
-                    if self.ailment.full {
+                    if self.disk_condition.full {
                         // What there is room for is written.
                         let room = self.rng.random_range(0..bytes.len());
                         self.store.write(&bytes[..room], last)?;
@@ -182,7 +182,7 @@ impl FaultyDisk {
                     self.wait();
                     self.store.sync()?;
                 }
-                DiskOperation::Snapshot { .. } if self.ailment.full => {
+                DiskOperation::Snapshot { .. } if self.disk_condition.full => {
                     return Err(io::ErrorKind::StorageFull.into());
                 }
                 DiskOperation::Snapshot { lsn, bytes } => {
@@ -201,7 +201,7 @@ impl FaultyDisk {
 
     /// An fsync takes so much longer.
     fn wait(&mut self) {
-        let mean_ms = self.ailment.slow_ms;
+        let mean_ms = self.disk_condition.slow_ms;
         if mean_ms == 0 {
             return;
         }

@@ -1,7 +1,7 @@
 //! A node's process: one replica with sockets, a disk and a clock.
 //!
 //! The process is started by the control node with its standard input and output as a line to it: the first line
-//! in is the [`NodeConfig`], further lines are [`Command`]s; lines out are [`Report`]s. When the input ends the
+//! in is the [`NodeConfig`], further lines are [`NodeCommand`]s; lines out are [`NodeReport`]s. When the input ends the
 //! control node is gone, and the process exits at once.
 //!
 //! ```text
@@ -13,6 +13,7 @@
 //! Sockets and the protocol share one thread (nodes outnumber cores, so that hand-overs between threads would cost
 //! more than they bring); only the disk has its own, so that the protocol goes on while an fsync takes its time.
 
+pub mod bit_flip;
 mod channel;
 pub mod clock;
 pub mod config;
@@ -23,7 +24,6 @@ mod lockstep;
 mod memory;
 mod peers;
 mod protocol;
-pub mod rot;
 mod server;
 pub mod storage;
 mod systems;

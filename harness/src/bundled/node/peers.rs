@@ -73,7 +73,7 @@ struct Queue {
 #[derive(Default)]
 struct SharedQueue {
     waiting: Mutex<Vec<u8>>,
-    more: Notify,
+    has_frames: Notify,
 }
 
 impl Peers {
@@ -158,7 +158,7 @@ impl Peers {
             }
             drop(waiting);
             queue.fresh.clear();
-            queue.shared.more.notify_one();
+            queue.shared.has_frames.notify_one();
         }
     }
 }
@@ -183,7 +183,7 @@ async fn deliver(address: SocketAddr, shared: Arc<SharedQueue>) {
                 &mut batch,
             );
             if batch.is_empty() {
-                shared.more.notified().await;
+                shared.has_frames.notified().await;
                 continue;
             }
             // What was half written is lost with the connection, as a packet is.

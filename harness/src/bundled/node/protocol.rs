@@ -143,7 +143,7 @@ async fn serve<R: Replica>(
     // The zero of a monotonic clock is arbitrary: a protocol that compares it between incarnations shall be caught.
     let zero = Duration::from_secs(1_000 * (config.incarnation + 1));
     let clock = NodeClock::new(Duration::ZERO, zero, config.clock);
-    let clocks = match &config.in_step {
+    let clocks = match &config.lockstep_run {
         Some(turn) => (turn.clocks.monotonic, turn.clocks.wall),
         None => (
             clock.monotonic(Duration::ZERO),
@@ -155,7 +155,7 @@ async fn serve<R: Replica>(
     let driver = Driver::<R>::recover(&config.cluster, config.me, opened.durable, rng, clocks, &mut out);
     let peers = Peers::start(config.me, &config.peers);
     report.send_report();
-    if let Some(starts) = config.in_step {
+    if let Some(starts) = config.lockstep_run {
         let parts = (peers, disk, trace);
         let mut node = LockstepNode::new(driver, out, parts, config.incarnation);
         return node.run(starts, inbox).await;
@@ -173,7 +173,7 @@ async fn serve<R: Replica>(
         trace,
         waiting: FxHashMap::default(),
         next_request: 0,
-        swept: started,
+        swept_at: started,
         incarnation: config.incarnation,
         ignored_damage: opened.ignored_damage,
     };
@@ -226,7 +226,7 @@ struct ProtocolThread<R: Replica> {
     trace: Option<TraceFile>,
     waiting: FxHashMap<u64, (oneshot::Sender<Response>, Instant)>,
     next_request: u64,
-    swept: Instant,
+    swept_at: Instant,
     incarnation: u64,
     /// It started from a damaged log, by a planted mistake.
     ignored_damage: bool,
@@ -267,7 +267,9 @@ impl<R: Replica> ProtocolThread<R> {
                     ProtocolInput::Command(NodeCommand::Clock(bends)) => {
                         self.clock.set_fault(self.started.elapsed(), bends)
                     }
-                    ProtocolInput::Command(NodeCommand::Disk(ailment)) => self.disk.set_disk_fault(ailment),
+                    ProtocolInput::Command(NodeCommand::Disk(disk_condition)) => {
+                        self.disk.set_disk_fault(disk_condition)
+                    }
                     ProtocolInput::Command(NodeCommand::Crash(tail)) => self.disk.crash(tail),
                     ProtocolInput::Command(NodeCommand::Turn(_)) => {
                         log("a node that goes its own way takes no turns")
@@ -278,7 +280,7 @@ impl<R: Replica> ProtocolThread<R> {
             let clocks = self.clocks();
             self.driver.fire_due_timers(clocks, &mut self.out);
             self.carry_out()?;
-            if self.swept.elapsed() >= SWEEP_INTERVAL {
+            if self.swept_at.elapsed() >= SWEEP_INTERVAL {
                 self.expire_requests();
             }
         }
@@ -386,8 +388,8 @@ impl<R: Replica> ProtocolThread<R> {
 
     /// Forgets requests whose clients are gone, and answers those that waited too long.
     fn expire_requests(&mut self) {
-        self.swept = Instant::now();
-        let now = self.swept;
+        self.swept_at = Instant::now();
+        let now = self.swept_at;
         let old: Vec<u64> = self
             .waiting
             .iter()

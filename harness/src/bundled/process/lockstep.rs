@@ -43,12 +43,12 @@ impl LockstepRun {
     pub fn new(lockstep: Arc<Lockstep>, kinds: &'static [&'static str]) -> Self {
         let begin = Instant::now();
         let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
-        for (at, cue) in &lockstep.log.events {
+        for (at, event) in &lockstep.log.events {
             if let LockstepEvent::Turn(Simulated {
                 node,
                 what: TurnKind::Message { from, name, nth },
                 ..
-            }) = cue
+            }) = event
                 && let Some(kind) = kinds.iter().position(|kind| kind == name)
             {
                 let link = Link {
@@ -69,7 +69,6 @@ impl LockstepRun {
     }
 }
 
-/// The outputs of a node.
 #[derive(Debug, Default)]
 struct NodeOutputs {
     sent: IncarnationCount,
@@ -98,7 +97,7 @@ type Stopped = String;
 
 struct LockstepReplay<'a> {
     environment: ProcessEnvironment,
-    in_step: LockstepRun,
+    lockstep_run: LockstepRun,
     step: Step<'a>,
     listener: &'a mut dyn FnMut(&Notice),
     actions: Vec<Action>,
@@ -109,63 +108,67 @@ struct LockstepReplay<'a> {
     /// How far in the system's order each client has seen it.
     seen: BTreeMap<usize, u64>,
     /// How many requests were sent: each has a connection of its own, since many are never answered.
-    asked: u64,
-    lives: BTreeMap<Node, NodeOutputs>,
+    requests_sent: u64,
+    outputs: BTreeMap<Node, NodeOutputs>,
     /// How many answers have arrived.
     responses: u64,
     /// What was heard last.
-    turned: Option<(Node, u64)>,
+    last_turn: Option<(Node, u64)>,
     exited: Option<(Node, String)>,
     /// How those died that died by themselves.
     died: BTreeMap<Node, String>,
     finished: bool,
-    led: LockstepResult,
+    result: LockstepResult,
 }
 
 impl ProcessEnvironment {
     /// The same as [`ProcessEnvironment::run`], of a run that is led in step.
-    pub(super) fn run_in_step(
+    pub(super) fn run_in_lockstep(
         self,
-        in_step: LockstepRun,
+        lockstep_run: LockstepRun,
         step: Step<'_>,
         listener: &mut dyn FnMut(&Notice),
     ) -> Summary {
-        let begin = in_step.begin;
-        let lockstep = Arc::clone(&in_step.lockstep);
-        let mut conductor = LockstepReplay {
+        let begin = lockstep_run.begin;
+        let lockstep = Arc::clone(&lockstep_run.lockstep);
+        let mut replay = LockstepReplay {
             environment: self,
-            in_step,
+            lockstep_run,
             step,
             listener,
             actions: Vec::new(),
             attempts: BTreeMap::new(),
             answers: BTreeMap::new(),
             seen: BTreeMap::new(),
-            asked: 0,
-            lives: BTreeMap::new(),
+            requests_sent: 0,
+            outputs: BTreeMap::new(),
             responses: 0,
-            turned: None,
+            last_turn: None,
             exited: None,
             died: BTreeMap::new(),
             finished: false,
-            led: LockstepResult::default(),
+            result: LockstepResult::default(),
         };
-        for (number, (at, cue)) in lockstep.log.events.iter().enumerate() {
-            if conductor.finished {
+        for (number, (at, event)) in lockstep.log.events.iter().enumerate() {
+            if replay.finished {
                 break;
             }
-            if conductor.environment.interrupter.take() {
+            if replay.environment.interrupter.take() {
                 // The runner says so; there is nothing to heal.
-                let _ = conductor.feed_runner(*at, &Input::Interrupt, false);
+                let _ = replay.feed_runner(*at, &Input::Interrupt, false);
                 break;
             }
-            if let Err(why) = conductor.replay_event(number, *at, cue) {
+            if let Err(why) = replay.replay_event(number, *at, event) {
                 let seconds = *at as f64 / 1e9;
-                conductor.led.stopped = Some(format!("at {seconds:.6} s {why}"));
+                replay.result.stopped = Some(format!("at {seconds:.6} s {why}"));
                 break;
             }
         }
-        let LockstepReplay { environment, led, .. } = conductor;
+        let LockstepReplay {
+            environment,
+            result: led,
+            ..
+        } = replay;
         Summary {
             led: Some(led),
             ..environment.stop_since(begin)
@@ -174,10 +177,10 @@ impl ProcessEnvironment {
 }
 
 impl LockstepReplay<'_> {
-    fn replay_event(&mut self, number: usize, at: u64, cue: &LockstepEvent) -> Result<(), Stopped> {
+    fn replay_event(&mut self, number: usize, at: u64, event: &LockstepEvent) -> Result<(), Stopped> {
         let since = Duration::from_nanos(at);
-        self.in_step.holding.set_now(self.in_step.begin + since);
-        match cue {
+        self.lockstep_run.holding.set_now(self.lockstep_run.begin + since);
+        match event {
             LockstepEvent::Turn(simulated) => self.take_turn(number, since, simulated),
             LockstepEvent::Kill { node, keeps } => self.kill(number, since, *node, *keeps),
             LockstepEvent::Wipe { node } => self
@@ -199,7 +202,7 @@ impl LockstepReplay<'_> {
         let (monotonic, wall) = simulated.map_or_else(Default::default, |simulated| simulated.clocks);
         NextTurn {
             // Traces of several nodes are put in order by it.
-            at: self.in_step.began + since + Duration::from_nanos(number as u64),
+            at: self.lockstep_run.began + since + Duration::from_nanos(number as u64),
             clocks: ClockReadings { monotonic, wall },
             what,
             done: simulated.and_then(|simulated| simulated.done),
@@ -214,7 +217,7 @@ impl LockstepReplay<'_> {
             TurnKind::Durable { lsn } => NodeAction::Durable { lsn: *lsn },
             TurnKind::Disconnected { peer } => NodeAction::Disconnected { peer: *peer },
             TurnKind::Message { from, name, nth } => {
-                let kind = self.in_step.kinds.iter().position(|kind| kind == name);
+                let kind = self.lockstep_run.kinds.iter().position(|kind| kind == name);
                 let kind = kind.ok_or_else(|| format!("there is no message {name}"))?;
                 let link = Link {
                     from: *from,
@@ -248,7 +251,7 @@ impl LockstepReplay<'_> {
         };
         let turn = self.turn(number, since, what, Some(simulated));
         if what == NodeAction::Start {
-            self.environment.nodes.starts_in_step(node, turn);
+            self.environment.nodes.starts_in_lockstep(node, turn);
             self.environment
                 .start_node(node)
                 .map_err(|error| format!("{node} cannot be started: {error}"))?;
@@ -261,11 +264,11 @@ impl LockstepReplay<'_> {
             return Ok(());
         }
         let effect = self.await_turn(node, &format!("{what:?}"))?;
-        self.led.turns += 1;
-        if effect != simulated.effect && self.led.difference.is_none() {
-            self.led.difference = Some(format!(
+        self.result.turns += 1;
+        if effect != simulated.effect && self.result.difference.is_none() {
+            self.result.difference = Some(format!(
                 "turn {} ({node}, {:.6} s: {what:?}) came out otherwise than in the simulation",
-                self.led.turns,
+                self.result.turns,
                 since.as_secs_f64()
             ));
         }
@@ -313,9 +316,9 @@ impl LockstepReplay<'_> {
     fn send_request(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
         let address = self.environment.nodes.http_address(node);
         let address = address.ok_or_else(|| format!("{node} serves nobody"))?;
-        self.asked += 1;
+        self.requests_sent += 1;
         self.environment.connections.send(OutgoingRequest {
-            lane: self.asked,
+            lane: self.requests_sent,
             place: node.0,
             address,
             bytes,
@@ -329,9 +332,9 @@ impl LockstepReplay<'_> {
     /// what came of the turn.
     fn await_turn(&mut self, node: Node, what: &str) -> Result<u64, Stopped> {
         let deadline = Instant::now() + TURN_LIMIT;
-        self.turned = None;
+        self.last_turn = None;
         let effect = loop {
-            if let Some((_, effect)) = self.turned.filter(|(turned, _)| *turned == node) {
+            if let Some((_, effect)) = self.last_turn.filter(|(turned, _)| *turned == node) {
                 break effect;
             }
             if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
@@ -344,14 +347,14 @@ impl LockstepReplay<'_> {
                 )
             })?;
         };
-        let sent = self.lives.get(&node).map_or(0, |life| life.sent.total());
+        let sent = self.outputs.get(&node).map_or(0, |life| life.sent.total());
         while self.environment.links.arrived_from(node) < sent {
             if Instant::now() > deadline {
                 return Err(format!("what {node} sent did not leave it"));
             }
             std::thread::sleep(LOOK_EVERY);
         }
-        while self.responses < self.lives.values().map(|life| life.answered.total()).sum() {
+        while self.responses < self.outputs.values().map(|life| life.answered.total()).sum() {
             self.listen(deadline, || format!("what {node} answered did not leave it"))?;
         }
         Ok(effect)
@@ -362,7 +365,7 @@ impl LockstepReplay<'_> {
         let deadline = Instant::now() + TURN_LIMIT;
         loop {
             if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
-                let life = self.lives.entry(node).or_default();
+                let life = self.outputs.entry(node).or_default();
                 life.sent.ends();
                 life.answered.ends();
                 return Ok(how);
@@ -405,8 +408,8 @@ impl LockstepReplay<'_> {
                         sent,
                         answered,
                     } => {
-                        self.turned = Some((node, effect));
-                        let life = self.lives.entry(node).or_default();
+                        self.last_turn = Some((node, effect));
+                        let life = self.outputs.entry(node).or_default();
                         life.sent.now = sent;
                         life.answered.now = answered;
                     }

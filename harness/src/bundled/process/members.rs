@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::Tag;
 use super::nodes::Nodes;
-use super::watch::StatusPoller;
+use super::status_poller::StatusPoller;
 use crate::bundled::http::client::{Connections, OutgoingRequest, RequestEnd};
 use crate::bundled::http::request;
 
@@ -109,7 +109,7 @@ pub(super) struct MembershipChange {
     since: Instant,
     deadline: Instant,
     next: Instant,
-    asking: bool,
+    request_open: bool,
     /// Whether the last answer called the change invalid, as one that is done already may be.
     refused: bool,
     /// The leader that a node named.
@@ -136,7 +136,7 @@ impl MembershipChange {
             since: now,
             deadline: now + if leaving { LEAVE_LIMIT } else { JOIN_LIMIT },
             next: now,
-            asking: false,
+            request_open: false,
             refused: false,
             hint: None,
             last: "nobody could be asked".to_owned(),
@@ -145,7 +145,7 @@ impl MembershipChange {
 
     /// When to go on.
     pub fn next(&self) -> Instant {
-        if self.asking {
+        if self.request_open {
             self.deadline
         } else {
             self.next.min(self.deadline)
@@ -154,7 +154,7 @@ impl MembershipChange {
 
     /// Takes in an answer.
     pub fn on_answered(&mut self, end: &RequestEnd, now: Instant) {
-        self.asking = false;
+        self.request_open = false;
         self.refused = matches!(end, RequestEnd::Response { status: 400, .. });
         self.hint = None;
         self.next = now + EVERY;
@@ -186,7 +186,7 @@ impl MembershipChange {
         let spokesman = watch.reconfiguration_target(nodes);
         let members = spokesman.and_then(|node| watch.members_known_to(node, self.since));
         while let (Some(node), Some((voters, learners))) = (self.nodes.front(), &members)
-            && !self.asking
+            && !self.request_open
         {
             let out = !voters.contains(node) && !learners.contains(node);
             // Without a leader, the spokesman may not have heard yet that the node left.
@@ -210,7 +210,7 @@ impl MembershipChange {
             let limit = (self.deadline - self.since).as_secs();
             return ChangeProgress::Failed(format!("{node} was not {word} within {limit} s: {}", self.last));
         }
-        if self.asking || now < self.next {
+        if self.request_open || now < self.next {
             return ChangeProgress::Waiting;
         }
         self.next = now + EVERY;
@@ -223,7 +223,7 @@ impl MembershipChange {
             } else {
                 Reconfigure::Join(member)
             };
-            self.asking = true;
+            self.request_open = true;
             connections.send(OutgoingRequest {
                 lane: FIRST_LANE + u64::from(self.fault),
                 place: asked.0,

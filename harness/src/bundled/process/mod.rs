@@ -5,13 +5,13 @@
 //! all of them in one poll. Only the links between nodes have their own thread ([`link`]), so that a busy client
 //! does not hold up the protocol.
 
-mod drive;
 mod faults;
 pub mod link;
 mod lockstep;
 mod members;
 mod nodes;
-mod watch;
+mod status_poller;
+mod test_loop;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ use faults::ProcessFaults;
 use link::Links;
 use lockstep::LockstepRun;
 use nodes::{NodeNews, Nodes};
-use watch::StatusPoller;
+use status_poller::StatusPoller;
 
 const WAKER: Token = Token(0);
 
@@ -70,7 +70,7 @@ pub struct ProcessEnvironment {
     guard: Option<Guard>,
     data: Option<PathBuf>,
     keep_data: bool,
-    in_step: Option<LockstepRun>,
+    lockstep_run: Option<LockstepRun>,
 }
 
 /// Interrupts a run from another thread, such as one that waits for Ctrl-C.
@@ -125,13 +125,13 @@ impl ProcessEnvironment {
             .messages
             .then(|| crate::bundled::node::message_kinds(&config.setup.system));
         let leaderless = registry::find_system(&config.setup.system).is_some_and(|system| system.leaderless);
-        let in_step = config.lockstep.take().map(|lockstep| {
+        let lockstep_run = config.lockstep.take().map(|lockstep| {
             LockstepRun::new(
                 lockstep,
                 crate::bundled::node::message_kinds(&config.setup.system),
             )
         });
-        let holding = in_step.as_ref().map(|in_step| &in_step.holding);
+        let holding = lockstep_run.as_ref().map(|lockstep_run| &lockstep_run.holding);
         let links = Links::start(&all, config.setup.noise_seed(), kinds, holding)
             .map_err(|error| cannot("cannot start the links", error))?;
         let folder = config.folder.display().to_string();
@@ -151,9 +151,9 @@ impl ProcessEnvironment {
             guard: Some(guard),
             data: Some(data),
             keep_data,
-            in_step,
+            lockstep_run,
         };
-        if environment.in_step.is_some() {
+        if environment.lockstep_run.is_some() {
             // Its nodes start when it is their turn.
             return Ok(environment);
         }
@@ -168,7 +168,7 @@ impl ProcessEnvironment {
 
     /// When a run that is led in step began, since the Unix epoch.
     pub fn began(&self) -> Option<Duration> {
-        self.in_step.as_ref().map(|in_step| in_step.began)
+        self.lockstep_run.as_ref().map(|lockstep_run| lockstep_run.began)
     }
 
     /// Where the nodes serve clients.

@@ -18,8 +18,8 @@ use perjury_systems::replica::NodeId;
 
 use super::link::Links;
 use crate::bundled::environment::ClusterConfig;
+use crate::bundled::node::bit_flip::{self, FlippedBit};
 use crate::bundled::node::clock::{ClockSkew, Strobe};
-use crate::bundled::node::rot::{self, FlippedBit};
 use crate::bundled::node::{
     DiskCondition, EXIT_CORRUPT, EXIT_DISK, NextTurn, NodeCommand, NodeConfig, NodeReport,
 };
@@ -34,7 +34,6 @@ pub(super) const FIRST_TOKEN: usize = 1;
 const LAST_LINES: usize = 8;
 const LAST_BYTES: u64 = 2048;
 
-/// News of a node.
 #[derive(Debug)]
 pub(super) enum NodeNews {
     /// It serves.
@@ -49,7 +48,6 @@ pub(super) enum NodeNews {
     Exited { asked: bool, reason: String },
 }
 
-/// All nodes.
 #[derive(Debug)]
 pub(super) struct Nodes {
     config: ClusterConfig,
@@ -68,13 +66,12 @@ struct NodeSlot {
     pauses: BTreeSet<u32>,
     bends: BTreeMap<u32, ClockFault>,
     /// What is wrong with its disk, and what with its log.
-    ailment: DiskCondition,
+    disk_condition: DiskCondition,
     flip: Option<FlippedBit>,
     /// Its first turn, if it is led in step.
     first_turn: Option<NextTurn>,
 }
 
-/// A node's process.
 #[derive(Debug)]
 struct NodeProcess {
     child: Child,
@@ -83,7 +80,7 @@ struct NodeProcess {
     partial: Vec<u8>,
     http: Option<SocketAddr>,
     /// Whether its end was asked for.
-    asked: bool,
+    stop_requested: bool,
 }
 
 impl Nodes {
@@ -104,7 +101,7 @@ impl Nodes {
                     downs: BTreeSet::new(),
                     pauses: BTreeSet::new(),
                     bends: BTreeMap::new(),
-                    ailment: DiskCondition::default(),
+                    disk_condition: DiskCondition::default(),
                     flip: None,
                     first_turn: None,
                 };
@@ -177,8 +174,8 @@ impl Nodes {
                 .then(|| self.config.folder.join(format!("{node}.trace.jsonl"))),
             peers: slot.peers.clone(),
             clock: combine_clock_faults(slot.bends.values()),
-            disk: slot.ailment,
-            in_step: slot.first_turn.take(),
+            disk: slot.disk_condition,
+            lockstep_run: slot.first_turn.take(),
         };
         let mut log = OpenOptions::new().create(true).append(true).open(log)?;
         writeln!(log, "---- start {} of {node} ----", slot.starts + 1)?;
@@ -204,7 +201,7 @@ impl Nodes {
             output,
             partial: Vec::new(),
             http: None,
-            asked: false,
+            stop_requested: false,
         });
         wired
     }
@@ -277,14 +274,14 @@ impl Nodes {
             guard.forget(running.child.id());
             let code = status.as_ref().ok().and_then(ExitStatus::code);
             // The injected disk fault makes it exit.
-            let expected_exit = (slot.ailment.full && code == Some(EXIT_DISK.into()))
+            let expected_exit = (slot.disk_condition.full && code == Some(EXIT_DISK.into()))
                 || (slot.flip.is_some() && code == Some(EXIT_CORRUPT.into()));
             let reason = match status {
                 Ok(status) => describe_exit(status, &log),
                 Err(error) => format!("nobody knows how: {error}"),
             };
             heard.push(NodeNews::Exited {
-                asked: running.asked || expected_exit,
+                asked: running.stop_requested || expected_exit,
                 reason,
             });
         }
@@ -312,7 +309,7 @@ impl Nodes {
     /// Kills a node's process; [`NodeNews::Exited`] follows.
     pub fn kill(&mut self, node: Node) {
         if let Some(running) = self.process_mut(node) {
-            running.asked = true;
+            running.stop_requested = true;
             send_signal(running, Signal::SIGKILL);
         }
     }
@@ -320,13 +317,13 @@ impl Nodes {
     /// Tells a node to die in a moment; [`NodeNews::Crashing`] and [`NodeNews::Exited`] follow, unless it is frozen.
     pub fn crash(&mut self, node: Node, command: NodeCommand) {
         if let Some(running) = self.process_mut(node) {
-            running.asked = true;
+            running.stop_requested = true;
             send_command(running, command);
         }
     }
 
     /// Has a node start with this turn, and do nothing that it is not told.
-    pub fn starts_in_step(&mut self, node: Node, turn: NextTurn) {
+    pub fn starts_in_lockstep(&mut self, node: Node, turn: NextTurn) {
         if let Some(slot) = self.slots.get_mut(&node) {
             slot.first_turn = Some(turn);
         }
@@ -388,13 +385,13 @@ impl Nodes {
     }
 
     /// This is wrong with a node's disk from now on.
-    pub fn set_disk_fault(&mut self, node: Node, ailment: DiskCondition) {
+    pub fn set_disk_fault(&mut self, node: Node, disk_condition: DiskCondition) {
         let Some(slot) = self.slots.get_mut(&node) else {
             return;
         };
-        slot.ailment = ailment;
+        slot.disk_condition = disk_condition;
         if let Some(running) = &mut slot.running {
-            send_command(running, NodeCommand::Disk(ailment));
+            send_command(running, NodeCommand::Disk(disk_condition));
         }
     }
 
@@ -405,7 +402,7 @@ impl Nodes {
             return Ok(false);
         };
         let name = format!("disk/{}/{}", node.0, slot.starts);
-        slot.flip = rot::flip_bit(
+        slot.flip = bit_flip::flip_bit(
             &directory,
             &mut perjury_nemesis::stream(self.config.setup.noise_seed(), &name),
         )?;

@@ -15,7 +15,7 @@ pub struct MemoryMonitor {
     pub limit: u64,
     began: Instant,
     /// When the system was asked last, in milliseconds, and what it said.
-    asked: Arc<(AtomicU64, AtomicU64)>,
+    last_sample: Arc<(AtomicU64, AtomicU64)>,
 }
 
 impl MemoryMonitor {
@@ -24,13 +24,13 @@ impl MemoryMonitor {
         MemoryMonitor {
             limit: limit.unwrap_or_else(|| free_bytes().map_or(u64::MAX, |free| free / 2)),
             began: Instant::now(),
-            asked: Arc::default(),
+            last_sample: Arc::default(),
         }
     }
 
     /// What this process holds, as of a few milliseconds ago; 0 where the system does not say.
     pub fn used_bytes(&self) -> u64 {
-        let (when, held) = &*self.asked;
+        let (when, held) = &*self.last_sample;
         let now = self.began.elapsed().as_millis() as u64 + 1;
         let last = when.load(Ordering::Relaxed);
         if last == 0 || now >= last + EVERY_MS {

@@ -184,7 +184,7 @@ fn report_campaign(
                 let (shape, runs) = (kind.shape.join(", "), kind.runs);
                 writeln!(out, "  needs: {shape} ({runs} of the failed runs)")?;
             }
-            writeln!(out, "  again: {}", kept.again)?;
+            writeln!(out, "  again: {}", kept.repeat_command)?;
             if let Some((id, folder)) = &kept.run {
                 let store = store.as_given();
                 writeln!(
@@ -293,7 +293,7 @@ fn print_failure(out: &mut impl Write, found: &FailedRun) -> std::io::Result<()>
 /// A failure, and the run of it in the store, by its id and where it is; none if it could not be kept.
 struct StoredFailure {
     run: Option<(String, PathBuf)>,
-    again: String,
+    repeat_command: String,
 }
 
 /// How long the checker may take for a run that is kept.
@@ -319,7 +319,10 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
         }
         Err(CommandError::Gone) => None,
     };
-    StoredFailure { run, again }
+    StoredFailure {
+        run,
+        repeat_command: again,
+    }
 }
 
 /// The command that runs one seed of the campaign again.
@@ -369,7 +372,7 @@ fn to_json(tally: &Tally, kinds: &[FailureGroup], kept: &[StoredFailure]) -> ser
                 "setup": found.setup,
                 "run": kept.run.as_ref().map(|(id, _)| id),
                 "folder": kept.run.as_ref().map(|(_, folder)| folder),
-                "again": kept.again,
+                "again": kept.repeat_command,
             })
         })
         .collect();

@@ -156,7 +156,7 @@ pub struct Description {
     /// The promise that the file states, if any.
     pub promise: Option<Promise>,
     /// How long it may take to start, and to serve again.
-    pub patience: Option<Duration>,
+    pub start_timeout: Option<Duration>,
     /// The kinds of processes, in the order in which they are started.
     pub groups: Vec<ProcessGroup>,
     /// How clients ask.

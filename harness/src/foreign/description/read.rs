@@ -142,7 +142,7 @@ impl DescriptionReader<'_> {
             about,
             install,
             promise,
-            patience,
+            start_timeout: patience,
             groups,
             clients,
             placement,

@@ -7,7 +7,7 @@ use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, l
 use perjury_runner::{FaultEffect, Input};
 
 use super::ForeignCluster;
-use super::ask::QueryPurpose;
+use super::queries::QueryPurpose;
 use crate::foreign::description::DEFAULT_START_TIMEOUT;
 use crate::host::keeper::{LostWrites, Order, Report, Tail};
 use crate::net::LinkFault;
@@ -35,10 +35,10 @@ struct ActiveFault {
     /// The keepers were told to undo it.
     healing: bool,
     /// The effect at its injection.
-    bite: FaultEffect,
+    effect: FaultEffect,
     /// The programs that have to listen again until it is healed, and until when.
     waiting: BTreeSet<usize>,
-    look: Instant,
+    next_check: Instant,
     deadline: Instant,
 }
 
@@ -55,7 +55,11 @@ impl ForeignFaults {
     /// When [`ForeignCluster::look_at_restarted`] has something to do.
     pub fn next(&self) -> Option<Instant> {
         let waits = |active: &&ActiveFault| !active.waiting.is_empty();
-        self.active.values().filter(waits).map(|active| active.look).min()
+        self.active
+            .values()
+            .filter(waits)
+            .map(|active| active.next_check)
+            .min()
     }
 }
 
@@ -114,8 +118,8 @@ impl ActiveFault {
         let lasted = self.since.elapsed().as_secs_f64();
         Ok(match &self.fault {
             ResolvedFault::Clock { .. } if self.healing => fault_effect(
-                self.bite.bit,
-                format!("{}, for {lasted:.1} s", self.bite.evidence),
+                self.effect.bit,
+                format!("{}, for {lasted:.1} s", self.effect.evidence),
             ),
             ResolvedFault::Clock {
                 bend: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
@@ -148,9 +152,9 @@ impl ForeignCluster {
             reports: Vec::new(),
             heal_next: false,
             healing: false,
-            bite: FaultEffect::default(),
+            effect: FaultEffect::default(),
             waiting: BTreeSet::new(),
-            look: now,
+            next_check: now,
             deadline: now,
         };
         self.faults.active.insert(id, active);
@@ -248,7 +252,7 @@ impl ForeignCluster {
                 self.report_healed(id, result)
             }
             _ => {
-                active.bite = result.clone().unwrap_or_default();
+                active.effect = result.clone().unwrap_or_default();
                 let heal = std::mem::take(&mut active.heal_next);
                 self.faults.done.push(Input::Injected { id, result });
                 if heal {
@@ -369,16 +373,16 @@ impl ForeignCluster {
         for place in &places {
             // Healing may be asked for twice.
             if !self.programs.is_well(*place)
-                && let Err(why) = self.programs.start(*place, &mut *self.net, &self.happened)
+                && let Err(why) = self.programs.start(*place, &mut *self.net, &self.event_sender)
             {
                 return self.report_healed(id, Err(why));
             }
         }
-        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
+        let patience = self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         if let Some(active) = self.faults.active.get_mut(&id) {
             active.waiting = places;
-            active.look = Instant::now();
-            active.deadline = active.look + patience;
+            active.next_check = Instant::now();
+            active.deadline = active.next_check + patience;
         }
     }
 
@@ -386,14 +390,14 @@ impl ForeignCluster {
     pub(super) fn look_at_restarted(&mut self, now: Instant) {
         let mut asked = Vec::new();
         for active in self.faults.active.values_mut() {
-            if !active.waiting.is_empty() && active.look <= now {
-                active.look = now + LOOK_EVERY;
+            if !active.waiting.is_empty() && active.next_check <= now {
+                active.next_check = now + LOOK_EVERY;
                 asked.extend(active.waiting.iter().copied());
             }
         }
         for place in asked {
             let purpose = QueryPurpose::Listens { place };
-            if self.asked.values().any(|asked| *asked == purpose) {
+            if self.open_queries.values().any(|asked| *asked == purpose) {
                 continue;
             }
             let process = &self.programs.get(place).process;
@@ -441,7 +445,7 @@ impl ForeignCluster {
                 ResolvedFault::Kill {
                     crash: Crash::Kill, ..
                 } => (true, format!("killed {nodes}")),
-                _ => (active.bite.bit, active.bite.evidence.clone()),
+                _ => (active.effect.bit, active.effect.evidence.clone()),
             };
             self.report_healed(
                 id,

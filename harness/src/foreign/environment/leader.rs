@@ -9,7 +9,7 @@ use perjury_nemesis::Node;
 use perjury_runner::ClusterView;
 
 use super::ForeignCluster;
-use super::ask::{QueryPurpose, run_exchange};
+use super::queries::{QueryPurpose, run_exchange};
 use crate::foreign::description::{is_true, text_of};
 use crate::foreign::driver::meaning::answer_context;
 use crate::foreign::driver::message::Response;
@@ -70,7 +70,7 @@ impl ForeignCluster {
                 if !self.programs.is_well(place) {
                     let node = self.programs.get(place).process.node;
                     self.leaders.renounce(node);
-                } else if !self.asked.values().any(|asked| *asked == purpose) {
+                } else if !self.open_queries.values().any(|asked| *asked == purpose) {
                     // What cannot be asked now was checked when the cluster came up.
                     let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
                 }

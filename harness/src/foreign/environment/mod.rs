@@ -4,11 +4,11 @@
 //! One thread owns the runner and the programs. Drivers and programs are listened to on threads of their own, which put
 //! what they hear into one queue.
 
-mod ask;
 mod faults;
 mod leader;
-mod operate;
+mod manual;
 mod programs;
+mod queries;
 mod run;
 mod start;
 
@@ -31,10 +31,10 @@ use crate::host::guard::Guard;
 use crate::host::keeper::Report;
 use crate::net::{Address, Net};
 use crate::subprocess;
-use ask::QueryPurpose;
 use faults::ForeignFaults;
 use leader::Leaders;
 use programs::Programs;
+use queries::QueryPurpose;
 
 /// A cluster of somebody's own programs.
 #[derive(Debug)]
@@ -53,7 +53,6 @@ pub struct ForeignConfig {
     pub program: Option<PathBuf>,
 }
 
-/// An event of the loop.
 #[derive(Clone, Debug)]
 enum LoopEvent {
     /// A driver, or a program that was asked something, answered.
@@ -82,13 +81,13 @@ pub struct ForeignCluster {
     programs: Programs,
     net: Box<dyn Net>,
     events: Receiver<LoopEvent>,
-    happened: Sender<LoopEvent>,
-    asked: HashMap<u64, QueryPurpose>,
+    event_sender: Sender<LoopEvent>,
+    open_queries: HashMap<u64, QueryPurpose>,
     next_question: u64,
     faults: ForeignFaults,
     leaders: Leaders,
     /// The programs of which it was said that they are waited for.
-    told: BTreeSet<usize>,
+    announced_waits: BTreeSet<usize>,
     /// Kills what is left and removes the data: the last one to hold it is the last to go.
     guard: Arc<Mutex<Guard>>,
 }
@@ -206,12 +205,12 @@ impl ForeignCluster {
             programs,
             net,
             events,
-            happened,
-            asked: HashMap::new(),
+            event_sender: happened,
+            open_queries: HashMap::new(),
             next_question: 0,
             faults: ForeignFaults::default(),
             leaders: Leaders::default(),
-            told: BTreeSet::new(),
+            announced_waits: BTreeSet::new(),
             guard: Arc::new(Mutex::new(guard)),
         })
     }
@@ -223,7 +222,7 @@ impl ForeignCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::from_sender(self.happened.clone(), || LoopEvent::Interrupted)
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
     }
 
     /// Where the nodes' ports are, as clients reach them.
@@ -308,7 +307,7 @@ fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> 
     if missing(workload).is_empty() {
         return Ok(());
     }
-    let mut names = perjury_workloads::MENU.iter().map(|entry| entry.name);
+    let mut names = perjury_workloads::CATALOGUE.iter().map(|entry| entry.name);
     let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
     Err(StartError(format!(
         "the driver offers {}, and the workload {workload} also needs {}{}",

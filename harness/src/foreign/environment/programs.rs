@@ -30,7 +30,7 @@ pub(super) struct Program {
     pub context: Value,
     command: Vec<String>,
     log: PathBuf,
-    kept: Option<Box<dyn Supervised>>,
+    supervisor: Option<Box<dyn Supervised>>,
     frozen: bool,
     started: Instant,
     starts: u64,
@@ -68,7 +68,7 @@ impl Programs {
                 context,
                 command: split_command(&line).map_err(|error| error.0)?,
                 log: logs.join(format!("{}.log", process.name)),
-                kept: None,
+                supervisor: None,
                 frozen: false,
                 started: Instant::now(),
                 starts: 0,
@@ -143,7 +143,7 @@ impl Programs {
                 Box::new(kept)
             }
         };
-        program.kept = Some(kept);
+        program.supervisor = Some(kept);
         program.frozen = false;
         program.started = Instant::now();
         program.starts += 1;
@@ -152,7 +152,7 @@ impl Programs {
 
     /// Kills a program with all that it started; says whether there was anything to kill.
     pub fn kill(&mut self, place: usize) -> bool {
-        self.all[place].kept.take().is_some()
+        self.all[place].supervisor.take().is_some()
     }
 
     pub fn kill_all(&mut self) {
@@ -163,14 +163,16 @@ impl Programs {
 
     /// Tells a program's keeper to do something; says whether there is one.
     pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
-        let kept = self.all[place].kept.as_mut();
+        let kept = self.all[place].supervisor.as_mut();
         kept.is_some_and(|kept| kept.send_order(order).is_ok())
     }
 
     /// Freezes a program with all that it started; says how many processes that are.
     pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
         let program = &mut self.all[place];
-        let Some(kept) = &program.kept else { return Ok(0) };
+        let Some(kept) = &program.supervisor else {
+            return Ok(0);
+        };
         program.frozen = true;
         kept.freeze()
     }
@@ -178,18 +180,18 @@ impl Programs {
     pub fn thaw(&mut self, place: usize) -> std::io::Result<usize> {
         let program = &mut self.all[place];
         program.frozen = false;
-        program.kept.as_ref().map_or(Ok(0), |kept| kept.thaw())
+        program.supervisor.as_ref().map_or(Ok(0), |kept| kept.thaw())
     }
 
     /// Whether this report is of the program that runs now, and not of one that was killed.
     pub fn is_current(&self, place: usize, start: u64) -> bool {
-        self.all[place].kept.is_some() && self.all[place].starts == start
+        self.all[place].supervisor.is_some() && self.all[place].starts == start
     }
 
     /// Whether it can answer.
     pub fn is_well(&self, place: usize) -> bool {
         let program = &self.all[place];
-        program.kept.is_some() && !program.frozen
+        program.supervisor.is_some() && !program.frozen
     }
 
     /// The nodes all of whose programs run.
@@ -198,7 +200,7 @@ impl Programs {
         let runs = |node: &Node| {
             self.all
                 .iter()
-                .all(|program| program.process.node != *node || program.kept.is_some())
+                .all(|program| program.process.node != *node || program.supervisor.is_some())
         };
         nodes.into_iter().filter(runs).collect()
     }
@@ -259,7 +261,7 @@ impl Program {
 
     /// The addresses that it really listens at.
     pub fn listeners(&self) -> Vec<String> {
-        self.kept
+        self.supervisor
             .as_ref()
             .map(|kept| kept.listeners())
             .unwrap_or_default()

@@ -9,7 +9,7 @@ use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Answer, Attempt, ClusterView, Input, Notice};
 use perjury_workloads::Call;
 
-use super::ask::{FIRST_QUERY_ID, QueryPurpose};
+use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, LoopEvent};
 use crate::bundled::environment::Summary;
 use crate::event_loop::{self, Environment, Inbox, Step};
@@ -94,7 +94,7 @@ impl Environment for ForeignCluster {
         };
         match event {
             LoopEvent::Answered(response) if response.id >= FIRST_QUERY_ID => {
-                match self.asked.remove(&response.id) {
+                match self.open_queries.remove(&response.id) {
                     Some(QueryPurpose::Leader { place }) => self.record_leader_answer(place, &response),
                     Some(QueryPurpose::Listens { place }) if response.ok => self.on_listens(place),
                     _ => {}

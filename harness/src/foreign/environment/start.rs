@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::ForeignCluster;
-use super::ask::{QueryPurpose, is_affirmative};
+use super::queries::{QueryPurpose, is_affirmative};
 use crate::bundled::environment::StartError;
 use crate::foreign::description::{DEFAULT_START_TIMEOUT, LocatedTemplate};
 use crate::foreign::driver::message::{Request, SETUP};
@@ -26,7 +26,7 @@ impl ForeignCluster {
     /// If the system does not come up, with what may be wrong in its description.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
         let description = std::sync::Arc::clone(&self.description);
-        let patience = description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
+        let patience = description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         for (group, kind) in description.groups.iter().enumerate() {
             let places = self.programs.indexes_of_group(group);
             let deadline = Instant::now() + patience;
@@ -42,7 +42,7 @@ impl ForeignCluster {
             }
             for place in &places {
                 self.programs
-                    .start(*place, &mut *self.net, &self.happened)
+                    .start(*place, &mut *self.net, &self.event_sender)
                     .map_err(StartError)?;
             }
             for place in &places {
@@ -134,7 +134,7 @@ impl ForeignCluster {
 
     /// Waits until a program that was started again listens.
     pub(super) fn await_again(&mut self, place: usize) -> Result<(), StartError> {
-        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
+        let patience = self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         self.await_listener(place, Instant::now() + patience)
     }
 
@@ -183,7 +183,7 @@ impl ForeignCluster {
         deadline: Instant,
         why: impl FnOnce(&Self) -> String,
     ) -> Result<(), StartError> {
-        let patience = self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT);
+        let patience = self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             let name = &self.programs.get(place).process.name;
@@ -193,7 +193,7 @@ impl ForeignCluster {
                 patience.as_secs()
             )));
         }
-        if left + QUIET_PERIOD < patience && self.told.insert(place) {
+        if left + QUIET_PERIOD < patience && self.announced_waits.insert(place) {
             say!("waiting: {} {}", self.programs.get(place).process.name, why(self));
         }
         std::thread::sleep(RETRY_PAUSE);
@@ -205,7 +205,7 @@ impl ForeignCluster {
         let limit = if http::is_http(line) {
             REQUEST_LIMIT
         } else {
-            self.description.patience.unwrap_or(DEFAULT_START_TIMEOUT)
+            self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
         };
         let id = self
             .ask_line(place, line, limit, QueryPurpose::Waited)

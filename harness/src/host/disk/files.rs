@@ -8,7 +8,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirEntryExt as _, FileExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use fuser::{
     BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner,
@@ -16,13 +16,11 @@ use fuser::{
     ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use nix::libc;
-use rustix::fs::{self as unix, AtFlags, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
+use rustix::fs::{self as unix, AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
 
 use super::Disk;
+use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, to_mode, to_timespec};
 use super::unsynced::read_at;
-
-/// How long the kernel may believe what it was told of a file: nobody else changes any.
-const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// A file that the kernel knows.
 #[derive(Debug)]
@@ -30,7 +28,7 @@ struct KnownFile {
     /// Open only as a place, which follows the file wherever it is moved.
     place: Arc<File>,
     /// How often the kernel was told of it.
-    told: u64,
+    lookup_count: u64,
 }
 
 #[derive(Debug, Default)]
@@ -54,26 +52,8 @@ fn path(place: &File) -> PathBuf {
     Path::new("/proc/self/fd").join(place.as_raw_fd().to_string())
 }
 
-fn mode(mode: u32) -> Mode {
-    Mode::from_raw_mode(mode & 0o7777)
-}
-
 fn stale_error() -> io::Error {
     io::Error::from_raw_os_error(libc::ESTALE)
-}
-
-fn reply_empty(reply: ReplyEmpty, result: io::Result<()>) {
-    match result {
-        Ok(()) => reply.ok(),
-        Err(error) => reply.error(error.into()),
-    }
-}
-
-fn reply_entry(reply: ReplyEntry, result: io::Result<FileAttr>) {
-    match result {
-        Ok(found) => reply.entry(&KERNEL_CACHE_TTL, &found, Generation(0)),
-        Err(error) => reply.error(error.into()),
-    }
 }
 
 impl Files {
@@ -113,9 +93,9 @@ impl Files {
         let mut tables = self.tables();
         let known = tables.known.entry(found.ino.0).or_insert_with(|| KnownFile {
             place: Arc::new(place),
-            told: 0,
+            lookup_count: 0,
         });
-        known.told += 1;
+        known.lookup_count += 1;
         Ok(found)
     }
 
@@ -134,7 +114,7 @@ impl Files {
             unix::chownat(&place, name, Some(user), Some(group), AtFlags::SYMLINK_NOFOLLOW)?;
         }
         if let Some(wanted) = wanted {
-            unix::chmodat(&place, name, mode(wanted), AtFlags::empty())?;
+            unix::chmodat(&place, name, to_mode(wanted), AtFlags::empty())?;
         }
         self.find(parent, name)
     }
@@ -199,8 +179,8 @@ impl Filesystem for Files {
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
         let mut tables = self.tables();
         if let Some(known) = tables.known.get_mut(&number.0) {
-            known.told = known.told.saturating_sub(times);
-            if known.told == 0 {
+            known.lookup_count = known.lookup_count.saturating_sub(times);
+            if known.lookup_count == 0 {
                 tables.known.remove(&number.0);
             }
         }
@@ -238,7 +218,7 @@ impl Filesystem for Files {
             }
             let path = path(&*self.place(number)?);
             if let Some(wanted) = wanted {
-                unix::chmodat(unix::CWD, &path, mode(wanted), AtFlags::empty())?;
+                unix::chmodat(unix::CWD, &path, to_mode(wanted), AtFlags::empty())?;
             }
             if user.is_some() || group.is_some() {
                 let (user, group) = (user.map(Uid::from_raw), group.map(Gid::from_raw));
@@ -246,8 +226,8 @@ impl Filesystem for Files {
             }
             if accessed.is_some() || modified.is_some() {
                 let times = Timestamps {
-                    last_access: time(accessed),
-                    last_modification: time(modified),
+                    last_access: to_timespec(accessed),
+                    last_modification: to_timespec(modified),
                 };
                 unix::utimensat(unix::CWD, &path, &times, AtFlags::empty())?;
             }
@@ -282,7 +262,7 @@ impl Filesystem for Files {
     ) {
         let make = || {
             let kind = unix::FileType::from_raw_mode(wanted);
-            unix::mknodat(self.place(parent)?, name, kind, mode(wanted), device.into())?;
+            unix::mknodat(self.place(parent)?, name, kind, to_mode(wanted), device.into())?;
             self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
         reply_entry(reply, make());
@@ -299,7 +279,7 @@ impl Filesystem for Files {
         reply: ReplyEntry,
     ) {
         let make = || {
-            unix::mkdirat(self.place(parent)?, name, mode(wanted))?;
+            unix::mkdirat(self.place(parent)?, name, to_mode(wanted))?;
             self.set_owner_and_mode(parent, name, Some(wanted), owner)
         };
         reply_entry(reply, make());
@@ -401,7 +381,7 @@ impl Filesystem for Files {
         let create = || {
             let only_new = OFlags::from_bits_retain(flags as u32) & OFlags::EXCL;
             let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC | only_new;
-            let file = unix::openat(self.place(parent)?, name, flags, mode(wanted))?;
+            let file = unix::openat(self.place(parent)?, name, flags, to_mode(wanted))?;
             Ok((
                 self.set_owner_and_mode(parent, name, Some(wanted), owner)?,
                 File::from(file),
@@ -586,20 +566,5 @@ impl Filesystem for Files {
             Ok(unix::fallocate(&file, how, offset, length)?)
         };
         reply_empty(reply, allocate());
-    }
-}
-
-fn time(time: Option<TimeOrNow>) -> Timespec {
-    let special = |tv_nsec| Timespec { tv_sec: 0, tv_nsec };
-    match time {
-        None => special(unix::UTIME_OMIT),
-        Some(TimeOrNow::Now) => special(unix::UTIME_NOW),
-        Some(TimeOrNow::SpecificTime(time)) => {
-            let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-            Timespec {
-                tv_sec: since.as_secs() as i64,
-                tv_nsec: since.subsec_nanos().into(),
-            }
-        }
     }
 }

@@ -5,6 +5,7 @@
 //! once; `syncfs` is not seen.
 
 mod files;
+mod fuse;
 mod unsynced;
 
 use std::ffi::CString;

@@ -28,9 +28,9 @@ pub(super) struct Connection {
     /// When it is to be pumped if nothing happens before.
     pub alarm: Option<Instant>,
     target: SocketAddr,
-    near: TcpStream,
+    caller_end: TcpStream,
     /// The node's end, as soon as both directions let a handshake pass.
-    far: Option<TcpStream>,
+    node_end: Option<TcpStream>,
     connected: bool,
     /// Whether the handshake had to wait, and whether the caller closed the connection since it began.
     waited: bool,
@@ -45,7 +45,7 @@ pub(super) struct Connection {
 pub(super) type Ways<'a> = [&'a [ActiveFault]; 2];
 
 fn is_cut(faults: &[ActiveFault]) -> bool {
-    faults.iter().any(|fault| fault.how == LinkFault::Cut)
+    faults.iter().any(|fault| fault.fault == LinkFault::Cut)
 }
 
 impl Connection {
@@ -55,8 +55,8 @@ impl Connection {
             node,
             alarm: None,
             target,
-            near,
-            far: None,
+            caller_end: near,
+            node_end: None,
             connected: false,
             waited: false,
             hung_up: false,
@@ -67,7 +67,7 @@ impl Connection {
 
     /// The caller's end, to be registered.
     pub fn caller_socket(&mut self) -> &mut TcpStream {
-        &mut self.near
+        &mut self.caller_end
     }
 
     /// The caller will send no more.
@@ -113,7 +113,7 @@ impl Connection {
         rng: &mut ChaCha8Rng,
         scratch: &mut [u8],
     ) -> io::Result<Option<Instant>> {
-        let Some(far) = &self.far else {
+        let Some(far) = &self.node_end else {
             return self.shake_hands(ways, token, registry);
         };
         if !self.connected {
@@ -132,7 +132,7 @@ impl Connection {
             .flows
             .iter_mut()
             .zip(ways)
-            .zip([(&self.near, far), (far, &self.near)])
+            .zip([(&self.caller_end, far), (far, &self.caller_end)])
         {
             if is_cut(faults) {
                 flow.wait(from, faults, scratch);
@@ -163,13 +163,13 @@ impl Connection {
         }
         let mut far = TcpStream::connect(self.target)?;
         registry.register(&mut far, token, Interest::READABLE | Interest::WRITABLE)?;
-        self.far = Some(far);
+        self.node_end = Some(far);
         Ok(None)
     }
 
     /// Both processes see a reset, as after the death of the other.
     pub fn reset(self) {
-        for end in [Some(self.near), self.far].into_iter().flatten() {
+        for end in [Some(self.caller_end), self.node_end].into_iter().flatten() {
             // If it fails, the connection is closed instead.
             let _ = rustix::net::sockopt::set_socket_linger(&end, Some(Duration::ZERO));
         }

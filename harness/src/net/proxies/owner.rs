@@ -144,15 +144,15 @@ pub fn leaks(
         };
         // What comes in at the node's own ports is judged by the host that it comes from.
         let mut outgoing = remote
-            .filter(|ports| !ports.contains_key(&socket.near))
+            .filter(|ports| !ports.contains_key(&socket.local))
             .into_iter()
             .flatten();
         let other = ends
-            .get(&(socket.far, socket.near))
-            .or_else(|| Some(outgoing.find(|(port, _)| port.ip() == socket.far.ip())?.1))
+            .get(&(socket.remote, socket.local))
+            .or_else(|| Some(outgoing.find(|(port, _)| port.ip() == socket.remote.ip())?.1))
             .filter(|other| **other != node);
         if let Some(other) = other {
-            let (near, far) = (socket.near.port(), socket.far.port());
+            let (near, far) = (socket.local.port(), socket.remote.port());
             // Without the ports that callers drew, many connections are one sentence.
             let ports = match remote {
                 Some(_) => format!("port {far}"),
@@ -160,11 +160,11 @@ pub fn leaks(
             };
             found.push(format!("{node} and {other} are connected directly ({ports})"));
         }
-        ends.insert((socket.near, socket.far), node);
+        ends.insert((socket.local, socket.remote), node);
     }
     for socket in sockets.list_datagrams()? {
         if let Some(node) = owners.get(&socket.inode) {
-            found.push(format!("{node} listens to UDP on port {}", socket.near.port()));
+            found.push(format!("{node} listens to UDP on port {}", socket.local.port()));
         }
     }
     found.sort();

@@ -52,7 +52,7 @@ impl ProxyState {
                 let to = self.links.all().filter(|(link, _)| link.to == node);
                 let cut = to.flat_map(|(_, faults)| faults.active());
                 [
-                    cut.filter(|fault| fault.how == LinkFault::Cut).collect(),
+                    cut.filter(|fault| fault.fault == LinkFault::Cut).collect(),
                     Vec::new(),
                 ]
             }

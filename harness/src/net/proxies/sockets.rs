@@ -39,8 +39,8 @@ const CLOSED: u32 = 1 << 7;
 /// IPv6 has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket {
-    pub near: SocketAddrV4,
-    pub far: SocketAddrV4,
+    pub local: SocketAddrV4,
+    pub remote: SocketAddrV4,
     pub inode: Inode,
 }
 
@@ -184,8 +184,8 @@ fn parse_socket(body: &[u8]) -> Option<Socket> {
     };
     let inode = u32::from_ne_bytes(body[68..].try_into().ok()?);
     Some(Socket {
-        near: address(4, 8)?,
-        far: address(6, 24)?,
+        local: address(4, 8)?,
+        remote: address(6, 24)?,
         inode,
     })
 }

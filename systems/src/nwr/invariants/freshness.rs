@@ -22,7 +22,7 @@ pub(super) struct Freshness {
     judged: bool,
     atomic: bool,
     /// How many replicas clients want to store a write, and to answer a read.
-    asked: (usize, usize),
+    requested_quorums: (usize, usize),
     /// The newest version of each key of which an operation is over.
     done: FxHashMap<Arc<str>, Tag>,
     /// The newest removal of each key that a replica has forgotten: what a read found that returns nothing.
@@ -36,7 +36,7 @@ impl Freshness {
         Freshness {
             judged: settings.is_strict() && settings.versions == Versioning::Counter,
             atomic: settings.reads == ReadMode::Abd,
-            asked: (settings.w, settings.r),
+            requested_quorums: (settings.w, settings.r),
             done: FxHashMap::default(),
             forgotten: FxHashMap::default(),
             floor: FxHashMap::default(),
@@ -49,7 +49,7 @@ impl Freshness {
 
     pub(super) fn check(&mut self, node: NodeId, trace: &Trace) -> Result<(), String> {
         if let Trace::Done { key, kind, need, .. } = trace {
-            let (w, r) = self.asked;
+            let (w, r) = self.requested_quorums;
             let asked = if *kind == OperationKind::Read { r } else { w };
             if usize::from(*need) < asked {
                 return Err(format!(

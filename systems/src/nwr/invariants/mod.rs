@@ -12,7 +12,7 @@
 //! | H-I5 | a key's replicas are as many distinct nodes as there should be |
 //! | H-I8 | a replica serves requests of its own view only |
 //!
-//! What traces alone decide ([`Facts`]) also judges runs of real processes.
+//! What traces alone decide ([`RecordedSteps`]) also judges runs of real processes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,15 +22,15 @@ use super::{Nwr, Settings};
 use crate::invariants::{self, Breach};
 use crate::replica::{Cluster, Lsn, NodeId};
 
+mod convergence;
 mod durability;
-mod facts;
 mod freshness;
 mod placement;
-mod rest;
+mod recorded;
 mod restarts;
 mod siblings;
 
-pub use facts::{RecordedSteps, TraceJudge};
+pub use recorded::{RecordedSteps, TraceJudge};
 
 /// Watches a cluster.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ pub struct Invariants {
     durability: durability::Durability,
     freshness: freshness::Freshness,
     siblings: siblings::Siblings,
-    rest: rest::Convergence,
+    convergence: convergence::Convergence,
     restarts: restarts::Restarts,
 }
 
@@ -47,19 +47,21 @@ impl invariants::Invariants<Nwr> for Invariants {
     fn observe(&mut self, node: NodeId, nwr: &Nwr, traces: &[Trace], durable: Lsn) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         self.durability.on_durable(node, durable);
-        self.rest.on_durable(node, durable);
+        self.convergence.on_durable(node, durable);
         self.restarts.on_durable(node, durable);
         for trace in traces {
             self.facts.observe(node, trace)?;
             self.restarts
                 .check(node, nwr, trace, &self.siblings)
-                .map_err(breach(facts::MONOTONE))?;
+                .map_err(breach(recorded::MONOTONE))?;
             self.durability
                 .check(node, trace)
                 .map_err(breach(durability::NAME))?;
-            self.freshness.check(node, trace).map_err(breach(facts::QUORUM))?;
+            self.freshness
+                .check(node, trace)
+                .map_err(breach(recorded::QUORUM))?;
             self.siblings.check(node, trace).map_err(breach(siblings::NAME))?;
-            self.rest.record_trace(node, trace);
+            self.convergence.record_trace(node, trace);
         }
         Ok(())
     }
@@ -68,24 +70,24 @@ impl invariants::Invariants<Nwr> for Invariants {
         self.facts.on_stopped(node);
         self.freshness.on_stopped(node);
         self.siblings.on_stopped(node);
-        self.rest.on_stopped(node);
+        self.convergence.on_stopped(node);
     }
 
     fn on_wiped(&mut self, node: NodeId) {
         self.facts.on_wiped(node);
         self.durability.on_wiped(node);
         self.siblings.on_wiped(node);
-        self.rest.on_wiped(node);
+        self.convergence.on_wiped(node);
         self.restarts.on_wiped(node);
     }
 
     // What is compared with everything is compared when nothing happens any more.
     fn rests_within(&self) -> Option<Duration> {
-        self.rest.within()
+        self.convergence.within()
     }
 
     fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), Breach> {
-        self.rest.check(nodes, &self.siblings)
+        self.convergence.check(nodes, &self.siblings)
     }
 }
 
@@ -99,7 +101,7 @@ impl Invariants {
             freshness: freshness::Freshness::new(&settings),
             siblings: siblings::Siblings::new(&settings),
             restarts: restarts::Restarts::new(&settings),
-            rest: rest::Convergence::new(settings),
+            convergence: convergence::Convergence::new(settings),
         }
     }
 }

@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::super::Settings;
 use super::super::settings::Versioning;
 use super::super::types::{OperationKind, Trace, Version};
-use super::facts::keep_own;
+use super::recorded::keep_own;
 use crate::api::Tag;
 use crate::replica::NodeId;
 
@@ -27,7 +27,7 @@ pub(super) struct Siblings {
     acknowledged: FxHashSet<(Arc<str>, Tag)>,
     held: BTreeMap<NodeId, FxHashMap<Arc<str>, Vec<Tag>>>,
     /// What each node kept for others: a stand-in counts for that, whatever it holds of the key itself.
-    kept: FxHashSet<(NodeId, Arc<str>, Tag)>,
+    hinted: FxHashSet<(NodeId, Arc<str>, Tag)>,
     /// The view of each node, if all that it acknowledged under it is on the disk that it has.
     epochs: BTreeMap<NodeId, u64>,
     /// The last view of each node that lost its disk, at that time. What it acknowledged until then counts for what it held;
@@ -43,7 +43,7 @@ impl Siblings {
             replaces: FxHashMap::default(),
             acknowledged: FxHashSet::default(),
             held: BTreeMap::new(),
-            kept: FxHashSet::default(),
+            hinted: FxHashSet::default(),
             epochs: BTreeMap::new(),
             lost: BTreeMap::new(),
         }
@@ -56,7 +56,7 @@ impl Siblings {
     /// A node lost its disk.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.on_stopped(node);
-        self.kept.retain(|(keeper, ..)| *keeper != node);
+        self.hinted.retain(|(keeper, ..)| *keeper != node);
         if let Some(epoch) = self.epochs.remove(&node) {
             self.lost.insert(node, epoch);
         }
@@ -82,7 +82,7 @@ impl Siblings {
                 // One that has gone on to another view may have let go of it, and be fetching it again.
                 let here = |replica: &NodeId| {
                     self.epochs.get(replica) == Some(epoch)
-                        && !self.kept.contains(&(*replica, Arc::clone(key), *tag))
+                        && !self.hinted.contains(&(*replica, Arc::clone(key), *tag))
                 };
                 for (replica, _) in answers.iter().filter(|(replica, _)| here(replica)) {
                     let held = self.held.get(replica).and_then(|keys| keys.get(key));
@@ -96,7 +96,7 @@ impl Siblings {
             }
             Trace::Hinted {
                 key, tag: Some(tag), ..
-            } => drop(self.kept.insert((node, Arc::clone(key), *tag))),
+            } => drop(self.hinted.insert((node, Arc::clone(key), *tag))),
             // What it lets go of is kept by others, from whom it may have it again, part by part.
             Trace::Adopted { view, .. } => {
                 self.epochs.remove(&node);

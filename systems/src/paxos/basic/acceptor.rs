@@ -17,7 +17,7 @@ pub struct Acceptor {
     /// The last vote.
     pub accepted: Option<Vote>,
     /// When it was asked last.
-    touched: Duration,
+    last_asked_at: Duration,
 }
 
 impl Acceptor {
@@ -48,9 +48,9 @@ impl Acceptor {
     }
 
     fn touch(&mut self, now: Duration, rules: &Rules) {
-        let idle = now.saturating_sub(self.touched);
-        let new = self.touched.is_zero();
-        self.touched = now.max(Duration::from_nanos(1));
+        let idle = now.saturating_sub(self.last_asked_at);
+        let new = self.last_asked_at.is_zero();
+        self.last_asked_at = now.max(Duration::from_nanos(1));
         if !new && rules.state_expires(idle) {
             self.promised = Ballot::NONE;
             self.accepted = None;

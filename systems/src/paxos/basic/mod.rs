@@ -83,7 +83,7 @@ pub struct Instance {
 impl Instance {
     /// What the first client that waits to write wants.
     fn wanted_value(&self) -> Option<Offer> {
-        self.waiting.iter().find_map(|waiting| match &waiting.want {
+        self.waiting.iter().find_map(|waiting| match &waiting.request {
             RegisterRequest::Propose(offer) => Some(offer.clone()),
             _ => None,
         })

@@ -221,7 +221,7 @@ impl BasicPaxos {
         attempt.refused.clear();
         attempt.deadline = cx.now + self.settings.ballot_timeout;
         for waiting in &mut instance.waiting {
-            waiting.sent |= waiting.want == RegisterRequest::Propose(offer.clone());
+            waiting.sent |= waiting.request == RegisterRequest::Propose(offer.clone());
         }
         cx.trace(Trace::Proposed {
             key: key.clone(),

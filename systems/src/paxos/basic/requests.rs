@@ -30,7 +30,7 @@ pub(crate) enum RegisterRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WaitingClient {
     pub(crate) id: RequestId,
-    pub(crate) want: RegisterRequest,
+    pub(crate) request: RegisterRequest,
     pub(crate) deadline: Duration,
     /// It came before the ballot that is under way began.
     pub(crate) joined: bool,
@@ -61,7 +61,7 @@ impl BasicPaxos {
         let instance = self.instances.entry(key.clone()).or_default();
         instance.waiting.push(WaitingClient {
             id,
-            want,
+            request: want,
             deadline,
             joined: false,
             sent: false,
@@ -116,7 +116,10 @@ impl BasicPaxos {
         let waiting = std::mem::take(&mut instance.waiting);
         self.busy.remove(key);
         self.waiting -= waiting.len();
-        for WaitingClient { id, want, .. } in waiting {
+        for WaitingClient {
+            id, request: want, ..
+        } in waiting
+        {
             let result = self.outcome(id, key, &want, Some(&chosen), cx);
             self.answer_client(id, result, cx);
         }
@@ -133,13 +136,17 @@ impl BasicPaxos {
         let Some(instance) = self.instances.get_mut(key) else {
             return;
         };
-        let looks =
-            |waiting: &WaitingClient| waiting.joined && !matches!(waiting.want, RegisterRequest::Propose(_));
+        let looks = |waiting: &WaitingClient| {
+            waiting.joined && !matches!(waiting.request, RegisterRequest::Propose(_))
+        };
         let (done, left) = std::mem::take(&mut instance.waiting).into_iter().partition(looks);
         instance.waiting = left;
         let done: Vec<WaitingClient> = done;
         self.waiting -= done.len();
-        for WaitingClient { id, want, .. } in done {
+        for WaitingClient {
+            id, request: want, ..
+        } in done
+        {
             let result = self.outcome(id, key, &want, found, cx);
             self.answer_client(id, result, cx);
         }
@@ -192,7 +199,7 @@ impl BasicPaxos {
         let late: Vec<WaitingClient> = late;
         self.waiting -= late.len();
         for waiting in late {
-            let proposes = matches!(waiting.want, RegisterRequest::Propose(_));
+            let proposes = matches!(waiting.request, RegisterRequest::Propose(_));
             let failure = if proposes && self.rules.may_be_chosen(waiting.sent) {
                 Failure::unknown("no ballot of it was decided in time")
             } else {

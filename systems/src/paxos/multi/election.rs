@@ -175,7 +175,7 @@ impl Paxos {
             open: BTreeMap::new(),
             queue: VecDeque::new(),
             outbox: Vec::new(),
-            noticed: 0,
+            last_notice: 0,
             peers: BTreeMap::new(),
             round: 0,
             confirmed: 0,

@@ -184,7 +184,7 @@ impl Paxos {
             peer.confirmed = peer.confirmed.max(round);
         }
         if executed > self.executed() {
-            self.wanted = self.wanted.max(executed);
+            self.known_chosen = self.known_chosen.max(executed);
             self.fetch_from(from, cx);
         }
         self.confirm_rounds(cx);

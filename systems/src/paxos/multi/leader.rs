@@ -73,7 +73,7 @@ pub(crate) struct Leader {
     /// Proposals that are to be sent.
     pub(crate) outbox: Vec<(Slot, Value)>,
     /// The last notice that was sent.
-    pub(crate) noticed: Slot,
+    pub(crate) last_notice: Slot,
     pub(crate) peers: BTreeMap<NodeId, Peer>,
     pub(crate) round: u64,
     pub(crate) confirmed: u64,
@@ -220,8 +220,8 @@ impl Paxos {
         };
         let ballot = leader.ballot;
         let outbox = std::mem::take(&mut leader.outbox);
-        let news = commit > leader.noticed;
-        leader.noticed = leader.noticed.max(commit);
+        let news = commit > leader.last_notice;
+        leader.last_notice = leader.last_notice.max(commit);
         if outbox.is_empty() && !news {
             return;
         }

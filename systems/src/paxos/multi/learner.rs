@@ -99,7 +99,7 @@ impl Paxos {
         for (slot, value) in known {
             self.learn(slot, value, cx);
         }
-        self.wanted = self.wanted.max(commit);
+        self.known_chosen = self.known_chosen.max(commit);
         if missing {
             self.fetch_from(from, cx);
         }
@@ -210,7 +210,7 @@ impl Paxos {
         let Some(PendingFetch { from, tries, .. }) = self.fetching.take() else {
             return;
         };
-        if self.wanted <= self.executed() {
+        if self.known_chosen <= self.executed() {
             return;
         }
         match self.leader.filter(|leader| *leader != self.me) {
@@ -266,7 +266,7 @@ impl Paxos {
         // An answer that says nothing new asks nothing: else each copy of an answer would ask, which is answered in turn.
         if self.executed() > before {
             self.fetching = None;
-            if self.wanted > self.executed() {
+            if self.known_chosen > self.executed() {
                 self.request_decrees(from, 0, cx);
             }
         }
@@ -285,7 +285,7 @@ impl Paxos {
             ChunkResult::Whole(bytes) => {
                 self.install_snapshot(last, bytes, cx);
                 self.fetching = None;
-                if self.wanted > self.executed() {
+                if self.known_chosen > self.executed() {
                     self.request_decrees(from, 0, cx);
                 }
             }

@@ -33,7 +33,6 @@ enum ChangeStage {
     Proposed,
 }
 
-/// The plan of a change.
 struct ChangePlan {
     /// A configuration to begin with.
     first: Option<Config>,

@@ -76,7 +76,7 @@ pub struct Paxos {
     /// What is known to be chosen, executed or not, beyond what is trimmed.
     chosen: BTreeMap<Slot, Value>,
     /// Up to here everything is said to be chosen.
-    wanted: Slot,
+    known_chosen: Slot,
     configs: Configs,
     machine: StateMachine,
     image: Option<SnapshotImage>,

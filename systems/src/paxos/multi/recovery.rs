@@ -33,7 +33,7 @@ impl Paxos {
             accepted: BTreeMap::new(),
             trimmed: 0,
             chosen: BTreeMap::new(),
-            wanted: 0,
+            known_chosen: 0,
             machine: Default::default(),
             image: None,
             incoming: None,

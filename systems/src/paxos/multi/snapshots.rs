@@ -20,7 +20,6 @@ pub struct SnapshotImage {
     pub bytes: Arc<[u8]>,
 }
 
-/// The contents of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotContents {
     last: Slot,

@@ -17,6 +17,7 @@ use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
 mod append_only;
+mod committed_log;
 mod completeness;
 mod configuration;
 mod durable_majority;
@@ -25,7 +26,6 @@ mod election_safety;
 mod log_matching;
 mod mirror;
 mod monotone;
-mod oracle;
 mod own_term;
 mod parts;
 mod reads;
@@ -34,13 +34,12 @@ mod state_hash;
 mod terms;
 mod votes;
 
-pub use oracle::{CommittedEntry, CommittedLog};
+pub use committed_log::{CommittedEntry, CommittedLog};
 pub use parts::{ClusterHistory, NodeHistory, ObservedStep};
 pub use recorded::TraceJudge;
 
 use mirror::LogMirror;
 
-/// One step of one node.
 pub(crate) struct NodeStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) raft: &'a Raft,
@@ -188,7 +187,7 @@ impl invariants::Invariants<Raft> for Invariants {
         let mut committed = None;
         if any(COMMITTED | APPLIED | ASKED) {
             own_term::check(step.traces).map_err(breach(own_term::NAME))?;
-            committed = self.oracle.check(&step).map_err(breach(oracle::NAME))?;
+            committed = self.oracle.check(&step).map_err(breach(committed_log::NAME))?;
         }
         let lost_nothing = !any(RARE)
             && step

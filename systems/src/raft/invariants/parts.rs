@@ -6,8 +6,8 @@ use std::fmt;
 
 use super::{
     Breach, Config, LogMirror, NodeStep, ObservedNode, ObservedNodes, append_only, check_no_holes,
-    completeness, configuration, durable_majority, effects, election_safety, log_matching, monotone, oracle,
-    own_term, reads, state_hash, terms, votes,
+    committed_log, completeness, configuration, durable_majority, effects, election_safety, log_matching,
+    monotone, own_term, reads, state_hash, terms, votes,
 };
 use crate::node_map::NodeMap;
 use crate::raft::Raft;
@@ -25,7 +25,7 @@ pub struct NodeHistory {
 /// The nodes' joint past.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ClusterHistory {
-    oracle: oracle::CommittedLog,
+    oracle: committed_log::CommittedLog,
     election_safety: election_safety::ElectionSafety,
     log_matching: log_matching::LogMatching,
     votes: votes::Votes,
@@ -162,7 +162,7 @@ impl ClusterHistory {
         let committed = self
             .oracle
             .check(&step)
-            .map_err(build_breach(node, oracle::NAME))?;
+            .map_err(build_breach(node, committed_log::NAME))?;
         durable_majority::check(&step, &self.oracle, committed)
             .map_err(build_breach(node, durable_majority::NAME))?;
         self.configuration

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{effects, election_safety, oracle, own_term, state_hash, votes};
+use super::{committed_log, effects, election_safety, own_term, state_hash, votes};
 use crate::invariants::{Breach, Judge};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
@@ -44,7 +44,7 @@ impl Judge<Trace> for TraceJudge {
                 let known = self.applied.entry(at.index).or_insert((at.term, *digest));
                 if *known != (at.term, *digest) {
                     let what = format!("two different entries were applied at {}", at.index);
-                    return Err(breach(oracle::NAME)(what));
+                    return Err(breach(committed_log::NAME)(what));
                 }
             }
             Trace::Recovered { term, last, .. } => {

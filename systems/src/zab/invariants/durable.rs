@@ -3,7 +3,7 @@
 //! §V).
 
 use super::NodeStep;
-use super::oracle::{CommittedLog, CommittedTxn};
+use super::committed_log::{CommittedLog, CommittedTxn};
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
 

@@ -15,11 +15,11 @@ use crate::invariants::{self, Breach};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
 
+mod committed_log;
 mod durable;
 mod election;
 mod epochs;
 mod mirror;
-mod oracle;
 mod recorded;
 mod sessions;
 mod states;
@@ -28,7 +28,6 @@ pub use recorded::TraceJudge;
 
 use mirror::LogMirror;
 
-/// One step of one node.
 pub(crate) struct NodeStep<'a> {
     pub(crate) node: NodeId,
     pub(crate) zab: &'a Zab,
@@ -65,7 +64,7 @@ pub(crate) struct ObservedNode {
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
     views: NodeMap<ObservedNode>,
-    oracle: oracle::CommittedLog,
+    oracle: committed_log::CommittedLog,
     epochs: epochs::EpochLeaders,
     elections: election::Elections,
     states: states::States,
@@ -98,12 +97,14 @@ impl invariants::Invariants<Zab> for Invariants {
             .map_err(breach(epochs::ADOPTION))?;
         self.oracle
             .note_proposals(&step)
-            .map_err(breach(oracle::PRIMARY_ORDER))?;
+            .map_err(breach(committed_log::PRIMARY_ORDER))?;
         self.oracle
             .check_established(&step)
-            .map_err(breach(oracle::COMPLETENESS))?;
+            .map_err(breach(committed_log::COMPLETENESS))?;
         let known = self.oracle.len();
-        self.oracle.check_commits(&step).map_err(breach(oracle::NAME))?;
+        self.oracle
+            .check_commits(&step)
+            .map_err(breach(committed_log::NAME))?;
         durable::check(&step, &self.oracle, known).map_err(breach(durable::NAME))?;
         self.states
             .check(node, traces, &self.oracle)
@@ -133,7 +134,7 @@ impl invariants::Invariants<Zab> for Invariants {
         for (node, zab) in nodes {
             self.oracle
                 .check_everything(zab)
-                .map_err(|what| Breach::new(oracle::NAME, *node, what))?;
+                .map_err(|what| Breach::new(committed_log::NAME, *node, what))?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::{epochs, oracle, sessions, states};
+use super::{committed_log, epochs, sessions, states};
 use crate::invariants::{Breach, Judge};
 use crate::replica::NodeId;
 use crate::zab::types::{Epochs, Trace, Zxid};
@@ -16,7 +16,7 @@ pub struct TraceJudge {
     epochs: epochs::EpochLeaders,
     states: states::States,
     sessions: sessions::SessionOrder,
-    proposed: oracle::CommittedLog,
+    proposed: committed_log::CommittedLog,
     applied: FxHashMap<Zxid, u64>,
     /// What each node has agreed to and adopted; what was not durable when it stopped is forgotten lawfully.
     known: BTreeMap<NodeId, Epochs>,
@@ -34,14 +34,14 @@ impl Judge<Trace> for TraceJudge {
             Trace::Proposed { zxid, digest } => self
                 .proposed
                 .check_proposal(node, *zxid, *digest)
-                .map_err(breach(oracle::PRIMARY_ORDER)),
+                .map_err(breach(committed_log::PRIMARY_ORDER)),
             Trace::Applied { zxid, digest, .. } => {
                 let known = self.applied.entry(*zxid).or_insert(*digest);
                 if known == digest {
                     return Ok(());
                 }
                 let what = format!("two different transactions were applied as {zxid}");
-                Err(breach(oracle::NAME)(what))
+                Err(breach(committed_log::NAME)(what))
             }
             Trace::Recovered { epochs, .. } => {
                 self.known.insert(node, *epochs);

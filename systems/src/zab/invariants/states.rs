@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::oracle::CommittedLog;
+use super::committed_log::CommittedLog;
 use crate::replica::NodeId;
 use crate::zab::types::{Trace, Zxid};
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use perjury_nemesis::{Crash, DiskFault, Node, list_nodes};
 use perjury_runner::FaultEffect;
 
-use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, fault_effect, stopped_bite};
+use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, fault_effect, stopped_effect};
 use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
@@ -88,7 +88,7 @@ impl ProcessEnvironment {
         };
         match defect {
             DiskFault::Slow { .. } => {
-                let result = stopped_bite(active);
+                let result = stopped_effect(active);
                 self.faults.report_healed(id, Ok(result));
             }
             DiskFault::Full => {
@@ -114,7 +114,7 @@ impl ProcessEnvironment {
 }
 
 /// The effect of a disk fault.
-pub(super) fn bite_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
+pub(super) fn effect_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect {
     let who = list_nodes(&active.felt);
     let evidence = match defect {
         DiskFault::Slow { fsync_ms } => format!("fsyncs of {who} took about {fsync_ms} ms longer"),

@@ -190,7 +190,7 @@ impl ProcessEnvironment {
         }
         self.faults.active.insert(id, active);
         match result {
-            Some(bite) => self.faults.report_injected(id, Ok(bite)),
+            Some(effect) => self.faults.report_injected(id, Ok(effect)),
             None => self.tick(now),
         }
     }
@@ -238,7 +238,7 @@ impl ProcessEnvironment {
                     .into_iter()
                     .map(|link| (link, self.links.heal(id, link)))
                     .collect();
-                self.faults.report_healed(id, Ok(packets_bite(&hits)));
+                self.faults.report_healed(id, Ok(packets_effect(&hits)));
             }
             ResolvedFault::Pause { nodes } => {
                 let stuck: BTreeSet<Node> = nodes
@@ -258,7 +258,7 @@ impl ProcessEnvironment {
                     // A node that is down reads a right clock when it starts.
                     self.nodes.set_clock_fault(node, id, None);
                 }
-                let result = self.clock_bite(&hit, bend);
+                let result = self.clock_effect(&hit, bend);
                 self.faults.report_healed(id, Ok(result));
             }
             ResolvedFault::Kill { nodes, .. } => self.restart(id, nodes, now),
@@ -314,7 +314,7 @@ impl ProcessEnvironment {
     }
 
     /// Says how far the clocks were seen to be off.
-    fn clock_bite(&self, hit: &BTreeSet<Node>, bend: ClockFault) -> FaultEffect {
+    fn clock_effect(&self, hit: &BTreeSet<Node>, bend: ClockFault) -> FaultEffect {
         let ahead: Vec<(Node, i64)> = hit
             .iter()
             .map(|node| (*node, self.watch.wall_ahead_ms(*node)))
@@ -408,7 +408,7 @@ impl ProcessEnvironment {
                 self.damage_logs(id, now)
             }
             FaultStage::Killing { .. } => {
-                let result = stopped_bite(active);
+                let result = stopped_effect(active);
                 active.stage = FaultStage::Injected;
                 self.faults.report_injected(id, Ok(result));
             }
@@ -418,7 +418,7 @@ impl ProcessEnvironment {
             }
             FaultStage::Reading { waiting, deadline } => {
                 if waiting.is_empty() {
-                    let result = stopped_bite(active);
+                    let result = stopped_effect(active);
                     active.stage = FaultStage::Injected;
                     self.faults.report_injected(id, Ok(result));
                 } else if now >= *deadline {
@@ -435,7 +435,7 @@ impl ProcessEnvironment {
             }
             FaultStage::Restarting { waiting, deadline } => {
                 if waiting.is_empty() {
-                    let result = stopped_bite(active);
+                    let result = stopped_effect(active);
                     self.faults.report_healed(id, Ok(result));
                 } else if now >= *deadline {
                     let late = list_nodes(waiting);
@@ -470,7 +470,7 @@ impl ProcessEnvironment {
     }
 }
 
-fn packets_bite(hits: &[(Link, Hits)]) -> FaultEffect {
+fn packets_effect(hits: &[(Link, Hits)]) -> FaultEffect {
     let links: Vec<(Link, u64)> = hits
         .iter()
         .map(|(link, hits)| (*link, hits.total()))
@@ -506,10 +506,10 @@ fn packets_bite(hits: &[(Link, Hits)]) -> FaultEffect {
 }
 
 /// The effect of a fault that kills nodes or breaks their disks.
-fn stopped_bite(active: &ActiveFault) -> FaultEffect {
+fn stopped_effect(active: &ActiveFault) -> FaultEffect {
     let crash = match &active.fault {
         ResolvedFault::Kill { crash, .. } => crash,
-        ResolvedFault::Disk { defect, .. } => return disks::bite_of(active, *defect),
+        ResolvedFault::Disk { defect, .. } => return disks::effect_of(active, *defect),
         _ => return FaultEffect::default(),
     };
     let who = list_nodes(&active.hit);

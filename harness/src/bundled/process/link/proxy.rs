@@ -42,9 +42,9 @@ pub(super) struct Proxy {
     listener: TcpListener,
     rng: ChaCha8Rng,
     ups: Vec<Option<Upstream>>,
-    down: Option<Downstream>,
+    downstream: Option<Downstream>,
     target: Option<SocketAddr>,
-    retargeted: u64,
+    target_version: u64,
     try_again: Option<Instant>,
     delayed: BinaryHeap<Reverse<DelayedFrame>>,
     /// No packet that keeps its place may leave before this.
@@ -140,9 +140,9 @@ impl Proxy {
             listener,
             rng,
             ups: Vec::new(),
-            down: None,
+            downstream: None,
             target: None,
-            retargeted: 0,
+            target_version: 0,
             try_again: None,
             delayed: BinaryHeap::new(),
             not_before: None,
@@ -165,10 +165,10 @@ impl Proxy {
     /// Takes notice of a receiver that is gone, or at another address.
     fn retarget(&mut self, registry: &Registry, index: usize) {
         let retargeted = self.state.target_generation();
-        if retargeted != self.retargeted {
-            self.retargeted = retargeted;
+        if retargeted != self.target_version {
+            self.target_version = retargeted;
             self.target = self.state.target();
-            self.down = None;
+            self.downstream = None;
             self.try_again = None;
             self.connect(registry, index);
         }
@@ -393,10 +393,10 @@ impl Proxy {
 
     /// Adds a frame to what waits for the receiver; without a receiver it is lost. Says whether there is one.
     fn forward_frame(&mut self, registry: &Registry, index: usize, frame: &[u8]) -> bool {
-        if self.down.is_none() && self.try_again.is_none_or(|at| Instant::now() >= at) {
+        if self.downstream.is_none() && self.try_again.is_none_or(|at| Instant::now() >= at) {
             self.connect(registry, index);
         }
-        if let Some(down) = &mut self.down
+        if let Some(down) = &mut self.downstream
             && down.waiting.len() - down.written + frame.len() <= MAX_WAITING_BYTES
         {
             down.waiting.extend_from_slice(frame);
@@ -416,7 +416,7 @@ impl Proxy {
             .register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)
             .is_ok()
         {
-            self.down = Some(Downstream {
+            self.downstream = Some(Downstream {
                 stream,
                 connected: false,
                 waiting: Vec::new(),
@@ -426,10 +426,10 @@ impl Proxy {
     }
 
     fn down_ready(&mut self, event: &Event, scratch: &mut [u8]) {
-        let Some(down) = &mut self.down else { return };
+        let Some(down) = &mut self.downstream else { return };
         let refused = |stream: &TcpStream| matches!(stream.take_error(), Ok(Some(_)) | Err(_));
         if event.is_error() || (!down.connected && refused(&down.stream)) {
-            self.down = None;
+            self.downstream = None;
             return;
         }
         if !down.connected && event.is_writable() {
@@ -441,7 +441,7 @@ impl Proxy {
             match down.stream.read(scratch) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 _ => {
-                    self.down = None;
+                    self.downstream = None;
                     return;
                 }
             }
@@ -450,14 +450,14 @@ impl Proxy {
     }
 
     fn write_down(&mut self) {
-        let Some(down) = &mut self.down else { return };
+        let Some(down) = &mut self.downstream else { return };
         if !down.connected {
             return;
         }
         while down.written < down.waiting.len() {
             match down.stream.write(&down.waiting[down.written..]) {
                 Ok(0) => {
-                    self.down = None;
+                    self.downstream = None;
                     return;
                 }
                 Ok(count) => down.written += count,
@@ -471,7 +471,7 @@ impl Proxy {
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(_) => {
-                    self.down = None;
+                    self.downstream = None;
                     return;
                 }
             }

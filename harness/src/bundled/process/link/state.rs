@@ -18,7 +18,7 @@ pub(super) struct LinkState {
     pub faults: LinkFaults,
     target: Mutex<Option<SocketAddr>>,
     /// Counts changes of the target.
-    retargeted: AtomicU64,
+    target_version: AtomicU64,
     /// Messages that were held back and are to be let through.
     let_through: Mutex<Vec<Nth>>,
 }
@@ -31,7 +31,7 @@ impl LinkState {
             dropped: AtomicU64::new(0),
             faults: LinkFaults::default(),
             target: Mutex::new(None),
-            retargeted: AtomicU64::new(0),
+            target_version: AtomicU64::new(0),
             let_through: Mutex::default(),
         }
     }
@@ -48,7 +48,7 @@ impl LinkState {
 
     pub fn set_target(&self, address: Option<SocketAddr>) {
         *self.target.lock().unwrap_or_else(PoisonError::into_inner) = address;
-        self.retargeted.fetch_add(1, Ordering::Release);
+        self.target_version.fetch_add(1, Ordering::Release);
     }
 
     pub fn target(&self) -> Option<SocketAddr> {
@@ -56,7 +56,7 @@ impl LinkState {
     }
 
     pub fn target_generation(&self) -> u64 {
-        self.retargeted.load(Ordering::Acquire)
+        self.target_version.load(Ordering::Acquire)
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::serve::{is_read, writes_by_key};
+use super::service::{is_read, writes_by_key};
 use super::{Partition, Phase, end_time, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::words;

@@ -34,7 +34,6 @@ pub(crate) struct CycleDrawing {
     pub conclusion: String,
 }
 
-/// A transaction.
 #[derive(Debug)]
 pub(crate) struct TransactionBox {
     /// The operation, to be linked to.

@@ -11,7 +11,7 @@ use super::reads::{ReadAnomaly, contains_value};
 use super::record::{MicroOp, NONE};
 
 /// A single read in words, or what it takes to see what is wrong with it.
-pub(super) fn explain_read_anomaly(analysis: &Analysis, oddity: &ReadAnomaly) -> Evidence {
+pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnomaly) -> Evidence {
     let mut teller = EvidenceBuilder::new(analysis);
     let ReadAnomaly {
         anomaly,
@@ -19,7 +19,7 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, oddity: &ReadAnomaly) ->
         value,
         reader,
         other,
-    } = *oddity;
+    } = *read_anomaly;
     let lists = analysis.transactions.object() == Object::Lists;
     let conclusion = match anomaly {
         Anomaly::Internal => explain_contradiction(&mut teller, key, reader),

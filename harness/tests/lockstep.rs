@@ -62,7 +62,7 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
                 .log
                 .events
                 .iter()
-                .filter(|(_, cue)| matches!(cue, LockstepEvent::Kill { .. }))
+                .filter(|(_, event)| matches!(event, LockstepEvent::Kill { .. }))
                 .count();
             let (turns, obstacle) = (lockstep.log.count_turns(), lockstep.log.obstacle);
             let (led, finished) = lead(&setup, lockstep, runner, false);
@@ -85,10 +85,14 @@ fn processes_do_turn_by_turn_what_the_simulated_nodes_did() {
 fn the_first_turn_that_comes_out_otherwise_is_named() {
     let setup = drawn("raft", 1);
     let (mut lockstep, runner) = perjury_simulator::record_lockstep(&setup, true).expect("it can be run");
-    let turns = lockstep.log.events.iter_mut().filter_map(|(_, cue)| match cue {
-        LockstepEvent::Turn(turn) => Some(turn),
-        _ => None,
-    });
+    let turns = lockstep
+        .log
+        .events
+        .iter_mut()
+        .filter_map(|(_, event)| match event {
+            LockstepEvent::Turn(turn) => Some(turn),
+            _ => None,
+        });
     for turn in turns.skip(40) {
         turn.effect ^= 1;
     }

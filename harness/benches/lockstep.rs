@@ -1,4 +1,4 @@
-//! Which failures of the simulator real processes reproduce: `cargo bench -p perjury --bench in_step --profile release --
+//! Which failures of the simulator real processes reproduce: `cargo bench -p perjury --bench lockstep --profile release --
 //! RUNS NAME…`.
 //!
 //! Each planted bug whose name contains one of the NAMEs (all of Raft's, if none is given) is hunted in simulation, from

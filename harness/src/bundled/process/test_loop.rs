@@ -38,8 +38,8 @@ impl ProcessEnvironment {
     /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
     /// told, and stops the cluster.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
-        if let Some(in_step) = self.in_step.take() {
-            return self.run_in_step(in_step, step, listener);
+        if let Some(lockstep_run) = self.lockstep_run.take() {
+            return self.run_in_lockstep(lockstep_run, step, listener);
         }
         let mut drive = TestLoop {
             environment: self,

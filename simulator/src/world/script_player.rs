@@ -141,7 +141,7 @@ pub struct Recording {
     /// When whose timers went off.
     pub timers: Vec<(u64, Node)>,
     /// What befell machines, but for triggers.
-    pub mishaps: Vec<(u64, Node, ScriptedFaultKind)>,
+    pub faults: Vec<(u64, Node, ScriptedFaultKind)>,
     sent: Vec<(usize, usize, &'static str, u32)>,
 }
 

@@ -61,8 +61,8 @@ fn fault_kinds(setup: &Setup) -> Vec<String> {
         .map(|trigger| format!("{:?} at {:?}", trigger.strike, trigger.on));
     let script = setup.script.iter();
     let befell = script
-        .flat_map(|script| &script.mishaps)
-        .filter_map(|mishap| match mishap.what {
+        .flat_map(|script| &script.faults)
+        .filter_map(|scripted_fault| match scripted_fault.what {
             ScriptedFaultKind::Crash { .. } => Some("crash".to_owned()),
             ScriptedFaultKind::Stall { .. } => Some("stall".to_owned()),
             ScriptedFaultKind::Start => None,

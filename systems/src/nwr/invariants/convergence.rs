@@ -36,7 +36,7 @@ struct OwedHint {
 pub(super) struct Convergence {
     settings: Settings,
     /// What each node keeps for others.
-    kept: BTreeMap<NodeId, Vec<OwedHint>>,
+    hints: BTreeMap<NodeId, Vec<OwedHint>>,
     /// The newest removal of each key that a node has forgotten.
     forgotten: BTreeMap<(NodeId, Arc<str>), Tag>,
 }
@@ -45,7 +45,7 @@ impl Convergence {
     pub(super) fn new(settings: Settings) -> Self {
         Convergence {
             settings,
-            kept: BTreeMap::new(),
+            hints: BTreeMap::new(),
             forgotten: BTreeMap::new(),
         }
     }
@@ -60,20 +60,20 @@ impl Convergence {
     }
 
     pub(super) fn on_durable(&mut self, node: NodeId, durable: Lsn) {
-        for kept in self.kept.get_mut(&node).into_iter().flatten() {
+        for kept in self.hints.get_mut(&node).into_iter().flatten() {
             kept.at = kept.at.filter(|at| *at > durable);
         }
     }
 
     /// What was not durable may be gone.
     pub(super) fn on_stopped(&mut self, node: NodeId) {
-        if let Some(kept) = self.kept.get_mut(&node) {
+        if let Some(kept) = self.hints.get_mut(&node) {
             kept.retain(|kept| kept.at.is_none());
         }
     }
 
     pub(super) fn on_wiped(&mut self, node: NodeId) {
-        self.kept.remove(&node);
+        self.hints.remove(&node);
         self.forgotten.retain(|(at, _), _| *at != node);
     }
 
@@ -84,7 +84,7 @@ impl Convergence {
                 key,
                 replica,
                 tag: Some(tag),
-            } => self.kept.entry(node).or_default().push(OwedHint {
+            } => self.hints.entry(node).or_default().push(OwedHint {
                 replica: *replica,
                 key: Arc::clone(key),
                 tag: *tag,
@@ -96,7 +96,7 @@ impl Convergence {
                 tag: Some(tag),
             } => {
                 let done = |kept: &OwedHint| kept.replica == *replica && kept.key == *key && kept.tag == *tag;
-                if let Some(kept) = self.kept.get_mut(&node) {
+                if let Some(kept) = self.hints.get_mut(&node) {
                     kept.retain(|kept| !done(kept));
                 }
             }
@@ -141,7 +141,7 @@ impl Convergence {
             }
         }
         for (keeper, kept) in self
-            .kept
+            .hints
             .iter()
             .flat_map(|(keeper, all)| all.iter().map(move |one| (keeper, one)))
         {

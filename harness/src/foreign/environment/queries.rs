@@ -49,14 +49,14 @@ impl ForeignCluster {
     pub(super) fn register_query(&mut self, purpose: QueryPurpose) -> u64 {
         self.next_question += 1;
         let id = FIRST_QUERY_ID + self.next_question;
-        self.asked.insert(id, purpose);
+        self.open_queries.insert(id, purpose);
         id
     }
 
     fn answered_here(&self, id: u64, got: Exchange) {
         // This end is listened to as long as the cluster lives.
         let _ = self
-            .happened
+            .event_sender
             .send(LoopEvent::Answered(to_response(id, String::new(), got)));
     }
 
@@ -106,7 +106,7 @@ impl ForeignCluster {
     ) -> Result<u64, String> {
         let words = split_command(line).map_err(|error| error.0)?;
         let id = self.register_query(purpose);
-        let (happened, line) = (self.happened.clone(), line.to_owned());
+        let (happened, line) = (self.event_sender.clone(), line.to_owned());
         let on_exit = Box::new(
             move |Output {
                       code,
@@ -137,7 +137,7 @@ impl ForeignCluster {
             }
         };
         if let Err(error) = started {
-            self.asked.remove(&id);
+            self.open_queries.remove(&id);
             return Err(format!("{}: {error}", words[0]));
         }
         Ok(id)
@@ -161,7 +161,7 @@ impl ForeignCluster {
         loop {
             match self.events.recv() {
                 Ok(LoopEvent::Answered(response)) if response.id == id => {
-                    self.asked.remove(&id);
+                    self.open_queries.remove(&id);
                     return Ok(response);
                 }
                 Ok(LoopEvent::Answered(_)) => {}

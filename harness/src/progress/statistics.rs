@@ -71,7 +71,7 @@ impl LiveStatistics {
                 }
                 if record.healed_at.is_some() {
                     self.active.remove(&record.id);
-                    let evidence = &record.bite.evidence;
+                    let evidence = &record.effect.evidence;
                     let seen = if evidence.is_empty() {
                         String::new()
                     } else {

@@ -1,4 +1,4 @@
-//! Single operations and blows, for whoever examines a cluster by hand.
+//! Single operations and faults, for whoever examines a cluster by hand.
 
 use std::io;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use perjury_nemesis::Node;
 use serde_json::Value as Json;
 
 use super::ForeignCluster;
-use super::ask::QueryPurpose;
+use super::queries::QueryPurpose;
 use crate::bundled::environment::StartError;
 use crate::foreign::driver::message::{Request, Response};
 
@@ -67,7 +67,7 @@ impl ForeignCluster {
         let places = self.programs.indexes_of_node(node);
         for place in &places {
             self.programs
-                .start(*place, &mut *self.net, &self.happened)
+                .start(*place, &mut *self.net, &self.event_sender)
                 .map_err(StartError)?;
         }
         places.into_iter().try_for_each(|place| self.await_again(place))

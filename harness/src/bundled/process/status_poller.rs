@@ -34,10 +34,10 @@ pub(super) struct StatusPoller {
 /// The last known status of a node.
 #[derive(Debug, Default)]
 struct NodeStatus {
-    looking: bool,
+    poll_open: bool,
     /// None if the last look found nobody.
     page: Option<StatusPage>,
-    answered: Option<Instant>,
+    answered_at: Option<Instant>,
     /// How far its wall clock was off, at most, since it was last asked to be forgotten.
     wall_ahead_ms: i64,
 }
@@ -68,12 +68,12 @@ impl StatusPoller {
 
     /// Looks at every node that is up and not being looked at.
     pub fn look_now(&mut self, now: Instant, nodes: &Nodes, connections: &mut Connections<Tag>) {
-        for (&node, seen) in self.pages.iter_mut().filter(|(_, seen)| !seen.looking) {
+        for (&node, seen) in self.pages.iter_mut().filter(|(_, seen)| !seen.poll_open) {
             let Some(address) = nodes.http_address(node) else {
                 seen.page = None;
                 continue;
             };
-            seen.looking = true;
+            seen.poll_open = true;
             connections.send(OutgoingRequest {
                 lane: LANE,
                 place: node.0,
@@ -87,7 +87,7 @@ impl StatusPoller {
 
     /// Whether any look has not come to its end.
     pub fn is_looking(&self) -> bool {
-        self.pages.values().any(|seen| seen.looking)
+        self.pages.values().any(|seen| seen.poll_open)
     }
 
     /// Takes in what a look found.
@@ -95,13 +95,13 @@ impl StatusPoller {
         let Some(seen) = self.pages.get_mut(&node) else {
             return;
         };
-        seen.looking = false;
+        seen.poll_open = false;
         seen.page = match end {
             RequestEnd::Response { status: 200, body } => serde_json::from_slice(body).ok(),
             _ => None,
         };
         if let Some(page) = &seen.page {
-            seen.answered = Some(now);
+            seen.answered_at = Some(now);
             if page.wall_ahead_ms.abs() > seen.wall_ahead_ms.abs() {
                 seen.wall_ahead_ms = page.wall_ahead_ms;
             }
@@ -152,7 +152,7 @@ impl StatusPoller {
     pub fn members_known_to(&self, node: Node, since: Instant) -> Option<(Vec<Node>, Vec<Node>)> {
         let seen = self.pages.get(&node)?;
         // The page was made before the answer came, but not before the look began.
-        if seen.answered? < since + LIMIT {
+        if seen.answered_at? < since + LIMIT {
             return None;
         }
         let status = &seen.page.as_ref()?.status;
@@ -162,7 +162,7 @@ impl StatusPoller {
 
     /// Since when a node has answered nothing; none if it never did.
     pub fn last_answer(&self, node: Node) -> Option<Instant> {
-        self.pages.get(&node)?.answered
+        self.pages.get(&node)?.answered_at
     }
 
     /// Forgets how far a node's clock was off.

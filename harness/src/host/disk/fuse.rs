@@ -1,0 +1,43 @@
+//! Conversions between the types of FUSE and those of system calls.
+
+use std::io;
+use std::time::{Duration, SystemTime};
+
+use fuser::{FileAttr, Generation, ReplyEmpty, ReplyEntry, TimeOrNow};
+use rustix::fs::{self as unix, Mode, Timespec};
+
+/// How long the kernel may believe what it was told of a file: nobody else changes any.
+pub(super) const KERNEL_CACHE_TTL: Duration = Duration::from_secs(1);
+
+pub(super) fn to_mode(mode: u32) -> Mode {
+    Mode::from_raw_mode(mode & 0o7777)
+}
+
+pub(super) fn reply_empty(reply: ReplyEmpty, result: io::Result<()>) {
+    match result {
+        Ok(()) => reply.ok(),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+pub(super) fn reply_entry(reply: ReplyEntry, result: io::Result<FileAttr>) {
+    match result {
+        Ok(found) => reply.entry(&KERNEL_CACHE_TTL, &found, Generation(0)),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+pub(super) fn to_timespec(time: Option<TimeOrNow>) -> Timespec {
+    let special = |tv_nsec| Timespec { tv_sec: 0, tv_nsec };
+    match time {
+        None => special(unix::UTIME_OMIT),
+        Some(TimeOrNow::Now) => special(unix::UTIME_NOW),
+        Some(TimeOrNow::SpecificTime(time)) => {
+            let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+            Timespec {
+                tv_sec: since.as_secs() as i64,
+                tv_nsec: since.subsec_nanos().into(),
+            }
+        }
+    }
+}
