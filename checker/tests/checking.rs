@@ -513,7 +513,7 @@ fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
     let (sentence, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A].concat());
     assert_eq!(
         story,
-        "The append of \"b\" by process 2 had completed 10 ms before the read of x by process 4 began, yet what that \
+        "The append of \"b\" by process 2 had completed 10.0 ms before the read of x by process 4 began, yet what that \
          read returned does not contain \"b\": a lost append."
     );
     assert_eq!(
@@ -547,7 +547,7 @@ fn a_stale_read_is_told_with_what_replaced_the_value_and_when() {
     );
     assert_eq!(
         story,
-        "The read of x by process 4 returned 7, but the write of 9 by process 2, which replaced it, had completed 30 ms \
+        "The read of x by process 4 returned 7, but the write of 9 by process 2, which replaced it, had completed 30.0 ms \
          before that read began: a stale read."
     );
 }

@@ -297,14 +297,11 @@ fn a_long_sentence_is_said_once() {
         let last = finding.witnesses[0].story.last().expect("a story");
         let clients = evidence.test.concurrency as u64;
         let mut renamed = last.clone();
-        for process in finding.witnesses[0]
-            .operations
-            .iter()
-            .map(|operation| operation.process)
-        {
+        // The longest numbers first, since short ones are their prefixes.
+        for process in (0..1_000).rev() {
             renamed = renamed.replace(
-                &format!("process {process} "),
-                &format!("client {} ", process % clients),
+                &format!("process {process}"),
+                &format!("client {}", process % clients),
             );
         }
         assert_eq!(text.matches(&renamed).count(), 1, "{renamed}\n{text}");
