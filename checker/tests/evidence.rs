@@ -309,3 +309,19 @@ fn accounts_are_recognised_however_they_are_worded_and_each_operation_once() {
         [StoryLine::Argument(argument), first, second]
     );
 }
+
+#[test]
+fn a_missing_element_is_called_stale_only_if_it_comes_back() {
+    let add = |element: i64| (0, "add", element.into(), Outcome::Ok, element.into());
+    let read = |elements: &[i64]| {
+        let elements: Vec<Value> = elements.iter().copied().map(Value::Int).collect();
+        (1, "read", Value::Nil, Outcome::Ok, elements.into())
+    };
+    for (last, end) in [(&[2][..], "it is lost."), (&[1, 2], "a stale read.")] {
+        let history = recorded(&[add(1), read(&[]), add(2), read(last)]);
+        let story = perjury_checker::sets::check_every_read(&history).witnesses[0]
+            .story
+            .concat();
+        assert!(story.ends_with(end), "{story}");
+    }
+}

@@ -15,9 +15,10 @@
 pub(crate) mod elements;
 pub(crate) mod growing;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::models::Unsupported;
@@ -144,6 +145,7 @@ impl<'h> SetHistory<'h> {
             .unwrap_or(0);
         let mut reported: FxHashMap<&Value, ()> = FxHashMap::default();
         let mut final_reads = 0;
+        let in_the_end = LazyCell::new(|| self.final_elements(settled));
         for read in self
             .reads
             .iter()
@@ -187,7 +189,14 @@ impl<'h> SetHistory<'h> {
                     && reported.insert(element, ()).is_none()
                 {
                     found.lost += 1;
-                    found.report(key, explain_lost(element, proof, read, is_final));
+                    let fate = match &*in_the_end {
+                        _ if is_final => "is missing from the final read: it is lost",
+                        Some(last) if !last.contains(element) => {
+                            "is missing, as it is from the final read: it is lost"
+                        }
+                        _ => "is missing: a stale read",
+                    };
+                    found.report(key, explain_lost(element, proof, read, fate));
                 }
             }
         }
@@ -197,6 +206,15 @@ impl<'h> SetHistory<'h> {
                 "no read{of} that began after the last acknowledged add succeeded"
             ));
         }
+    }
+
+    /// The elements that the last successful read shows, if it began after this position.
+    fn final_elements(&self, settled: u64) -> Option<FxHashSet<&'h Value>> {
+        let last = self
+            .reads
+            .iter()
+            .rfind(|read| read.completion.outcome == Outcome::Ok && read.invoked.index > settled)?;
+        Some(shown_elements(last)?.iter().collect())
     }
 
     /// Every element that was added or shown, and their order of first appearance.
@@ -314,18 +332,8 @@ fn duplicate_witness<'h>(
     (vec![read], story)
 }
 
-fn explain_lost<'h>(
-    element: &Value,
-    proof: &'h Operation,
-    read: &'h Operation,
-    is_final: bool,
-) -> Explained<'h> {
+fn explain_lost<'h>(element: &Value, proof: &'h Operation, read: &'h Operation, then: &str) -> Explained<'h> {
     let mut story = vec![words::describe_operation(proof), words::describe_operation(read)];
-    let then = if is_final {
-        "is missing from the final read: it is lost"
-    } else {
-        "is missing: a stale read"
-    };
     let why = if proof.f == Function::Add {
         "had been acknowledged"
     } else {
