@@ -90,7 +90,7 @@ fn write_summary(
                 out,
                 "  {} {}",
                 paint.bold("harness:"),
-                words::sanitize(trouble, 1_000)
+                words::join_lines(trouble, 1_000)
             )?;
         }
         for finding in &verdict.findings {
@@ -236,8 +236,8 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Sty
         for stuck in order.stuck.iter().take(10) {
             writeln!(
                 out,
-                "      {} #{} {}",
-                paint.dim("then not"),
+                "      {} #{}: {}",
+                paint.dim("stuck at"),
                 stuck.operation,
                 words::sanitize(&stuck.reason, 500)
             )?;
@@ -247,7 +247,11 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Sty
 }
 
 fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
-    let said = verdict.outcome == RunOutcome::Invalid && verdict.violation().is_none();
+    let quotes_log = verdict
+        .system_failures
+        .first()
+        .is_some_and(|failure| failure.reason.contains('\n'));
+    let said = verdict.outcome == RunOutcome::Invalid && verdict.violation().is_none() && !quotes_log;
     for problem in headline::system_problems(verdict)
         .into_iter()
         .skip(usize::from(said))

@@ -4,7 +4,7 @@ use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::breach::INVARIANTS;
 use crate::evidence::Evidence;
-use crate::record::{RunOutcome, VerdictRecord};
+use crate::record::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{breach_of, culprit};
 use crate::words;
 
@@ -89,7 +89,7 @@ pub(crate) fn sentence(evidence: &Evidence) -> String {
         RunOutcome::Unknown => describe_undecided(verdict),
         RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
             || "The harness failed.".to_owned(),
-            |trouble| words::sanitize(trouble, MAX_HEADLINE_CHARS),
+            |trouble| words::join_lines(trouble, MAX_HEADLINE_CHARS),
         ),
         RunOutcome::Interrupted => "Interrupted before anything was proven.".to_owned(),
     }
@@ -294,11 +294,30 @@ fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<Str
 }
 
 fn describe_system_failure(verdict: &VerdictRecord) -> String {
-    let problem = system_problems(verdict).into_iter().next();
+    // The first line says what happened, unless it only announces the others, which quote a log.
+    let brief = verdict.system_failures.first().and_then(|failure| {
+        let first = failure
+            .reason
+            .lines()
+            .next()
+            .filter(|line| !line.ends_with(':'))?;
+        Some(describe_failure(failure, first))
+    });
+    let problem = brief.or_else(|| system_problems(verdict).into_iter().next());
     problem.map_or_else(
         || "A violation is proven.".to_owned(),
         |problem| with_full_stop(words::capitalize(&problem)),
     )
+}
+
+fn describe_failure(failure: &SystemFailure, reason: &str) -> String {
+    let reason = words::join_lines(reason, 1_000);
+    match failure.node.map(|node| node.to_string()) {
+        Some(node) if !reason.starts_with(&node) => {
+            format!("{node} at {}: {reason}", words::format_moment(failure.at))
+        }
+        _ => reason,
+    }
 }
 
 /// The system's failures, a sentence each, whatever the history proves.
@@ -306,15 +325,7 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
     let mut problems: Vec<String> = verdict
         .system_failures
         .iter()
-        .map(|failure| {
-            let reason = words::sanitize(&failure.reason, 1_000);
-            match failure.node.map(|node| node.to_string()) {
-                Some(node) if !reason.starts_with(&node) => {
-                    format!("{node} at {}: {reason}", words::format_moment(failure.at))
-                }
-                _ => reason,
-            }
-        })
+        .map(|failure| describe_failure(failure, &failure.reason))
         .collect();
     // Who records that nodes did not recover as a failure has said which.
     if let Some(recovery) = verdict.recovery.as_ref().filter(|recovery| !recovery.complete())

@@ -35,6 +35,16 @@ pub(crate) fn plural(number: u64, one: &str) -> String {
     }
 }
 
+/// A message that may quote a log, on one line and sanitised.
+pub(crate) fn join_lines(text: &str, limit: usize) -> String {
+    let lines: Vec<&str> = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
+    sanitize(&lines.join("\n").replace(":\n", ": ").replace('\n', "; "), limit)
+}
+
 /// A fault in a few words that say of what kind it is: `partition {n1} | {n2,n3}`, `kill n3`. What is too long ends where
 /// a part of it ends.
 pub(crate) fn describe_fault(fault: &FaultRecord, limit: usize) -> String {

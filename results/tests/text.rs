@@ -348,3 +348,21 @@ fn what_stands_above_is_not_repeated_below() {
         1
     );
 }
+
+#[test]
+fn the_log_of_a_dead_node_stands_below_the_headline_and_is_readable() {
+    let mut evidence = run(&Sample {
+        operations: 300,
+        ..Sample::default()
+    });
+    let verdict = evidence.verdict.as_mut().expect("a verdict");
+    verdict.outcome = RunOutcome::Invalid;
+    verdict.system_failures = vec![SystemFailure {
+        at: 7,
+        node: None,
+        reason: "n5 died\nits last lines:\nstarted\r\n\nout of memory".to_owned(),
+    }];
+    let text = console::render_summary(&evidence, None, false);
+    assert!(text.starts_with("✗ INVALID  n5 died.\n"), "{text}");
+    assert!(text.contains("its last lines: started; out of memory"), "{text}");
+}

@@ -196,7 +196,7 @@ impl Nodes {
         if last.is_empty() {
             how
         } else {
-            format!("{how}; it wrote last:\n{last}")
+            format!("{how}\nit wrote last:\n{last}")
         }
     }
 

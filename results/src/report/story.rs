@@ -269,7 +269,7 @@ fn context_sentences(
                 Some(line) => Piece::link(node.to_string(), log_line(line)),
                 None => Piece::plain(node.to_string()),
             };
-            let text = format!(" crashed: {}", words::sanitize(reason, 200));
+            let text = format!(" crashed: {}", words::join_lines(reason, 200));
             told.push((
                 *at,
                 Sentence {

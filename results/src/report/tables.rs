@@ -6,9 +6,8 @@ use perjury_runner::FaultRecord;
 use super::charts::format_moment;
 use super::timeline::phase_name;
 use crate::evidence::Evidence;
-use crate::headline;
 use crate::record::VerdictRecord;
-use crate::words;
+use crate::{headline, words};
 
 /// Rows of the table of faults.
 const MAX_FAULTS: usize = 500;
@@ -113,7 +112,7 @@ fn harness_row(verdict: &VerdictRecord) -> VerdictRow {
             let all: Vec<_> = troubles
                 .iter()
                 .take(10)
-                .map(|trouble| words::sanitize(trouble, 600))
+                .map(|trouble| words::join_lines(trouble, 600))
                 .collect();
             ("broken", "!", "in trouble", all.join(" — "))
         }

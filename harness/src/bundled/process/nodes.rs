@@ -492,7 +492,7 @@ fn describe_exit(status: ExitStatus, log: &Path) -> String {
     if last.is_empty() {
         how
     } else {
-        format!("{how}; its last lines:\n{last}")
+        format!("{how}\nits last lines:\n{last}")
     }
 }
 

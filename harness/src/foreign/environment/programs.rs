@@ -243,7 +243,7 @@ impl Programs {
             );
         }
         if !last.is_empty() {
-            text += &format!("; it wrote last:\n{last}");
+            text += &format!("\nit wrote last:\n{last}");
         }
         text
     }
