@@ -1,4 +1,4 @@
-//! Kinds of mistakes that are easily overlooked, each by planted bugs that only it unmasks.
+//! Kinds of mistakes that are easily overlooked, each with its planted bugs.
 
 mod campaigns;
 
@@ -10,6 +10,7 @@ fn what_follows_from_a_snapshot_or_a_restart_is_looked_at_too() {
         "raft/install-keeps-conflicting-suffix",
         "raft/restart-brings-back-removed-entries",
         "nwr/replay-begins-late",
+        "gossip/snapshot-omits-learnt-entries",
     ];
     found(bugs, 400);
 }
@@ -31,7 +32,14 @@ fn a_torn_write_may_look_whole() {
 
 #[test]
 fn messages_come_back_when_everything_around_them_is_gone() {
-    found(["raft/late-append-wraps", "nwr/renewed-again"], 400);
+    found(
+        [
+            "raft/late-append-wraps",
+            "raft/late-append-outside-window",
+            "nwr/renewed-again",
+        ],
+        400,
+    );
 }
 
 #[test]

@@ -459,7 +459,7 @@ mod tests {
     fn no_planted_bug_got_lost() {
         let counts = SYSTEMS.iter().map(|system| (system.name, system.mutants.len()));
         let wanted = [
-            ("raft", 84),
+            ("raft", 85),
             ("basic-paxos", 22),
             ("paxos", 23),
             ("zab", 41),
@@ -468,7 +468,7 @@ mod tests {
             ("3pc", 5),
             ("tcc", 8),
             ("saga", 8),
-            ("gossip", 26),
+            ("gossip", 27),
             ("outbox", 8),
             ("mq", 2),
             ("pbft", 12),

@@ -87,7 +87,7 @@ pub struct Gossip {
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions of this incarnation from those of others.
-    incarnation: u32,
+    life: u32,
     /// The greatest counter of a version that the node has heard of (Lamport, 1978).
     clock: u64,
     entries: BTreeMap<Arc<str>, StoredEntry>,
@@ -323,7 +323,7 @@ impl Gossip {
         let tag = Tag {
             counter: self.rules.counter(self.clock, held),
             node: self.me,
-            life: self.incarnation,
+            life: self.life,
         };
         let entry = Entry::new(&key, tag, value);
         self.store_entry(&key, entry, None, cx);

@@ -36,7 +36,7 @@ impl Gossip {
             timeout: settings.timeout_periods().into(),
             settings: settings.into(),
             rules: mutants::rules(cluster.mutant.as_deref()),
-            incarnation: cx.rng.next_u32(),
+            life: cx.rng.next_u32(),
             clock: 0,
             entries: BTreeMap::new(),
             rumours: BTreeMap::new(),
@@ -114,6 +114,7 @@ impl Gossip {
             roster: self.roster.clone(),
             incarnation: self.swim.incarnation,
             entries: entries
+                .filter(|(_, entry)| self.rules.snapshot_holds(entry.tag.node == self.me))
                 .map(|(key, entry)| (Arc::clone(key), entry.clone()))
                 .collect(),
         };

@@ -350,7 +350,7 @@ impl Nwr {
         let tag = Tag {
             counter,
             node: self.me,
-            life: self.incarnation,
+            life: self.life,
         };
         let (mut clock, mut replaces) = (Clock::new(), Vec::new());
         let mut value = value;
@@ -369,7 +369,7 @@ impl Nwr {
                 value = elements_with(&merged, Some(&value)).into();
             }
             // Each node counts its own writes, all keys together, from the beginning of its life.
-            let actor = (self.me, self.rules.actor_life(self.incarnation));
+            let actor = (self.me, self.rules.actor_life(self.life));
             self.acted += 1;
             clock.insert(actor, self.acted);
         }

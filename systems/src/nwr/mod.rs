@@ -70,7 +70,7 @@ pub struct Nwr {
     settings: Arc<Settings>,
     rules: Rules,
     /// Tells the versions and actors of this incarnation from those of others.
-    incarnation: u32,
+    life: u32,
 
     // What is durable.
     identity: Identity,

@@ -39,7 +39,7 @@ impl Nwr {
             nodes: cluster.nodes.iter().copied().collect(),
             settings: settings.into(),
             rules,
-            incarnation: life,
+            life,
             identity: Identity::default(),
             view: RingView {
                 epoch: 0,
@@ -164,7 +164,7 @@ impl Nwr {
         if self.is_to_renew(view) && self.settings.forgets_removals() {
             return cells.clear();
         }
-        let mut ring = Ring::new(self.settings.shape(), u64::from(self.incarnation));
+        let mut ring = Ring::new(self.settings.shape(), u64::from(self.life));
         ring.become_of(view.agreed_members(), &self.rules);
         let n = self.settings.n;
         cells.retain(|key, _| ring.replicas(key, n, &self.rules).contains(&self.me));

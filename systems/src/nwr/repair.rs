@@ -80,7 +80,7 @@ impl Nwr {
             let fresh = Tag {
                 counter: version.tag.counter + 1,
                 node: self.me,
-                life: self.incarnation,
+                life: self.life,
             };
             version.tag = self.rules.repair_tag(version.tag, fresh);
         }

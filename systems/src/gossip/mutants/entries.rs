@@ -38,6 +38,11 @@ crate::skeleton::rules::planted_bugs! { "gossip":
         test: "register" under "kill" with "snapshot-every=20",
         finding: "a version fell while its node was down (G-I1)",
         mistake: Replays(|record, snapshot| record > snapshot + 1);
+    G41 more Medium "snapshot-omits-learnt-entries": "leaves what others wrote out of its snapshots",
+        source: "replicated state taken for a cache",
+        test: "register" under "kill" with "snapshot-every=20",
+        finding: "a version fell while its node was down (G-I1)",
+        mistake: SnapshotHolds(|written_here| written_here);
     K02 more Easy "minority-accepts-conditional-writes": "answers a compare-and-set from its own state",
         source: "Gilbert and Lynch, 2002",
         test: "view" under "partition",

@@ -43,3 +43,9 @@ pub fn compares_locally() -> bool {
 pub fn replays(record: u64, snapshot: u64) -> bool {
     record > snapshot
 }
+
+/// Does a snapshot hold an entry? Yes, whichever node wrote it: clients may have read it here.
+pub fn snapshot_holds(written_here: bool) -> bool {
+    let _ = written_here;
+    true
+}

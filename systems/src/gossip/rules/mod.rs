@@ -19,6 +19,7 @@ rules! {
     entries::remembers_removals = RemembersRemovals() -> bool;
     entries::keeps_removal = KeepsRemoval(age: Duration, retention: Duration) -> bool;
     entries::replays = Replays(record: u64, snapshot: u64) -> bool;
+    entries::snapshot_holds = SnapshotHolds(written_here: bool) -> bool;
     entries::accepts = Accepts(intact: bool) -> bool;
     entries::compares_locally = ComparesLocally() -> bool;
 

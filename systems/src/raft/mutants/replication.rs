@@ -117,6 +117,11 @@ crate::skeleton::rules::planted_bugs! { "raft":
         test: "append" under "packets" with "snapshot-every=5", "snapshot-keep=0",
         finding: "committed entries are removed by an append that was long under way (R-I8)",
         mistake: IsCovered(|index, base| (base.wrapping_sub(index) & 0xff) < 0x80);
+    R98 more Hard "late-append-outside-window": "recognises only the last 256 entries that its snapshot covers, and takes older ones for new",
+        source: "a window against duplicates that is shorter than a packet's life",
+        test: "append" under "packets" with "snapshot-every=5", "snapshot-keep=0",
+        finding: "committed entries are removed by an append that was long under way",
+        mistake: IsCovered(|index, base| index <= base && base - index < 256);
     R96 more Easy "answers-call-for-appends": "sends a follower that has everything the next append as soon as it answered the last",
         source: "RFC 1123 §4.2.3.1: the sorcerer's apprentice",
         test: "register" under "none",
