@@ -84,6 +84,17 @@ pub struct FaultEffect {
     pub evidence: String,
 }
 
+impl FaultEffect {
+    /// An effect that names no links; `bit` is whether the fault took effect.
+    pub fn new(bit: bool, evidence: String) -> Self {
+        FaultEffect {
+            bit,
+            links: Vec::new(),
+            evidence,
+        }
+    }
+}
+
 /// An input of the runner.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]

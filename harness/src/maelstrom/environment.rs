@@ -355,20 +355,11 @@ fn is_client(name: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// The known effect of the fault.
-fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
-    FaultEffect {
-        bit,
-        links: Vec::new(),
-        evidence,
-    }
-}
-
 impl MaelstromCluster {
     fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
         let impair = |network: &mut Network, links: &BTreeSet<Link>, how| {
             network.impair_links(id, links.clone(), how);
-            Ok(fault_effect(false, format!("{} links", links.len())))
+            Ok(FaultEffect::new(false, format!("{} links", links.len())))
         };
         match fault {
             ResolvedFault::Kill {
@@ -377,14 +368,20 @@ impl MaelstromCluster {
             } => {
                 let killed = nodes.iter().filter(|node| self.nodes.kill(**node)).count();
                 self.ready.retain(|node| !nodes.contains(node));
-                Ok(fault_effect(killed > 0, format!("killed {}", list_nodes(nodes))))
+                Ok(FaultEffect::new(
+                    killed > 0,
+                    format!("killed {}", list_nodes(nodes)),
+                ))
             }
             ResolvedFault::Pause { nodes } => {
                 let frozen = nodes
                     .iter()
                     .filter(|node| self.nodes.freeze_node(**node, true))
                     .count();
-                Ok(fault_effect(frozen > 0, format!("froze {}", list_nodes(nodes))))
+                Ok(FaultEffect::new(
+                    frozen > 0,
+                    format!("froze {}", list_nodes(nodes)),
+                ))
             }
             ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
             ResolvedFault::Packets { links, packets } => {
@@ -406,7 +403,7 @@ impl MaelstromCluster {
                         self.start_node(*node)?;
                     }
                 }
-                Ok(fault_effect(
+                Ok(FaultEffect::new(
                     true,
                     format!("started {} again", list_nodes(&nodes)),
                 ))
@@ -416,13 +413,19 @@ impl MaelstromCluster {
                     .iter()
                     .filter(|node| self.nodes.freeze_node(**node, false))
                     .count();
-                Ok(fault_effect(thawed > 0, format!("froze {}", list_nodes(&nodes))))
+                Ok(FaultEffect::new(
+                    thawed > 0,
+                    format!("froze {}", list_nodes(&nodes)),
+                ))
             }
             _ => {
                 let links = self.network.heal(id);
                 if self.network.is_unused() {
                     // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
-                    return Ok(fault_effect(true, "nodes send each other no messages".to_owned()));
+                    return Ok(FaultEffect::new(
+                        true,
+                        "nodes send each other no messages".to_owned(),
+                    ));
                 }
                 let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
                 let on = links.iter().filter(|(_, hits)| *hits > 0).count();

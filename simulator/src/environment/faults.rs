@@ -75,7 +75,7 @@ impl<R: Replica> Environment<R> {
                 for node in nodes {
                     active.hits += u64::from(self.world.pause(node));
                 }
-                told = Some(fault_effect(
+                told = Some(FaultEffect::new(
                     active.hits > 0,
                     format!("froze {}", plural(active.hits, "process")),
                 ));
@@ -238,7 +238,7 @@ impl<R: Replica> Environment<R> {
                     waited += self.world.count_held(node);
                     self.world.resume(node);
                 }
-                fault_effect(
+                FaultEffect::new(
                     active.hits > 0,
                     format!("{waited} events waited for frozen processes"),
                 )
@@ -253,7 +253,7 @@ impl<R: Replica> Environment<R> {
                     ClockFault::Drift { .. } => "drifted",
                     ClockFault::Strobe { .. } => "flipped",
                 };
-                fault_effect(steps > 0, format!("{steps} steps by clocks that had {how}"))
+                FaultEffect::new(steps > 0, format!("{steps} steps by clocks that had {how}"))
             }
             ResolvedFault::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
             ResolvedFault::Kill { .. } => {
@@ -345,14 +345,6 @@ impl<R: Replica> Environment<R> {
     }
 }
 
-fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
-    FaultEffect {
-        bit,
-        links: Vec::new(),
-        evidence,
-    }
-}
-
 /// `1 process`, `3 processes`.
 pub(super) fn plural(number: u64, one: &str) -> String {
     match (number, one.ends_with('s')) {
@@ -368,7 +360,7 @@ fn disk_effect(hits: u64, defect: DiskFault) -> FaultEffect {
         DiskFault::Full => format!("{} stopped for want of space on disk", plural(hits, "node")),
         DiskFault::FlippedBit => format!("a bit flipped in {}", plural(hits, "log")),
     };
-    fault_effect(hits > 0, evidence)
+    FaultEffect::new(hits > 0, evidence)
 }
 
 fn kill_effect(active: &ActiveFault) -> FaultEffect {
@@ -380,7 +372,7 @@ fn kill_effect(active: &ActiveFault) -> FaultEffect {
         }
     );
     let bit = active.hits > 0 && (!has_to_lose || active.lost > 0);
-    fault_effect(
+    FaultEffect::new(
         bit,
         format!(
             "killed {}, which lost {}",

@@ -179,7 +179,7 @@ impl Judge<Trace> for TraceJudge {
     }
 }
 
-/// A client's write: the position of the record, the key, the version, and whether it removes the key.
+/// A client's write: the key, the version, and whether it removes the key.
 type Written = (Arc<str>, Tag, bool);
 
 /// The versions in a node's log: G-I1 across restarts, where anti-entropy would soon hide a loss.

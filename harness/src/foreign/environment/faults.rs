@@ -63,14 +63,6 @@ impl ForeignFaults {
     }
 }
 
-fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
-    FaultEffect {
-        bit,
-        links: Vec::new(),
-        evidence,
-    }
-}
-
 /// The keeper's order for a fault; none if it is not up to keepers.
 fn keeper_order(fault: &ResolvedFault) -> Option<Order> {
     match fault {
@@ -117,21 +109,21 @@ impl ActiveFault {
         }
         let lasted = self.since.elapsed().as_secs_f64();
         Ok(match &self.fault {
-            ResolvedFault::Clock { .. } if self.healing => fault_effect(
+            ResolvedFault::Clock { .. } if self.healing => FaultEffect::new(
                 self.effect.bit,
                 format!("{}, for {lasted:.1} s", self.effect.evidence),
             ),
             ResolvedFault::Clock {
                 bend: ClockFault::Jump { offset_ms } | ClockFault::Strobe { offset_ms, .. },
                 ..
-            } => fault_effect(
+            } => FaultEffect::new(
                 bent > 0,
                 format!("the wall clock of {nodes} was off by {offset_ms} ms in {bent} processes"),
             ),
             ResolvedFault::Disk { .. } => {
-                fault_effect(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}"))
+                FaultEffect::new(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}"))
             }
-            _ => fault_effect(
+            _ => FaultEffect::new(
                 lost.bytes > 0,
                 format!(
                     "killed {nodes}: lost {} bytes in {} files that were not fsynced",
@@ -167,15 +159,18 @@ impl ForeignCluster {
                 for place in self.programs_of(nodes) {
                     killed += usize::from(self.kill_program(place));
                 }
-                Ok(fault_effect(killed > 0, format!("killed {}", list_nodes(nodes))))
+                Ok(FaultEffect::new(
+                    killed > 0,
+                    format!("killed {}", list_nodes(nodes)),
+                ))
             }
             ResolvedFault::Pause { nodes } => self.freeze_all(nodes),
             ResolvedFault::Cut { links } => self
                 .impair_links(id, links, LinkFault::Cut)
-                .map(|()| fault_effect(false, format!("cut {} links", links.len()))),
+                .map(|()| FaultEffect::new(false, format!("cut {} links", links.len()))),
             ResolvedFault::Packets { links, packets } => self
                 .impair_links(id, links, LinkFault::Packets(*packets))
-                .map(|()| fault_effect(false, format!("mistreated {} links", links.len()))),
+                .map(|()| FaultEffect::new(false, format!("mistreated {} links", links.len()))),
             other => match keeper_order(other) {
                 Some(order) => return self.send_orders(id, order),
                 None => Err(format!(
@@ -278,7 +273,7 @@ impl ForeignCluster {
                 .freeze_program(place)
                 .map_err(|error| error.to_string())?;
         }
-        Ok(fault_effect(
+        Ok(FaultEffect::new(
             frozen > 0,
             format!("froze {} ({frozen} processes)", list_nodes(nodes)),
         ))
@@ -327,7 +322,7 @@ impl ForeignCluster {
                     .sum();
                 thawed
                     .map(|count| {
-                        fault_effect(
+                        FaultEffect::new(
                             count > 0,
                             format!("{} stood still for {lasted:.1} s", list_nodes(&nodes)),
                         )
@@ -449,7 +444,7 @@ impl ForeignCluster {
             };
             self.report_healed(
                 id,
-                Ok(fault_effect(bit, format!("{did}, back after {lasted:.1} s"))),
+                Ok(FaultEffect::new(bit, format!("{did}, back after {lasted:.1} s"))),
             );
         }
     }

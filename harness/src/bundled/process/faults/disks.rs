@@ -6,7 +6,7 @@ use std::time::Instant;
 use perjury_nemesis::{Crash, DiskFault, Node, list_nodes};
 use perjury_runner::FaultEffect;
 
-use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, fault_effect, stopped_effect};
+use super::{ActiveFault, CRASH_LIMIT, FaultStage, RESTART_LIMIT, stopped_effect};
 use crate::bundled::node::DiskCondition;
 use crate::bundled::process::ProcessEnvironment;
 
@@ -33,7 +33,7 @@ impl ProcessEnvironment {
         }
         let told = format!("{word} the disks of {}", list_nodes(&nodes));
         active.hit = nodes;
-        Some(fault_effect(false, told))
+        Some(FaultEffect::new(false, told))
     }
 
     /// Flips a bit in the logs of nodes that have been killed, and starts them.
@@ -127,5 +127,5 @@ pub(super) fn effect_of(active: &ActiveFault, defect: DiskFault) -> FaultEffect 
             list_nodes(&active.refused)
         ),
     };
-    fault_effect(!active.felt.is_empty(), evidence)
+    FaultEffect::new(!active.felt.is_empty(), evidence)
 }

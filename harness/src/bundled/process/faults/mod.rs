@@ -124,14 +124,6 @@ impl ProcessFaults {
     }
 }
 
-fn fault_effect(bit: bool, evidence: String) -> FaultEffect {
-    FaultEffect {
-        bit,
-        links: Vec::new(),
-        evidence,
-    }
-}
-
 impl ProcessEnvironment {
     /// Carries a fault out; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
     pub(super) fn inject(&mut self, id: u32, fault: ResolvedFault, now: Instant) {
@@ -160,7 +152,7 @@ impl ProcessEnvironment {
                     .into_iter()
                     .filter(|node| self.nodes.pause(*node, id))
                     .collect();
-                result = Some(fault_effect(
+                result = Some(FaultEffect::new(
                     !active.hit.is_empty(),
                     format!("froze {}", list_nodes(&active.hit)),
                 ));
@@ -173,7 +165,7 @@ impl ProcessEnvironment {
                     .into_iter()
                     .filter(|node| self.nodes.set_clock_fault(*node, id, Some(bend)))
                     .collect();
-                result = Some(fault_effect(
+                result = Some(FaultEffect::new(
                     false,
                     format!("bent the clocks of {}", list_nodes(&active.hit)),
                 ));
@@ -217,7 +209,7 @@ impl ProcessEnvironment {
         for &link in links {
             self.links.impair_link(id, link, how);
         }
-        fault_effect(false, format!("{word} {} links", links.len()))
+        FaultEffect::new(false, format!("{word} {} links", links.len()))
     }
 
     /// Mends a fault; that it is done, or why not, is among [`ProcessFaults::take_finished`] then or later.
@@ -246,7 +238,7 @@ impl ProcessEnvironment {
                     .filter(|node| !self.nodes.resume(*node, id))
                     .collect();
                 if stuck.is_empty() {
-                    let result = fault_effect(!hit.is_empty(), self.report_silence(&hit, since, now));
+                    let result = FaultEffect::new(!hit.is_empty(), self.report_silence(&hit, since, now));
                     self.faults.report_healed(id, Ok(result));
                 } else {
                     self.faults
@@ -325,7 +317,7 @@ impl ProcessEnvironment {
         let words = ahead
             .iter()
             .map(|(node, ahead)| format!("{node}'s clock was off by up to {ahead} ms"));
-        fault_effect(bit, words.collect::<Vec<_>>().join(", "))
+        FaultEffect::new(bit, words.collect::<Vec<_>>().join(", "))
     }
 
     /// Takes in what a node said, for the faults that wait for it.
@@ -454,7 +446,7 @@ impl ProcessEnvironment {
                 let progress = change.go_on(now, &self.nodes, &self.watch, &mut self.connections);
                 let result = match progress {
                     ChangeProgress::Waiting => return,
-                    ChangeProgress::Done(evidence) => Ok(fault_effect(true, evidence)),
+                    ChangeProgress::Done(evidence) => Ok(FaultEffect::new(true, evidence)),
                     ChangeProgress::Failed(why) => Err(why),
                 };
                 active.change = None;
@@ -515,9 +507,9 @@ fn stopped_effect(active: &ActiveFault) -> FaultEffect {
     let who = list_nodes(&active.hit);
     let (lost, torn) = (active.lost_records, active.torn_bytes);
     match crash {
-        Crash::Kill => fault_effect(!active.hit.is_empty(), format!("killed {who}")),
-        Crash::LoseUnsynced => fault_effect(lost > 0, format!("killed {who}: lost {lost} records")),
-        Crash::TornWrite => fault_effect(
+        Crash::Kill => FaultEffect::new(!active.hit.is_empty(), format!("killed {who}")),
+        Crash::LoseUnsynced => FaultEffect::new(lost > 0, format!("killed {who}: lost {lost} records")),
+        Crash::TornWrite => FaultEffect::new(
             torn > 0,
             format!("killed {who}: lost {lost} records, of which {torn} bytes were left"),
         ),
