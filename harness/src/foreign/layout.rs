@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,6 +42,16 @@ pub struct Layout {
     pub processes: Vec<Process>,
     /// A directory for all of them.
     pub shared: PathBuf,
+    /// The value of `{{ password }}`, if it was generated.
+    #[serde(default)]
+    pub password: Option<String>,
+}
+
+/// A random password that starts with a letter and needs no quoting in a shell, URL, SQL or YAML.
+fn generate_password() -> io::Result<String> {
+    let mut bytes = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(format!("p{:032x}", u128::from_be_bytes(bytes)))
 }
 
 impl Layout {
@@ -81,12 +92,26 @@ impl Layout {
             nodes,
             processes,
             shared: data.join("shared"),
+            password: description
+                .generates_password()
+                .then(generate_password)
+                .transpose()?,
         })
     }
 
     /// The processes of a node.
     pub fn processes_of(&self, node: Node) -> impl Iterator<Item = &Process> {
         self.processes.iter().filter(move |process| process.node == node)
+    }
+
+    /// The node that has this address, in any of its forms.
+    pub fn node_at(&self, address: &str) -> Option<Node> {
+        let address: SocketAddrV4 = address.replace("localhost:", "127.0.0.1:").parse().ok()?;
+        let find = |form: fn(&Address) -> SocketAddrV4| {
+            let has = |process: &&Process| process.ports.values().any(|port| form(port) == address);
+            self.processes.iter().find(has).map(|process| process.node)
+        };
+        find(|port| port.direct).or_else(|| find(|port| port.announced))
     }
 
     /// The context of a process's templates.
@@ -103,7 +128,7 @@ impl Layout {
     }
 
     /// The context of clients' templates for this node.
-    pub fn client_context(&self, description: &Description, node: Node) -> Value {
+    pub fn client_context(&self, description: &Description, node: Node, leader: Option<Node>) -> Value {
         let asked = description.client_port();
         let group = description
             .groups
@@ -114,6 +139,12 @@ impl Layout {
             context.extend(self.process_fields(process, Viewpoint::ByClients));
         }
         context.insert("name".into(), node.to_string().into());
+        let leader = leader.filter(|_| description.clients.uses_leader);
+        if let Some(process) = leader.and_then(|leader| self.processes_of(leader).next()) {
+            let mut fields = self.process_fields(process, Viewpoint::ByClients);
+            fields.insert("name".into(), process.node.to_string().into());
+            context.insert("leader".into(), Value::from_pairs(fields));
+        }
         Value::from_pairs(context)
     }
 
@@ -129,6 +160,9 @@ impl Layout {
             .iter()
             .map(|(name, value)| (name.clone(), Value::from(value.as_str())))
             .collect();
+        if let Some(password) = &self.password {
+            lists.insert("password".into(), password.as_str().into());
+        }
         let of = |group: usize| self.processes.iter().filter(move |one| one.group == group);
         if description.groups.len() > 1 {
             for (place, kind) in description.groups.iter().enumerate() {

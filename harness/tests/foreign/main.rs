@@ -1,6 +1,7 @@
 //! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
 
 mod containers;
+mod routing;
 mod store;
 
 use std::io::{BufRead, BufReader};
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         ),
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
+    trials.extend(routing::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("examined: {}", mistake.name);
         Trial::test(name, || named(mistake))

@@ -98,8 +98,17 @@ impl Node {
         if path == "/health" {
             return (200, "{}".to_owned());
         }
+        let follows = self.mistake == "last-leads" && self.peers.last() != Some(&self.address);
         if path == "/leader" {
-            return (200, format!("{{\"leads\":{}}}", self.peers[0] == self.address));
+            let leads = match &*self.mistake {
+                "last-leads" => !follows,
+                "all-lead" => true,
+                _ => self.peers[0] == self.address,
+            };
+            return (200, format!("{{\"leads\":{leads}}}"));
+        }
+        if follows {
+            return (503, "not leader".to_owned());
         }
         if self.mistake == "relays" && self.peers[0] != self.address {
             return self.relay(method, path, body);

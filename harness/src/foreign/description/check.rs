@@ -23,6 +23,16 @@ const FUNCTIONS: &[&str] = &["range", "dict", "namespace", "debug"];
 /// Checks a description, and finds its ports.
 pub fn check(description: &mut Description) -> Result<(), Problems> {
     let mut problems = find_ports(description);
+    let uses_leader = !description.defines("leader")
+        && description.client_templates().any(|text| {
+            let attribute = text
+                .template
+                .names()
+                .iter()
+                .any(|name| name.starts_with("leader."));
+            attribute || text.template.uses("leader") && !has_default(text, "leader")
+        });
+    description.clients.uses_leader = uses_leader;
     let checker = Validator {
         description,
         problems: Vec::new(),
@@ -101,7 +111,9 @@ fn has_default(text: &LocatedTemplate, name: &str) -> bool {
         let rest = source[at + name.len()..].trim_start();
         rest.strip_prefix('|')
             .is_some_and(|rest| rest.trim_start().starts_with("default"))
-            || rest.starts_with("is defined")
+            || ["is defined", "is not defined", "is undefined", "is not undefined"]
+                .iter()
+                .any(|test| rest.starts_with(test))
     })
 }
 
@@ -234,7 +246,10 @@ impl Validator<'_> {
             let port = all_ports().any(|port| port == first);
             if description.settings.contains_key(first) {
                 used.insert(first.to_owned());
+            } else if first == "leader" && group.is_none() && description.clients.uses_leader {
+                self.check_leader(text, name.split('.').nth(1));
             } else if known.contains(&first)
+                || first == "password"
                 || more.contains(&first)
                 || FUNCTIONS.contains(&first)
                 || description.is_kind(first)
@@ -257,6 +272,29 @@ impl Validator<'_> {
                 self.report_missing_port(text, first);
             }
         }
+    }
+
+    fn check_leader(&mut self, text: &LocatedTemplate, attribute: Option<&str>) {
+        let description = self.description;
+        let key = &text.key;
+        let is_port = |name| description.groups.iter().any(|group| group.ports.contains(name));
+        let what = match attribute {
+            _ if key == "driver" => {
+                "`driver` is started once, so it cannot use {{ leader }}; each request has a `leader` field"
+                    .to_owned()
+            }
+            _ if !description.reports_leader() => format!(
+                "`{key}` uses {{{{ leader }}}}, but the file does not say how to find the leader; add under [node]: \
+                 leader = [\"GET /status\", \"json.leader == json.id\"]"
+            ),
+            None => format!(
+                "`{key}` uses {{{{ leader }}}} without a port; write {{{{ leader.PORT }}}} or {{{{ leader.name }}}}"
+            ),
+            Some("name" | "index") => return,
+            Some(port) if is_port(port) => return,
+            Some(port) => return self.report_missing_port(text, port),
+        };
+        self.add_problem(Some(text.line), what);
     }
 
     fn report_missing_port(&mut self, text: &LocatedTemplate, name: &str) {
@@ -303,6 +341,35 @@ impl Validator<'_> {
 }
 
 impl Description {
+    /// Whether a setting, a port or a kind of process has this name.
+    fn defines(&self, name: &str) -> bool {
+        self.settings.contains_key(name)
+            || self.is_kind(name)
+            || self.groups.iter().any(|group| group.ports.contains(name))
+    }
+
+    fn client_templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
+        let clients = &self.clients;
+        (clients.url.iter().chain(&clients.driver).chain(&clients.setup))
+            .chain(clients.headers.iter().map(|(_, text)| text))
+            .chain(clients.operations.values().map(|action| &action.text))
+    }
+
+    /// Whether a template needs `{{ password }}`. One that gives it a default means an optional setting.
+    pub(crate) fn uses_password(&self) -> bool {
+        let mut texts = self
+            .groups
+            .iter()
+            .flat_map(check_templates)
+            .chain(self.client_templates());
+        texts.any(|text| text.template.uses("password") && !has_default(text, "password"))
+    }
+
+    /// Whether `{{ password }}` is generated for each run.
+    pub(crate) fn generates_password(&self) -> bool {
+        self.uses_password() && !self.defines("password")
+    }
+
     /// Whether this is the name of one of several kinds of processes.
     fn is_kind(&self, name: &str) -> bool {
         self.groups.len() > 1 && self.groups.iter().any(|group| group.name == name)

@@ -136,6 +136,8 @@ pub struct ClientDescription {
     pub certificate: Option<String>,
     /// The operations by their names.
     pub operations: BTreeMap<String, DescribedRequest>,
+    /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.
+    pub uses_leader: bool,
 }
 
 /// A system that we did not write.
@@ -227,6 +229,19 @@ impl Description {
             line,
             what,
         }
+    }
+
+    /// Renders one of its templates.
+    ///
+    /// # Errors
+    /// What is missing, with the file and line.
+    pub(crate) fn render(
+        &self,
+        text: &LocatedTemplate,
+        context: &minijinja::Value,
+    ) -> Result<String, String> {
+        let filled = text.template.fill(context);
+        filled.map_err(|why| format!("{}:{}: `{}`: {why}", self.file, text.line, text.key))
     }
 
     /// The programs that it starts and that are not here; for other hosts, the files that are to be copied there.

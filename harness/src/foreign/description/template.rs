@@ -88,6 +88,11 @@ impl Template {
         self.template.undeclared_variables(true)
     }
 
+    /// Whether it uses this name, or an attribute of it.
+    pub fn uses(&self, name: &str) -> bool {
+        self.template.undeclared_variables(false).contains(name)
+    }
+
     /// The names in braces within it, which `each` fills in for each node.
     pub fn inner_names(&self) -> BTreeSet<&'static str> {
         if !self.source.contains("each") {

@@ -1,24 +1,24 @@
 //! The driver that comes with the program, as a process of its own: it asks as a description says.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use minijinja::Value;
-use perjury_nemesis::Node;
-
 use super::meaning::{DescribedClient, RequestOutcome, interpret_answer};
 use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP, Welcome};
+use super::routes::{Route, Routes};
 use crate::foreign::description::Description;
+use crate::foreign::layout::Layout;
 use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
 
 /// State that all clients share.
 struct DriverState {
     description: Description,
-    nodes: BTreeMap<String, (Destination, Value)>,
+    layout: Layout,
+    routes: Routes,
     settings: Settings,
     protocol: protocol::Open,
     answers: Mutex<io::Stdout>,
@@ -77,46 +77,24 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
             .map(|file| told.folder.join(file).display().to_string()),
         ..Settings::default()
     };
-    let mut nodes = BTreeMap::new();
-    let mut scheme = "http".to_owned();
-    for node in (1..=told.layout.nodes).map(Node) {
-        for address in told
-            .layout
-            .processes_of(node)
-            .flat_map(|process| process.ports.values())
-        {
-            let real = address.direct.to_string();
-            settings
-                .announced
-                .insert(address.announced.to_string(), real.clone());
-            settings.announced.insert(address.listen.to_string(), real);
-        }
-        let context = told.layout.client_context(&description, node);
-        let url = match (&clients.url, description.client_port()) {
-            (Some(url), _) => url
-                .template
-                .fill(&context)
-                .map_err(|why| format!("`url`: {why}"))?,
-            (None, Some(port)) => format!("http://{}", context.get_attr(port).unwrap_or_default()),
-            (None, None) => String::new(),
-        };
-        if let Some((one, _)) = url.split_once("://") {
-            one.clone_into(&mut scheme);
-        }
-        for (name, text) in &clients.headers {
-            let value = text
-                .template
-                .fill(&context)
-                .map_err(|why| format!("`{name}`: {why}"))?;
-            settings.headers.insert(name.clone(), value);
-        }
-        let node = node.to_string();
-        nodes.insert(node.clone(), (Destination { node, url }, context));
+    for address in told
+        .layout
+        .processes
+        .iter()
+        .flat_map(|process| process.ports.values())
+    {
+        let real = address.direct.to_string();
+        settings
+            .announced
+            .insert(address.announced.to_string(), real.clone());
+        settings.announced.insert(address.listen.to_string(), real);
     }
+    let routes = Routes::new(&description, &told.layout)?;
     Ok(DriverState {
-        protocol: protocol::find_by_name(&scheme)?,
+        protocol: protocol::find_by_name(&routes.scheme)?,
         description,
-        nodes,
+        layout: told.layout,
+        routes,
         settings,
         answers: Mutex::new(io::stdout()),
     })
@@ -142,8 +120,16 @@ fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
         let mut response = match &*request.f {
             ACCEPTS => is_listening(&request),
             ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
+                let address = request.node.trim_start_matches("http://");
+                let node = shared
+                    .layout
+                    .node_at(address)
+                    .map_or("n1".to_owned(), |node| node.to_string());
+                // While no leader is known, the node itself stands in for it in the headers.
+                let route = shared.routes.find(&node, Some(&node));
                 let to = Destination {
-                    node: request.node.clone(),
+                    headers: route.map(|route| route.to.headers.clone()).unwrap_or_default(),
+                    node,
                     url: request.node.clone(),
                 };
                 let limit = Duration::from_millis(request.timeout_ms);
@@ -157,8 +143,10 @@ fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
                 }
             }),
             _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
-                let Some((to, context)) = shared.nodes.get(&request.node) else {
-                    return not_sent(format!("there is no node {}", request.node));
+                let Route { to, context } = match shared.routes.find(&request.node, request.leader.as_deref())
+                {
+                    Ok(route) => route,
+                    Err(why) => return not_sent(why),
                 };
                 if request.f == SETUP {
                     return set_up(&shared.description, &request, to, connection);
@@ -169,7 +157,14 @@ fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
                     to,
                     raw: request.raw,
                 };
-                asker.carry_out(&request, connection)
+                let mut response = asker.carry_out(&request, connection);
+                let node = shared
+                    .layout
+                    .node_at(connection.last_server().unwrap_or(to.address()));
+                response.node = node
+                    .map(|node| node.to_string())
+                    .filter(|node| *node != request.node);
+                response
             }),
         };
         response.id = request.id;

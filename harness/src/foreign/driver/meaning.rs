@@ -7,7 +7,7 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde_json::Value as Json;
 
-use super::message::{PRECONDITION, RawExchange, Request, Response};
+use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use crate::foreign::description::{DescribedRequest, Description, Expression, is_true, text_of};
 use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, abbreviate};
 
@@ -141,6 +141,9 @@ impl DescribedClient<'_> {
         });
         let text = match filled {
             Ok(text) => text,
+            Err(_) if request.leader.is_none() && action.text.template.uses("leader") => {
+                return (RequestOutcome::Not(NO_LEADER.to_owned()), None);
+            }
             Err(why) => return (RequestOutcome::Not(format!("`{}`: {why}", request.f)), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());

@@ -76,6 +76,9 @@ pub struct Request {
     pub client: usize,
     /// The node that is asked.
     pub node: String,
+    /// The node that is currently known to lead, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<String>,
     /// The operation's function: `read`, `write`, `cas`, `delete`, `append`, `add`, `increment`.
     pub f: String,
     /// On which key.
@@ -99,6 +102,9 @@ pub struct Request {
 /// Why a compare-and-set fails that compared and differed.
 pub const PRECONDITION: &str = "precondition";
 
+/// Why a request for the leader was not sent.
+pub const NO_LEADER: &str = "no-leader";
+
 /// The response to a request: one of `ok`, `fail` and `info`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Response {
@@ -116,6 +122,9 @@ pub struct Response {
     /// Nobody knows, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub info: Option<String>,
+    /// The node that handled the request, if it is not the one that was asked: after a redirect, for example.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// The raw exchange, if it was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub raw: Vec<RawExchange>,

@@ -6,6 +6,7 @@
 pub mod built_in;
 pub mod meaning;
 pub mod message;
+mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};

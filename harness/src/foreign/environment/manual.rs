@@ -32,6 +32,7 @@ impl ForeignCluster {
             id: self.register_query(QueryPurpose::Waited),
             client: EXAMINER + usize::from(node.0),
             node: node.to_string(),
+            leader: self.known_leader().map(|leader| leader.to_string()),
             f: f.to_owned(),
             key: key.to_owned(),
             value,
@@ -50,6 +51,11 @@ impl ForeignCluster {
     /// The operations that can be asked for, as the driver or the description has them.
     pub fn operations(&self) -> &[String] {
         &self.clients.as_ref().unwrap_or(&self.asker).operations
+    }
+
+    /// How many requests were sent outside a test; it makes keys unique.
+    pub fn queries_sent(&self) -> u64 {
+        self.next_question
     }
 
     /// Kills a node.

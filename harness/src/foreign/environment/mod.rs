@@ -4,12 +4,14 @@
 //! One thread owns the runner and the programs. Drivers and programs are listened to on threads of their own, which put
 //! what they hear into one queue.
 
+mod directories;
 mod faults;
 mod leader;
 mod manual;
 mod programs;
 mod queries;
 mod run;
+mod setup;
 mod start;
 
 use std::collections::{BTreeSet, HashMap};
@@ -31,6 +33,7 @@ use crate::host::guard::Guard;
 use crate::host::keeper::Report;
 use crate::net::{Address, Net};
 use crate::subprocess;
+use directories::Modes;
 use faults::ForeignFaults;
 use leader::Leaders;
 use programs::Programs;
@@ -132,11 +135,14 @@ impl ForeignCluster {
             .map_err(|error| cannot("cannot make a directory for data", error))?
             .keep();
         guard.remove(&data);
+        let modes = Modes::of(&description);
+        directories::create(&data, modes.root)
+            .map_err(|error| cannot("cannot make a directory for data", error))?;
         std::fs::create_dir_all(&folder)
             .map_err(|error| cannot("cannot make a directory for logs", error))?;
         let layout = Layout::new(&description, nodes, &data, &mut *net)
             .map_err(|error| cannot("cannot find ports", error))?;
-        std::fs::create_dir_all(&layout.shared)
+        directories::create(&layout.shared, modes.data)
             .map_err(|error| cannot("cannot make a directory for data", error))?;
         let (happened, events) = mpsc::channel();
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
@@ -181,7 +187,7 @@ impl ForeignCluster {
             .map_err(|why| StartError(format!("the clients' process: {why}")))?;
         let clients = match &description.clients.driver {
             Some(text) => {
-                let context = layout.client_context(&description, Node(1));
+                let context = layout.client_context(&description, Node(1), None);
                 let words = split_command(&text.template.fill(&context).map_err(StartError)?)?;
                 let mut command = Command::new(&words[0]);
                 command
@@ -230,6 +236,11 @@ impl ForeignCluster {
         &self,
     ) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
         addresses(&self.layout, |address| address.direct.to_string())
+    }
+
+    /// The node that is currently known to lead.
+    fn known_leader(&self) -> Option<Node> {
+        self.view().leader.map(|(node, _)| node)
     }
 
     fn stop(self) -> Summary {

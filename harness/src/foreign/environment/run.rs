@@ -14,7 +14,7 @@ use super::{ForeignCluster, LoopEvent};
 use crate::bundled::environment::Summary;
 use crate::event_loop::{self, Environment, Inbox, Step};
 use crate::foreign::description::key_of;
-use crate::foreign::driver::message::{PRECONDITION, Request, Response};
+use crate::foreign::driver::message::{NO_LEADER, PRECONDITION, Request, Response};
 
 /// How long a driver may take to report an operation beyond its time-out.
 const GRACE: Duration = Duration::from_millis(500);
@@ -49,6 +49,7 @@ impl Environment for ForeignCluster {
             id,
             client,
             node: node.to_string(),
+            leader: self.known_leader().map(|leader| leader.to_string()),
             f: f.unwrap_or_default().to_owned(),
             key: call.key.to_string(),
             timeout_ms,
@@ -167,7 +168,9 @@ fn conclude_answer(call: &Call, response: Response) -> Answer {
         },
         // A compare-and-set that was refused is not tried again: it may have been the comparison. Nor is a transaction that was
         // rolled back: what it wrote must never be seen.
-        (Some(why), None) if matches!(call.f, Function::Cas | Function::Txn) && why != REFUSED => {
+        (Some(why), None)
+            if matches!(call.f, Function::Cas | Function::Txn) && why != REFUSED && why != NO_LEADER =>
+        {
             Answer::Failed {
                 error: why.into(),
                 observed: None,

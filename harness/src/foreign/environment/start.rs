@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::ForeignCluster;
+use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
 use crate::bundled::environment::StartError;
 use crate::foreign::description::{DEFAULT_START_TIMEOUT, LocatedTemplate};
-use crate::foreign::driver::message::{Request, SETUP};
-use crate::foreign::protocol::{Exchange, http};
+use crate::foreign::protocol::http;
 
 /// The pause before something is tried again that did not succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -17,7 +17,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long an answer to a line of the set-up is waited for.
-const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 impl ForeignCluster {
     /// Starts one kind of process after the other, and waits until all are ready.
@@ -48,11 +48,8 @@ impl ForeignCluster {
             for place in &places {
                 self.await_listener(*place, deadline)?;
             }
-            if let (Some(setup), Some(first)) = (&kind.setup, places.first()) {
-                let lines = self.fill_text(*first, setup)?;
-                for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
-                    self.retry_until_success(*first, line, deadline)?;
-                }
+            if let Some(setup) = &kind.setup {
+                self.set_up_nodes(setup, &places, deadline)?;
             }
             for place in &places {
                 let Some(ready) = &kind.ready else { continue };
@@ -80,7 +77,7 @@ impl ForeignCluster {
     }
 
     /// A program's text, filled in.
-    fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
+    pub(super) fn fill_text(&self, place: usize, text: &LocatedTemplate) -> Result<String, StartError> {
         text.template
             .fill(&self.programs.get(place).context)
             .map_err(|why| self.error_at(text.line, &format!("`{}`: {why}", text.key)))
@@ -94,7 +91,11 @@ impl ForeignCluster {
             Some(host) => host.create_dir(path),
             None => std::fs::create_dir_all(path),
         };
-        create_dir(&process.data).map_err(|error| cannot(&process.data, error))?;
+        let created = match &host {
+            Some(host) => host.create_dir(&process.data),
+            None => directories::create(&process.data, Modes::of(&self.description).data),
+        };
+        created.map_err(|error| cannot(&process.data, error))?;
         for (file, content) in self.fill_files(place)? {
             if let Some(folder) = file.parent() {
                 create_dir(folder).map_err(|error| cannot(folder, error))?;
@@ -177,7 +178,7 @@ impl ForeignCluster {
     }
 
     /// Waits a little for a program, says after a while for what, and gives up if it is too late.
-    fn wait_on(
+    pub(super) fn wait_on(
         &mut self,
         place: usize,
         deadline: Instant,
@@ -201,7 +202,12 @@ impl ForeignCluster {
     }
 
     /// Carries out a line of a program's set-up, and says why it did not succeed.
-    fn carry_out(&mut self, place: usize, line: &str, key: &str) -> Result<Result<(), String>, StartError> {
+    pub(super) fn carry_out(
+        &mut self,
+        place: usize,
+        line: &str,
+        key: &str,
+    ) -> Result<Result<(), String>, StartError> {
         let limit = if http::is_http(line) {
             REQUEST_LIMIT
         } else {
@@ -212,53 +218,5 @@ impl ForeignCluster {
             .map_err(|why| StartError(format!("`{key}`: {why}")))?;
         let response = self.wait_for(id)?;
         Ok(is_affirmative(None, &response))
-    }
-
-    /// Carries out a line until it succeeds.
-    fn retry_until_success(&mut self, place: usize, line: &str, deadline: Instant) -> Result<(), StartError> {
-        while let Err(why) = self.carry_out(place, line, "setup")? {
-            self.wait_on(place, deadline, |_| format!("could not be set up: {line}: {why}"))?;
-        }
-        Ok(())
-    }
-
-    /// The clients' own set-up, by their protocol.
-    fn set_up_clients(&mut self, deadline: Instant) -> Result<(), StartError> {
-        let Some(setup) = self.description.clients.setup.clone() else {
-            return Ok(());
-        };
-        let node = perjury_nemesis::Node(1);
-        let context = self.layout.client_context(&self.description, node);
-        let lines = setup
-            .template
-            .fill(&context)
-            .map_err(|why| self.error_at(setup.line, &format!("`setup`: {why}")))?;
-        for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
-            loop {
-                let request = Request {
-                    node: node.to_string(),
-                    f: SETUP.to_owned(),
-                    key: line.to_owned(),
-                    timeout_ms: REQUEST_LIMIT.as_millis() as u64,
-                    ..Request::default()
-                };
-                let id = self.ask_question(0, QueryPurpose::Waited, request);
-                let response = self.wait_for(id)?;
-                if response.ok {
-                    break;
-                }
-                let why = response
-                    .fail
-                    .unwrap_or_else(|| match response.raw.into_iter().next_back() {
-                        Some(raw) => match raw.got {
-                            Exchange::NotDone(why) | Exchange::Unknown(why) => why,
-                            Exchange::Answered(reply) => reply.text,
-                        },
-                        None => String::new(),
-                    });
-                self.wait_on(0, deadline, |_| format!("could not be set up: {line}: {why}"))?;
-            }
-        }
-        Ok(())
     }
 }

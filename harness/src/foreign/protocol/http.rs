@@ -47,15 +47,7 @@ fn crypto_provider() -> rustls::crypto::CryptoProvider {
 pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     // A second client finds it installed.
     let _ = crypto_provider().install_default();
-    let mut headers = HeaderMap::new();
-    for (name, value) in &settings.headers {
-        let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("{name:?} names no header"))?;
-        let value = HeaderValue::try_from(value.as_str())
-            .map_err(|_| format!("the header {name} cannot have the value {value:?}"))?;
-        headers.insert(name, value);
-    }
     let mut builder = Client::builder()
-        .default_headers(headers)
         .redirect(redirect::Policy::none())
         .retry(retry::never())
         .no_proxy();
@@ -77,17 +69,37 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     }))
 }
 
+fn header_map(to: &Destination) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in &to.headers {
+        let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("{name:?} names no header"))?;
+        let value = HeaderValue::try_from(value.as_str())
+            .map_err(|_| format!("the header {name} cannot have the value {value:?}"))?;
+        headers.insert(name, value);
+    }
+    Ok(headers)
+}
+
 impl Connection for Http {
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
-        match parse(&to.url, request) {
-            Ok((method, url, body)) => {
+        match parse(&to.url, request).and_then(|parts| Ok((parts, header_map(to)?))) {
+            Ok(((method, url, body), headers)) => {
                 let deadline = Instant::now() + limit;
                 self.runtime.block_on(async {
                     // A connection that the node closed meanwhile is noticed now, and not when the request is lost on it.
                     for _ in 0..2 {
                         tokio::task::yield_now().await;
                     }
-                    send_request(&self.client, &self.announced, method, url, body, deadline).await
+                    send_request(
+                        &self.client,
+                        &self.announced,
+                        method,
+                        url,
+                        headers,
+                        body,
+                        deadline,
+                    )
+                    .await
                 })
             }
             Err(why) => Exchange::NotDone(why),
@@ -121,6 +133,7 @@ async fn send_request(
     announced: &BTreeMap<String, String>,
     method: Method,
     mut url: Url,
+    headers: HeaderMap,
     body: String,
     deadline: Instant,
 ) -> Exchange {
@@ -132,6 +145,7 @@ async fn send_request(
             }
             request = request.body(body.clone());
         }
+        request = request.headers(headers.clone());
         let left = deadline.saturating_duration_since(Instant::now());
         let response = match request.timeout(left).send().await {
             Ok(response) => response,
@@ -257,6 +271,7 @@ mod tests {
         let to = Destination {
             node: "n1".into(),
             url,
+            ..Destination::default()
         };
         let exchange = connection.exchange(&to, request, Duration::from_secs(20));
         (exchange, server.join().expect("the server is well"))
@@ -298,6 +313,7 @@ mod tests {
         let to = Destination {
             node: "n1".into(),
             url: format!("http://{}", listener.local_addr().expect("an address")),
+            ..Destination::default()
         };
         drop(listener);
         let mut connection = open(&Settings::default()).expect("a client");

@@ -16,12 +16,28 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// Where a request goes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destination {
     /// The node's name: `n1`.
     pub node: String,
     /// Where clients reach it, with everything that its protocol wants to know: `redis://127.0.0.1:21001`.
     pub url: String,
+    /// Sent with each request, where the protocol has headers.
+    pub headers: BTreeMap<String, String>,
+}
+
+impl Destination {
+    /// The `HOST:PORT` of its URL.
+    pub fn address(&self) -> &str {
+        address_of(&self.url)
+    }
+}
+
+/// The `HOST:PORT` of a URL.
+fn address_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let authority = rest.split(['/', '?']).next().unwrap_or(rest);
+    authority.rsplit('@').next().unwrap_or(authority)
 }
 
 /// The result of a request.
@@ -80,8 +96,6 @@ pub fn abbreviate(text: &str, longest: usize) -> String {
 pub struct Settings {
     /// The addresses that nodes announce, and where clients really reach them: to follow redirects.
     pub announced: BTreeMap<String, String>,
-    /// Sent with each request, where the protocol has headers.
-    pub headers: BTreeMap<String, String>,
     /// A file with certificates to trust, besides those of the system.
     pub certificate: Option<String>,
 }
@@ -91,6 +105,11 @@ pub trait Connection: Send {
     /// Sends a request to a node, once, and waits for the answer, at most for so long. What does not arrive in time is
     /// [`Exchange::Unknown`]; its late answer must not be taken for that of the next request.
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange;
+
+    /// The `HOST:PORT` that the last request ended at, if the protocol can be sent to another than the destination's.
+    fn last_server(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// How a protocol makes a connection.

@@ -96,9 +96,9 @@ impl Session for Client {
     }
 
     /// A transaction that was rolled back (class 40, but for `statement_completion_unknown`), or a constraint that did not
-    /// hold (class 23).
+    /// hold (class 23), or a write that a standby rejected.
     fn is_undone(code: &str) -> bool {
-        (code.starts_with("40") || code.starts_with("23")) && code != "40003"
+        (code.starts_with("40") || code.starts_with("23") || code == "25006") && code != "40003"
     }
 }
 

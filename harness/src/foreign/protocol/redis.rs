@@ -277,7 +277,15 @@ mod tests {
 
     fn ask(client: &mut dyn Connection, url: String, request: &str) -> Exchange {
         let node = "n1".to_owned();
-        client.exchange(&Destination { node, url }, request, Duration::from_millis(300))
+        client.exchange(
+            &Destination {
+                node,
+                url,
+                ..Destination::default()
+            },
+            request,
+            Duration::from_millis(300),
+        )
     }
 
     fn client() -> Box<dyn Connection> {

@@ -3,22 +3,27 @@
 //! A wrong description accuses a system that keeps its promises, or lets one off that does not. So everything is asked
 //! once, in the open, and nodes are killed and frozen, to see what is made of the silence.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
-use std::time::Duration;
+mod faults;
 
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+use perjury_checker::quorum::Promise;
 use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
-use super::description::Description;
+use super::description::{DEFAULT_START_TIMEOUT, Description};
 use super::driver::message::{PRECONDITION, RawExchange, Response};
 use super::environment::ForeignCluster;
 use super::protocol::{Exchange, abbreviate};
 use crate::bundled::environment::StartError;
 
-/// How long an answer is waited for; from a node that was frozen, not so long.
+/// How long an answer is waited for.
 const LIMIT: Duration = Duration::from_secs(10);
-const FROZEN_LIMIT: Duration = Duration::from_secs(1);
+
+/// The pause before the nodes are asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How often a value is written at one node and read at all, to find reads of old values.
 const ROUNDS: i64 = 20;
@@ -69,6 +74,10 @@ pub struct Examination<'a> {
     last: Vec<RawExchange>,
     /// Whether that was a read.
     read_last: bool,
+    /// The node that handled the last request.
+    handled_by: Node,
+    /// A node that accepts writes.
+    serving: Node,
 }
 
 impl<'a> Examination<'a> {
@@ -87,6 +96,8 @@ impl<'a> Examination<'a> {
             mistakes: 0,
             last: Vec::new(),
             read_last: false,
+            handled_by: Node(1),
+            serving: Node(1),
         }
     }
 
@@ -96,6 +107,7 @@ impl<'a> Examination<'a> {
     /// If the cluster did not live to the end of it.
     pub fn carry_out(mut self) -> Result<usize, ExaminationError> {
         self.check_leaders()?;
+        self.find_serving_node()?;
         self.reads_and_writes()?;
         self.compare_and_set()?;
         self.check_collections()?;
@@ -139,6 +151,11 @@ impl<'a> Examination<'a> {
     ) -> Result<InterpretedAnswer, ExaminationError> {
         let response = self.cluster.run_operation(node, f, key, arguments, limit)?;
         self.last.clone_from(&response.raw);
+        let named = self
+            .nodes
+            .iter()
+            .find(|one| response.node == Some(one.to_string()));
+        self.handled_by = named.copied().unwrap_or(node);
         self.read_last = matches!(f, "read" | "members");
         Ok(match response {
             Response { ok: true, value, .. } => InterpretedAnswer::Done(value),
@@ -178,18 +195,72 @@ impl<'a> Examination<'a> {
         writeln!(self.out, "    = {meant}")
     }
 
+    fn timeout(&self) -> Duration {
+        self.description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT)
+    }
+
+    /// All nodes, beginning with the one that last accepted a write.
+    fn serving_first(&self) -> Vec<Node> {
+        let mut nodes = self.nodes.clone();
+        nodes.sort_by_key(|node| *node != self.serving);
+        nodes
+    }
+
+    /// Asks who leads, if requests depend on it.
+    fn refresh_leader(&mut self) -> Result<(), ExaminationError> {
+        if self.description.clients.uses_leader || self.description.clients.driver.is_some() {
+            self.cluster.query_leader()?;
+        }
+        Ok(())
+    }
+
+    /// Looks for a node that accepts writes. While all reject them, an election may be in progress.
+    fn find_serving_node(&mut self) -> Result<(), ExaminationError> {
+        let changes = ["write", "add", "append", "increment"];
+        let Some(f) = changes.into_iter().find(|f| self.has_operation(f)) else {
+            return Ok(());
+        };
+        let deadline = Instant::now() + self.timeout();
+        for value in 1.. {
+            self.refresh_leader()?;
+            let mut all_rejected = true;
+            for node in self.serving_first() {
+                let key = format!("try-serving-{node}-{}", self.cluster.queries_sent());
+                match self.ask(node, f, &key, [json!(value), Json::Null, Json::Null], LIMIT)? {
+                    InterpretedAnswer::Done(_) => {
+                        self.serving = self.handled_by;
+                        return Ok(());
+                    }
+                    InterpretedAnswer::Not(_) => {}
+                    InterpretedAnswer::Unknown(_) => all_rejected = false,
+                }
+            }
+            if !all_rejected || Instant::now() >= deadline {
+                break;
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+        Ok(())
+    }
+
     fn check_leaders(&mut self) -> Result<(), ExaminationError> {
         if !self.description.reports_leader() {
             return Ok(self.print_note(
                 "the description does not say who leads: faults hit anybody, and --target leader is refused",
             )?);
         }
-        let leaders = self.cluster.query_leader()?;
+        let deadline = Instant::now() + self.timeout();
+        let mut leaders = self.cluster.query_leader()?;
+        while leaders.is_empty() && Instant::now() < deadline {
+            std::thread::sleep(RETRY_PAUSE);
+            leaders = self.cluster.query_leader()?;
+        }
         match leaders[..] {
             [leader] => self.print_success(&format!("{leader} leads"))?,
             [] => self.print_mistake("`leader`: no node says that it leads, or whom it follows")?,
-            _ => self.print_mistake(&format!(
-                "`leader`: {} nodes say that they lead, though nothing is broken: compare the leader with the node's own name",
+            _ => self.print_note(&format!(
+                "{} nodes report that they lead. That is expected with one leader per shard; otherwise make `leader` compare \
+                 the reported leader with the node's own name",
                 leaders.len()
             ))?,
         }
@@ -200,7 +271,7 @@ impl<'a> Examination<'a> {
         if !self.has_operation("read") {
             return Ok(());
         }
-        let first = self.nodes[0];
+        let first = self.serving;
         let nothing = self.read(first, "try-nothing")?;
         self.show_exchange("a read of what nobody wrote", &nothing)?;
         match &nothing {
@@ -252,12 +323,15 @@ impl<'a> Examination<'a> {
     fn old_values(&mut self) -> Result<(), ExaminationError> {
         let (mut old, mut refused) = (Vec::new(), BTreeMap::new());
         for round in 0..ROUNDS {
-            let at = self.nodes[round as usize % self.nodes.len()];
+            let mut at = self.nodes[round as usize % self.nodes.len()];
             let value = FIRST_VALUE + round;
             let written = self.write(at, "try", value, LIMIT)?;
             if !matches!(written, InterpretedAnswer::Done(_)) {
                 refused.entry(at).or_insert((self.last.clone(), written));
-                continue;
+                at = self.serving;
+                if !matches!(self.write(at, "try", value, LIMIT)?, InterpretedAnswer::Done(_)) {
+                    continue;
+                }
             }
             for node in self.nodes.clone() {
                 match self.read(node, "try")? {
@@ -272,7 +346,12 @@ impl<'a> Examination<'a> {
             }
         }
         self.show_refusals(&refused)?;
+        let may_lag = matches!(
+            self.description.promise,
+            Some(Promise::Sequential | Promise::Eventual)
+        );
         match old.first() {
+            Some(first) if may_lag => self.print_note(&format!("reads can be stale, which `promises` allows: {first}"))?,
             Some(first) => self.print_mistake(&format!(
                 "{} of {ROUNDS} rounds read old values: {first}. Reads come from a cache or from a copy that lags. If the system \
                  has reads that do not, use them in `read`; if it promises no more, say so: promises = \"eventual\" (or \
@@ -280,7 +359,7 @@ impl<'a> Examination<'a> {
                 old.len()
             ))?,
             None => self.print_success(&format!(
-                "what is written at one node is read at all, {ROUNDS} times"
+                "no node returned a stale value in {ROUNDS} rounds"
             ))?,
         }
         Ok(())
@@ -311,7 +390,7 @@ impl<'a> Examination<'a> {
         if !self.has_operation("cas") || !self.has_operation("write") {
             return Ok(());
         }
-        let first = self.nodes[0];
+        let first = self.serving;
         self.write(first, "try-cas", 1, LIMIT)?;
         let won = self.ask(first, "cas", "try-cas", [Json::Null, json!(1), json!(2)], LIMIT)?;
         self.show_exchange("a compare-and-set from 1 to 2, where 1 stands", &won)?;
@@ -348,7 +427,7 @@ impl<'a> Examination<'a> {
     }
 
     fn check_collections(&mut self) -> Result<(), ExaminationError> {
-        let first = self.nodes[0];
+        let first = self.serving;
         for (change, read) in [("add", "members"), ("append", "members"), ("increment", "read")] {
             let read = if self.has_operation(read) { read } else { "read" };
             if !self.has_operation(change) || !self.has_operation(read) {
@@ -377,137 +456,12 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    /// What is made of the silence of a frozen node, at the node itself and at the others, who may have asked it.
-    fn try_frozen_node(&mut self) -> Result<(), ExaminationError> {
-        let mut wrong = 0;
-        let ends = BTreeSet::from([self.nodes[0], self.nodes[self.nodes.len() - 1]]);
-        for silent in ends.into_iter().rev() {
-            self.cluster.freeze_node(silent, true)?;
-            let mut refused = Vec::new();
-            for node in self.nodes.clone() {
-                let key = format!("try-frozen-{silent}-{node}");
-                let understood = self.write(node, &key, 3, FROZEN_LIMIT)?;
-                if node == silent {
-                    self.show_exchange(&format!("a write to {node}, which is frozen"), &understood)?;
-                }
-                match understood {
-                    InterpretedAnswer::Done(_) if node == silent => self.print_mistake(&format!(
-                        "{node} was frozen, and a write to it counts as done: who answered? A driver may not answer for its node"
-                    ))?,
-                    InterpretedAnswer::Not(why) => refused.push((node, key, why)),
-                    _ => {}
-                }
-            }
-            self.cluster.freeze_node(silent, false)?;
-            for (node, key, why) in refused {
-                if self.read_when_serving(&key)? == Some(json!(3)) {
-                    wrong += 1;
-                    self.print_mistake(&format!(
-                        "{silent} was frozen, and a write to {node} counts as surely not done ({why}). But it is there now that \
-                         {silent} goes on: `fail` says too much. A time-out proves nothing, whoever tells of it"
-                    ))?;
-                }
-            }
-        }
-        if wrong == 0 {
-            self.print_success("what frozen nodes do not answer is not called undone")?;
-        }
-        Ok(())
-    }
-
-    /// Shows how a cluster without a majority is understood.
-    fn try_without_majority(&mut self) -> Result<(), ExaminationError> {
-        let left = self.nodes[0];
-        let majority = self.nodes.len() / 2 + 1;
-        let gone: Vec<Node> = self.nodes.iter().rev().take(majority).copied().collect();
-        if gone.contains(&left) {
-            return Ok(());
-        }
-        let comparable =
-            self.has_operation("cas") && self.read(left, "try")? == InterpretedAnswer::Done(json!(LAST));
-        for node in &gone {
-            self.cluster.kill(*node);
-        }
-        let refused = self.write(gone[0], "try-killed", 4, LIMIT)?;
-        self.show_exchange(&format!("a write to {}, which is dead", gone[0]), &refused)?;
-        let alone = self.write(left, "try-alone", 5, LIMIT)?;
-        let raw = self.last.clone();
-        let of = format!("{majority} of {} nodes killed", self.nodes.len());
-        self.show_exchange(&format!("a write to {left}, with {of}"), &alone)?;
-        if comparable {
-            let arguments = [Json::Null, json!(LAST), json!(LAST + 1)];
-            let compared = self.ask(left, "cas", "try", arguments, LIMIT)?;
-            if compared == InterpretedAnswer::Not(PRECONDITION.to_owned()) {
-                self.show_exchange("a compare-and-set there that has to succeed", &compared)?;
-                let line = self.last.last().and_then(find_error_field);
-                let line = line.map_or_else(
-                    || "ok = \"…\"".to_owned(),
-                    |key| format!("ok = \"not json.{key}\""),
-                );
-                self.print_mistake(&format!(
-                    "an error is taken for a comparison that differed. Add under [client]: {line}"
-                ))?;
-            }
-        }
-        for node in &gone {
-            self.cluster.revive_node(*node)?;
-        }
-        let seen = self.read_when_serving("try-alone")?;
-        match (alone, seen) {
-            (InterpretedAnswer::Done(_), Some(value)) if value == json!(5) => self.print_note(&format!(
-                "with {of} a write was acknowledged. It was kept here; a partition shows whether two sides can both do that"
-            ))?,
-            (InterpretedAnswer::Done(_), Some(_)) => {
-                let line = match raw.last().and_then(find_error_field) {
-                    Some(key) => format!("ok = \"not json.{key}\""),
-                    None => "ok = \"…\", which is true only of a success".to_owned(),
-                };
-                let answer = raw.last().map(|raw| describe_answer(&raw.got)).unwrap_or_default();
-                self.print_mistake(&format!(
-                    "an error is taken for an answer: with {of} a write was answered {answer} and would count as done, but it is \
-                     not there afterwards. Add under [client]: {line}"
-                ))?;
-            }
-            (InterpretedAnswer::Not(why), Some(value)) if value == json!(5) => self.print_mistake(&format!(
-                "with {of} a write was called surely not done ({why}), and it is there afterwards: `fail` says too much"
-            ))?,
-            _ => self.print_success("without a majority nothing is claimed that is not so")?,
-        }
-        Ok(())
-    }
-
-    /// The value of a key once the cluster serves again.
-    fn read_when_serving(&mut self, key: &str) -> Result<Option<Json>, ExaminationError> {
-        let patience = self
-            .description
-            .start_timeout
-            .unwrap_or(super::description::DEFAULT_START_TIMEOUT);
-        let began = std::time::Instant::now();
-        while began.elapsed() < patience {
-            if let InterpretedAnswer::Done(value) = self.read(self.nodes[0], key)? {
-                return Ok(Some(value));
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
-        self.print_note("the cluster did not serve again after all nodes were back")?;
-        Ok(None)
-    }
-
     fn status(&self) -> Option<i64> {
         match &self.last.last()?.got {
             Exchange::Answered(reply) if reply.status > 0 => Some(reply.status),
             _ => None,
         }
     }
-}
-
-/// Where an answer that is JSON may tell what is wrong: the first text in it.
-fn find_error_field(raw: &RawExchange) -> Option<&String> {
-    let Exchange::Answered(reply) = &raw.got else {
-        return None;
-    };
-    let texts = |(_, value): &(&String, &Json)| value.as_str().is_some_and(|text| !text.is_empty());
-    reply.json.as_object()?.iter().find(texts).map(|(key, _)| key)
 }
 
 fn describe_answer(exchange: &Exchange) -> String {

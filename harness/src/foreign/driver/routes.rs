@@ -1,0 +1,101 @@
+//! Where the built-in driver sends a request, given the node that the runner chose and the current leader.
+
+use std::collections::BTreeMap;
+
+use minijinja::Value;
+use perjury_nemesis::Node;
+
+use super::message::NO_LEADER;
+use crate::foreign::description::Description;
+use crate::foreign::layout::Layout;
+use crate::foreign::protocol::Destination;
+
+/// The destination of a request, and the context of its template.
+#[derive(Clone)]
+pub(super) struct Route {
+    pub to: Destination,
+    pub context: Value,
+}
+
+/// The route for each node and leader.
+pub(super) struct Routes {
+    routes: BTreeMap<(String, Option<String>), Result<Route, String>>,
+    /// The protocol that the URLs name.
+    pub scheme: String,
+}
+
+impl Routes {
+    /// Renders every route.
+    ///
+    /// # Errors
+    /// If no node has one.
+    pub fn new(description: &Description, layout: &Layout) -> Result<Self, String> {
+        let nodes = || (1..=layout.nodes).map(Node);
+        let leaders = nodes().filter(|_| description.clients.uses_leader).map(Some);
+        let mut routes = BTreeMap::new();
+        for leader in leaders.chain([None]) {
+            let own: Vec<_> = nodes()
+                .map(|node| route(description, layout, node, leader))
+                .collect();
+            // The clients of a node without the client port are spread over the nodes that have it.
+            let mut spares = own.iter().flatten().cycle();
+            for (node, route) in nodes().zip(&own) {
+                let route = route.clone().or_else(|why| spares.next().cloned().ok_or(why));
+                routes.insert((node.to_string(), leader.map(|node| node.to_string())), route);
+            }
+        }
+        let Some(first) = routes.values().flatten().next() else {
+            return Err(routes
+                .into_values()
+                .filter_map(Result::err)
+                .next_back()
+                .unwrap_or_default());
+        };
+        let scheme = first
+            .to
+            .url
+            .split_once("://")
+            .map_or("http", |(scheme, _)| scheme);
+        Ok(Routes {
+            scheme: scheme.to_owned(),
+            routes,
+        })
+    }
+
+    /// The route of a request, or why it cannot be sent.
+    pub fn find(&self, node: &str, leader: Option<&str>) -> Result<&Route, String> {
+        let get = |leader: Option<&str>| self.routes.get(&(node.to_owned(), leader.map(str::to_owned)));
+        match get(leader).or_else(|| get(None)) {
+            Some(Ok(route)) => Ok(route),
+            Some(Err(_)) if leader.is_none() => Err(NO_LEADER.to_owned()),
+            Some(Err(why)) => Err(why.clone()),
+            None => Err(format!("there is no node {node}")),
+        }
+    }
+}
+
+fn route(
+    description: &Description,
+    layout: &Layout,
+    node: Node,
+    leader: Option<Node>,
+) -> Result<Route, String> {
+    let clients = &description.clients;
+    let context = layout.client_context(description, node, leader);
+    let url = match (&clients.url, description.client_port()) {
+        (Some(url), _) => description.render(url, &context)?,
+        (None, Some(port)) => match context.get_attr(port) {
+            Ok(address) if !address.is_undefined() => format!("http://{address}"),
+            _ => return Err(format!("{node} has no port {port}")),
+        },
+        (None, None) => String::new(),
+    };
+    let headers = clients.headers.iter();
+    let headers = headers.map(|(name, text)| Ok((name.clone(), description.render(text, &context)?)));
+    let to = Destination {
+        node: node.to_string(),
+        url: url.trim().to_owned(),
+        headers: headers.collect::<Result<_, String>>()?,
+    };
+    Ok(Route { to, context })
+}
