@@ -514,11 +514,11 @@ fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
     assert_eq!(
         story,
         "The append of \"b\" by process 2 had completed 10.0 ms before the read of x by process 4 began, yet what that \
-         read returned does not contain \"b\": a lost append."
+         read returned does not contain \"b\": a lost write."
     );
     assert_eq!(
         sentence,
-        "A lost append (\"b\" is missing for process 4): key x is not linearizable for the model key-value."
+        "A lost write (\"b\" is missing for process 4): key x is not linearizable for the model key-value."
     );
     let (_, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A, THREE_READS_AB].concat());
     assert!(story.ends_with("a stale read."), "{story}");

@@ -1,6 +1,8 @@
 //! The verdicts on transactions against the definitions of the isolation levels, tried out on every order of small random
 //! histories.
 
+#[path = "transactions/losses.rs"]
+mod losses;
 mod support;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::history::{Operation, Outcome};
-use crate::verdict::{Finding, Verdict, Witness};
+use crate::history::Outcome;
+use crate::verdict::Verdict;
 use crate::words;
 
 use super::cycles::{CycleFamily, find_families};
-use super::evidence::{Evidence, explain_cycle};
+use super::evidence::{Evidence, Member, explain_cycle};
 use super::graph::{Graph, Order};
 use super::levels::{Anomaly, Isolation, Level};
+use super::losses::Losses;
 use super::read_anomalies::explain_read_anomaly;
 use super::reads::{ReadAnomalies, ReadAnomaly, find_disordered, find_read_anomalies};
 use super::record::{NONE, Object, Transactions};
@@ -29,9 +30,16 @@ pub struct Phenomenon {
 }
 
 impl Phenomenon {
+    /// Whether this is a lost write: a committed append that disappeared although no concurrent transaction overwrote it.
+    /// It is represented as [`Anomaly::LostUpdate`] with [`Order::Realtime`].
+    pub fn is_lost_write(&self) -> bool {
+        (self.anomaly, self.order) == (Anomaly::LostUpdate, Order::Realtime)
+    }
+
     /// The name in Elle's results: `G-single-item-realtime`.
     pub fn name(&self) -> String {
         let order = match self.order {
+            _ if self.is_lost_write() => return "lost-write".to_owned(),
             Order::Free => "",
             Order::Session => "-process",
             Order::Realtime => "-realtime",
@@ -49,6 +57,7 @@ pub struct Analysis<'a> {
     pub(super) read_anomalies: Vec<(Anomaly, Level, ReadAnomalies)>,
     /// Cycles, and the weakest level at which all their edges follow.
     pub(super) families: Vec<(Level, CycleFamily)>,
+    pub(super) losses: Losses,
     /// Of each value of a list its place; empty if nothing is wrong.
     places: Vec<u32>,
     /// Versions of registers that would have to replace each other in a circle.
@@ -69,15 +78,20 @@ const ANY: Level = Level {
 
 /// Analyses a history at every level. The order of a register's versions is concluded from the level that is looked at.
 pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
-    build_analysis(transactions, None)
+    build_analysis(transactions, None, true)
+}
+
+/// The same for a history that is still growing, where a missing element may yet appear.
+pub(super) fn analyse_unfinished(transactions: &Transactions) -> Analysis<'_> {
+    build_analysis(transactions, None, false)
 }
 
 /// The same where it is known what orders the versions of registers, at every level.
 pub fn analyse_with(transactions: &Transactions, facts: Facts) -> Analysis<'_> {
-    build_analysis(transactions, Some(facts))
+    build_analysis(transactions, Some(facts), true)
 }
 
-fn build_analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis<'_> {
+fn build_analysis(transactions: &Transactions, facts: Option<Facts>, finished: bool) -> Analysis<'_> {
     let writers = Writers::of(transactions);
     let mut analysis = Analysis {
         transactions,
@@ -85,6 +99,7 @@ fn build_analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis
         writers,
         read_anomalies: Vec::new(),
         families: Vec::new(),
+        losses: Losses::default(),
         places: Vec::new(),
         circles: Vec::new(),
         holds: BTreeSet::new(),
@@ -92,7 +107,7 @@ fn build_analysis(transactions: &Transactions, facts: Option<Facts>) -> Analysis
     };
     if analysis.fault.is_none() {
         match transactions.object() {
-            Object::Lists => analysis.analyse_lists(),
+            Object::Lists => analysis.analyse_lists(finished),
             Object::Registers => analysis.analyse_registers(facts),
         }
     }
@@ -113,7 +128,7 @@ fn find_defect(transactions: &Transactions, writers: &Writers) -> Option<String>
 }
 
 impl Analysis<'_> {
-    fn analyse_lists(&mut self) {
+    fn analyse_lists(&mut self, finished: bool) {
         let transactions = self.transactions;
         let committed = &self.writers.committed;
         let mut orders = ListOrders::of(transactions, &self.writers);
@@ -127,6 +142,9 @@ impl Analysis<'_> {
         }
         drop(graph);
         self.look_at_reads();
+        if finished {
+            self.losses = Losses::find(transactions, &self.writers);
+        }
         let disordered = find_disordered(transactions, &self.writers, &orders);
         if disordered.count > 0 {
             self.read_anomalies
@@ -315,9 +333,11 @@ impl Analysis<'_> {
 
     /// Whether something that was found forbids the level.
     fn refutes_level(&self, level: Level) -> bool {
-        self.read_anomalies
-            .iter()
-            .any(|(anomaly, from, _)| level.forbids(*anomaly, Order::Free) && level.implies(*from))
+        self.losses.proven > 0
+            || self
+                .read_anomalies
+                .iter()
+                .any(|(anomaly, from, _)| level.forbids(*anomaly, Order::Free) && level.implies(*from))
             || self
                 .families
                 .iter()
@@ -372,7 +392,12 @@ impl Analysis<'_> {
             order: family.order.max(from.order),
             count: family.subgraph,
         });
-        single.chain(cycles).collect()
+        let lost = (self.losses.proven > 0).then_some(Phenomenon {
+            anomaly: Anomaly::LostUpdate,
+            order: Order::Realtime,
+            count: self.losses.proven,
+        });
+        lost.into_iter().chain(single).chain(cycles).collect()
     }
 
     /// Where a value stands in its list; [`NONE`] if it was never read.
@@ -404,77 +429,13 @@ impl Analysis<'_> {
         );
         // A lost update explains more than the orders that come of it.
         evidence.sort_by_key(|evidence| (evidence.members.len(), evidence.anomaly != Anomaly::LostUpdate));
+        if self.losses.proven > 0 {
+            // A lost write also causes cycles and incompatible orders, which would mislead.
+            let is_affected = |member: &Member| self.losses.affected[member.number as usize];
+            evidence.retain(|evidence| !evidence.members.iter().any(is_affected));
+            evidence.splice(..0, self.losses.examples.iter().map(|lost| lost.explain(self)));
+        }
         evidence
-    }
-
-    /// The answer to whether the history has a level.
-    pub fn finding(&self, level: Level) -> Finding {
-        let idle = self
-            .transactions
-            .frames
-            .iter()
-            .all(|frame| frame.outcome != Outcome::Ok);
-        let verdict = if idle {
-            Verdict::Unknown
-        } else {
-            self.verdict(level)
-        };
-        let names = |levels: &[Level]| {
-            levels
-                .iter()
-                .map(|level| level.name())
-                .collect::<Vec<_>>()
-                .join(" and ")
-        };
-        let strongest = match self.strongest() {
-            held if held.is_empty() => "no level that could be decided".to_owned(),
-            held => names(&held),
-        };
-        let sentence = match verdict {
-            Verdict::Valid if level == Level::STRICT_SERIALIZABLE => {
-                "One transaction after the other, in real time, explains all that was read.".to_owned()
-            }
-            Verdict::Valid => format!("The history is {level}; the strongest that holds: {strongest}."),
-            Verdict::Unknown => match &self.fault {
-                Some(fault) => format!("Not decided: {fault}."),
-                None if idle => "Not decided: the history has no transaction that succeeded.".to_owned(),
-                None => format!(
-                    "Nothing refutes {level}, and no order was found that shows it; what holds: {strongest}."
-                ),
-            },
-            Verdict::Invalid => {
-                let counted = self
-                    .phenomena()
-                    .into_iter()
-                    .filter(|one| one.order <= level.order && level.forbids(one.anomaly, one.order));
-                let counted = counted.map(|one| match one.count {
-                    1 => format!("{} ({})", one.anomaly.plain(), one.name()),
-                    count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
-                });
-                let counted: Vec<String> = counted.collect();
-                format!(
-                    "Not {level}: {}. What still holds: {strongest}.",
-                    counted.join("; ")
-                )
-            }
-        };
-        let evidence = if verdict == Verdict::Invalid {
-            self.evidence(level)
-        } else {
-            Vec::new()
-        };
-        let witnesses = evidence
-            .iter()
-            .take(MAX_WITNESSES)
-            .map(|evidence| self.build_witness(evidence))
-            .collect();
-        Finding::new(
-            level.name().to_owned(),
-            verdict,
-            sentence,
-            "the graph of dependencies",
-        )
-        .with_evidence(self.transactions.len() as u64, witnesses)
     }
 
     /// All transactions in an order that shows the strongest kind of serializability that holds, a line each; none if none does.
@@ -495,32 +456,6 @@ impl Analysis<'_> {
             )
         }))
     }
-
-    fn build_witness(&self, evidence: &Evidence) -> Witness {
-        let mut operations: Vec<Operation> = evidence
-            .members
-            .iter()
-            .map(|member| self.transactions.to_operation(member.number))
-            .collect();
-        operations.sort_by_key(|operation| operation.id);
-        let mut story = vec![format!("{}:", evidence.title())];
-        let members = evidence
-            .members
-            .iter()
-            .map(|member| format!("{} ({}) {}.", member.label, member.run, member.steps.join("; ")));
-        story.extend(abridge_lines(members.collect(), "transactions"));
-        let legs = evidence.legs.iter().filter(|_| !evidence.is_whole);
-        let legs = legs.map(|leg| format!("{}.", words::capitalize(&leg.reason)));
-        story.extend(abridge_lines(legs.collect(), "reasons"));
-        story.push(format!("{}.", words::capitalize(&evidence.conclusion)));
-        Witness {
-            key: None,
-            operations,
-            culprit: None,
-            story,
-            orders: Vec::new(),
-        }
-    }
 }
 
 /// Whether cycles refute a level whose transactions have at least the edges that follow from another.
@@ -528,18 +463,5 @@ fn cycles_forbid(level: Level, from: Level, family: &CycleFamily) -> bool {
     level.implies(from) && level.forbids_cycle(family.shape, family.order)
 }
 
-/// The first and the last of many lines.
-fn abridge_lines(mut lines: Vec<String>, what: &str) -> Vec<String> {
-    const FIRST: usize = 6;
-    const LAST: usize = 2;
-    if let Some(more) = lines.len().checked_sub(FIRST + LAST).filter(|more| *more > 1) {
-        lines.splice(
-            FIRST..FIRST + more,
-            [format!("… {more} more {what} like these …")],
-        );
-    }
-    lines
-}
-
 /// How many findings are told in full.
-const MAX_WITNESSES: usize = 4;
+pub(super) const MAX_WITNESSES: usize = 4;

@@ -28,18 +28,36 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// The anomaly by its plain and its technical name: `A write skew (G2-item)`.
-    pub fn title(&self) -> String {
-        let phenomenon = Phenomenon {
+    /// The phenomenon that this is one instance of.
+    pub fn phenomenon(&self) -> Phenomenon {
+        Phenomenon {
             anomaly: self.anomaly,
             order: self.order,
             count: 1,
-        };
+        }
+    }
+
+    /// The anomaly by its plain and its technical name: `A write skew (G2-item)`.
+    pub fn title(&self) -> String {
+        let phenomenon = self.phenomenon();
+        if phenomenon.is_lost_write() {
+            return "A lost write".to_owned();
+        }
         format!(
             "{} ({})",
             words::capitalize(self.anomaly.plain()),
             phenomenon.name()
         )
+    }
+
+    /// An explanation of the anomaly for readers who know SQL and not the literature.
+    pub fn explanation(&self) -> &'static str {
+        if self.phenomenon().is_lost_write() {
+            return "The system acknowledged a commit and later continued from a state without it. Typical causes are a crash \
+                    before the log was flushed and a failover to a replica that was behind. This violates durability, whatever \
+                    the isolation level.";
+        }
+        self.anomaly.explanation()
     }
 }
 

@@ -30,7 +30,7 @@ pub enum Anomaly {
     CircularInformation,
     /// A transaction did not see what it had read or written itself.
     Internal,
-    /// Two transactions read the same version, and both replaced it.
+    /// Two transactions read the same version, and both replaced it. With [`Order::Realtime`], a lost write.
     LostUpdate,
     /// G-single: a transaction saw one effect of another, and missed one that came before.
     ReadSkew,
@@ -263,7 +263,8 @@ impl Level {
         shape <= worst && order <= self.order
     }
 
-    /// Whether the anomaly refutes it; a cycle that needs an order refutes only levels that keep that.
+    /// Whether the anomaly refutes it; a cycle that needs an order refutes only levels that keep that. A lost update in real
+    /// time is a lost write, which refutes every level.
     pub fn forbids(self, anomaly: Anomaly, order: Order) -> bool {
         match anomaly {
             Anomaly::GarbageRead | Anomaly::DuplicateElements | Anomaly::CyclicVersions => true,
@@ -272,6 +273,7 @@ impl Level {
             | Anomaly::IncompatibleOrder
             | Anomaly::IntermediateRead
             | Anomaly::FutureRead => self.isolation >= Isolation::ReadCommitted,
+            Anomaly::LostUpdate if order == Order::Realtime => true,
             Anomaly::LostUpdate => self.isolation >= Isolation::ConsistentView,
             Anomaly::Internal => self.isolation >= Isolation::SnapshotIsolation,
             Anomaly::DirtyWrite => self.forbids_cycle(CycleShape::Writes, order),

@@ -31,15 +31,20 @@
 //!    decided by further passes, and for each kind a short one is looked for.
 //! 3. A level that no cycle refutes is said to hold only if an order of transactions, or of snapshots and commits, shows it.
 //!
+//! A committed append that has disappeared from its list is a *lost write*, and refutes every level
+//! ([`Phenomenon::is_lost_write`]).
+//!
 //! Nothing here enumerates paths, so nothing runs out of time. What is not certain is left `unknown`.
 
 mod analysis;
 mod bank;
 mod cycles;
 mod evidence;
+mod finding;
 mod graph;
 mod levels;
 pub mod long_fork;
+mod losses;
 mod model;
 mod online;
 mod read_anomalies;

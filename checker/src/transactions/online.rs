@@ -7,7 +7,8 @@ use crate::history::{Event, EventKind, Function, Moment, Outcome, Process, Value
 use crate::linearizability::{Proven, Watch};
 use crate::verdict::Verdict;
 
-use super::{Level, Transactions, analyse};
+use super::analysis::analyse_unfinished;
+use super::{Level, Transactions};
 
 /// Looks at everything again when it has grown by one part in so many: all looks together cost that many times the last.
 const GROWTH: usize = 16;
@@ -90,7 +91,7 @@ impl Online {
                 self.transactions.forget();
             }
         }
-        let refuted = analyse(&self.transactions).verdict(self.level) == Verdict::Invalid;
+        let refuted = analyse_unfinished(&self.transactions).verdict(self.level) == Verdict::Invalid;
         while self.transactions.len() > before {
             self.transactions.forget();
         }

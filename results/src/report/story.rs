@@ -129,7 +129,7 @@ pub(crate) fn explain_anomaly(proof: &Proof) -> Vec<Vec<Piece>> {
             words::capitalize(&words::sanitize(&proof.conclusion, 2_000))
         ));
     }
-    paragraphs.push(proof.anomaly.explanation().to_owned());
+    paragraphs.push(proof.explanation().to_owned());
     paragraphs
         .into_iter()
         .map(|text| vec![Piece::plain(text)])

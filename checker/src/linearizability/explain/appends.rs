@@ -52,6 +52,7 @@ impl<'a> WitnessContext<'a> {
                 .or_else(|| self.diagnose_unknown_element(list))
         });
         inside
+            .or_else(|| self.diagnose_lost_write())
             .or_else(|| self.diagnose_missing_append())
             .or_else(|| self.diagnose_read_pair())
             .or_else(|| self.diagnose_shrinking())
@@ -135,6 +136,55 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
+    /// An acknowledged append that the culprit lacks, and without which the list went on.
+    fn diagnose_lost_write(&self) -> Option<Diagnosis> {
+        let culprit = self.culprit;
+        let only_grows = |operation: &&Operation| matches!(operation.f, Function::Read | Function::Append);
+        if !self.operations.iter().all(only_grows) {
+            return None;
+        }
+        let earlier = self
+            .essential
+            .iter()
+            .find(|operation| operation.returned() < culprit.invoked.index)?;
+        let present = self.observed_elements(culprit)?;
+        let known = match self.action(earlier)? {
+            CellAction::Append(element) => vec![element],
+            _ => self.observed_elements(earlier)?,
+        };
+        let element = known.into_iter().find(|element| !present.contains(element))?;
+        let append = self
+            .find_appender(&element)
+            .filter(|append| append.completion.outcome == Outcome::Ok)?;
+        let mut later = self
+            .operations
+            .iter()
+            .filter(|operation| operation.returned() > culprit.invoked.index);
+        let last = later
+            .clone()
+            .rev()
+            .find_map(|read| self.observed_elements(read))?;
+        let successor = self.find_appender(last.last()?)?;
+        if successor.invoked.index < earlier.returned().max(append.returned())
+            || later.any(|read| self.shows_element(read, &element) == Some(true))
+        {
+            return None;
+        }
+        let element = words::short_value(&element);
+        Some(Diagnosis::new(
+            format!(
+                "a lost write ({element} is missing for process {})",
+                culprit.process
+            ),
+            format!(
+                "{} was acknowledged, but {} and all later reads lack {element}, although they go on to show later appends: \
+                 a lost write.",
+                words::name_operation(append),
+                words::name_operation(culprit),
+            ),
+        ))
+    }
+
     /// An acknowledged append that the culprit did not see.
     fn diagnose_missing_append(&self) -> Option<Diagnosis> {
         let culprit = self.culprit;
@@ -153,11 +203,11 @@ impl<'a> WitnessContext<'a> {
         let shows = |operation: &&&Operation| self.shows_element(operation, &element) == Some(true);
         let mut seen = self.operations.iter().filter(shows).peekable();
         let kind = if seen.peek().is_none() {
-            "a lost append"
+            "a lost write"
         } else if seen.any(|operation| operation.returned() > culprit.invoked.index) {
             "a stale read"
         } else {
-            "a stale read or a lost append"
+            "a stale read or a lost write"
         };
         Some(Diagnosis::new(
             format!(
@@ -209,7 +259,7 @@ impl<'a> WitnessContext<'a> {
         let kind = if self.operations.iter().any(|operation| again(&operation)) {
             "a stale read"
         } else {
-            "a stale read or lost appends"
+            "a stale read or lost writes"
         };
         let missing = early.len() - late.len();
         Some(Diagnosis::new(
@@ -244,10 +294,10 @@ impl<'a> WitnessContext<'a> {
         let regressed = early.len() > late.len() && early.starts_with(&*late);
         (regressed && first.returned() < second.invoked.index).then(|| {
             Diagnosis::new(
-                self.attribute_to_culprit("a stale read or a lost append, found"),
+                self.attribute_to_culprit("a stale read or a lost write, found"),
                 format!(
                     "{} had completed{} before {} began, which returned only the beginning of what the former had \
-                     returned: a stale read or a lost append.",
+                     returned: a stale read or a lost write.",
                     words::name_operation(first),
                     describe_gap(first, second),
                     words::name_operation(second),
