@@ -1,7 +1,7 @@
 //! A run as one file: a zip that can be mailed, kept as an artifact, and read again as if it were the folder.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Seek, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 use std::path::{Component, Path, PathBuf};
 
 use zip::write::SimpleFileOptions;
@@ -9,7 +9,8 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 use crate::error::StoreError;
 use crate::folder::RunFolder;
-use crate::layout::{LOCK, TEST};
+use crate::layout::{JUNIT, LOCK, REPORT, TEST, VERDICT};
+use crate::store::folder_name;
 
 /// The ending of an archive's name.
 pub(crate) const ENDING: &str = "zip";
@@ -29,22 +30,32 @@ impl RunFolder {
             && path.is_file()
     }
 
-    /// The name of the run's archive: that of its folder, with `.zip`.
+    /// The name of the run's archive: its time and id, with `.zip`.
     pub fn archive_name(&self) -> PathBuf {
-        let mut name = self.path().file_name().unwrap_or_default().to_os_string();
-        name.push(".");
-        name.push(ENDING);
-        PathBuf::from(name)
+        PathBuf::from(format!("{}.{ENDING}", self.run_name()))
     }
 
-    /// Writes the whole run into a zip, in which it is a folder of the same name. Its files are in order of
+    /// The name that the store gave the run's folder. The path may end in another: `latest`, or that of a copy.
+    fn run_name(&self) -> String {
+        let path = self
+            .path()
+            .canonicalize()
+            .unwrap_or_else(|_| self.path().to_owned());
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        match self.read_test() {
+            Ok(test) if !name.ends_with(&format!("-{}", test.id)) => folder_name(&test),
+            _ => name.into_owned(),
+        }
+    }
+
+    /// Writes the whole run into a zip, in which it is a folder named by its time and id. Its files are in order of
     /// their names and without times, so that the same run gives the same bytes.
     ///
     /// # Errors
     /// If a file cannot be read, or the archive cannot be written.
     pub fn export(&self, out: impl Write + Seek) -> Result<(), StoreError> {
         self.read_test()?;
-        let root = self.path().file_name().unwrap_or_default().to_string_lossy();
+        let root = self.run_name();
         let options = SimpleFileOptions::default()
             .compression_method(CompressionMethod::Deflated)
             .large_file(true)
@@ -68,8 +79,8 @@ impl RunFolder {
             .map_err(StoreError::io(&self.archive_name(), "write the archive"))
     }
 
-    /// The run in an archive, unpacked beside it into a folder of the run's name. If that is there already, it
-    /// is used as it is.
+    /// The run in an archive, unpacked beside it into a folder of the run's name. An existing folder is reused
+    /// only if it holds the same files; otherwise the name gets a number.
     ///
     /// # Errors
     /// If the archive cannot be read, or holds anything but a run, or the folder cannot be written.
@@ -79,17 +90,62 @@ impl RunFolder {
             .map_err(io::Error::from)
             .map_err(StoreError::io(archive, "read it as a zip"))?;
         let root = check(archive, &mut zip)?;
-        let target = archive.with_file_name(&root);
-        if target.join(TEST).is_file() {
-            return Ok(RunFolder::at(target));
-        }
         let temporary = archive.with_file_name(format!(".{root}-{}", std::process::id()));
         let unpacked = unpack(&mut zip, &temporary)
-            .and_then(|()| fs::rename(temporary.join(&root), &target))
-            .map_err(StoreError::io(&target, "unpack the archive into it"));
+            .map_err(StoreError::io(archive, "unpack it"))
+            .and_then(|()| RunFolder::at(temporary.join(&root)).move_beside(archive));
         // What is left of it is only clutter.
         let _ = fs::remove_dir_all(&temporary);
-        unpacked.map(|()| RunFolder::at(target))
+        unpacked
+    }
+
+    /// Moves an unpacked run beside its archive, unless it is there already.
+    fn move_beside(&self, archive: &Path) -> Result<Self, StoreError> {
+        let name = self.run_name();
+        let files = list_files(self.path(), MAX_DEPTH)?;
+        let mut target = archive.with_file_name(&name);
+        for number in 2.. {
+            if target.symlink_metadata().is_err() {
+                match fs::rename(self.path(), &target) {
+                    Ok(()) => break,
+                    // Another process has just unpacked an archive there.
+                    Err(_) if target.exists() => {}
+                    Err(error) => return Err(StoreError::io(&target, "unpack the archive into it")(error)),
+                }
+            }
+            if self.is_copied_at(&files, &target) {
+                break;
+            }
+            target = archive.with_file_name(format!("{name}.{number}"));
+        }
+        Ok(RunFolder::at(target))
+    }
+
+    /// Whether another folder has these files of the run, and no verdict that the run lacks. The reports may differ, since
+    /// `report` writes them again.
+    fn is_copied_at(&self, files: &[PathBuf], other: &Path) -> bool {
+        let is_copied = |file: &PathBuf| {
+            let relative = file.strip_prefix(self.path()).unwrap_or(file);
+            [REPORT, JUNIT].map(Path::new).contains(&relative)
+                || same_bytes(file, &other.join(relative)).unwrap_or(false)
+        };
+        self.path().join(VERDICT).exists() == other.join(VERDICT).exists() && files.iter().all(is_copied)
+    }
+}
+
+fn same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (
+        BufReader::new(File::open(one)?),
+        BufReader::new(File::open(other)?),
+    );
+    loop {
+        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let length = left.len().min(right.len());
+        if length == 0 || left[..length] != right[..length] {
+            return Ok(left.is_empty() && right.is_empty());
+        }
+        one.consume(length);
+        other.consume(length);
     }
 }
 

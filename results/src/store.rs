@@ -205,8 +205,13 @@ impl RunStore {
 
 /// Where in a store a run belongs.
 fn run_path(test: &TestRecord) -> PathBuf {
+    PathBuf::from(safe_name(&test.name)).join(folder_name(test))
+}
+
+/// The name of a run's folder: its time and its id.
+pub(crate) fn folder_name(test: &TestRecord) -> String {
     let time = test.started_at.strftime("%Y%m%dT%H%M%S.%3fZ");
-    PathBuf::from(safe_name(&test.name)).join(format!("{time}-{}", safe_name(&test.id)))
+    format!("{time}-{}", safe_name(&test.id))
 }
 
 #[cfg(unix)]

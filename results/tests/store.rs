@@ -388,6 +388,39 @@ fn a_run_comes_out_of_its_archive_as_it_went_in() {
 }
 
 #[test]
+fn archives_with_the_same_folder_name_each_show_their_own_run() {
+    let (dir, store) = store();
+    // Release 0.1.0 named the folder `latest` if the run was exported by that link.
+    for root in ["latest", "20261121T070153.123Z-k3f9qa"] {
+        let mut archives = Vec::new();
+        for (seed, outcome) in [(1, RunOutcome::Valid), (2, RunOutcome::Invalid)] {
+            let test = TestRecord {
+                id: "k3f9qa".to_owned(),
+                name: format!("{root}-{seed}"),
+                ..test(seed, 0)
+            };
+            let stored = record(&store, &test, outcome);
+            let folder = store.root().join("latest");
+            let path = dir.path().join(format!("{}.zip", test.name));
+            let mut zip = zip::ZipWriter::new(fs::File::create(&path).expect("a file"));
+            for file in ["test.json", "history.jsonl", "verdict.json"] {
+                let options = zip::write::SimpleFileOptions::default();
+                zip.start_file(format!("{root}/{file}"), options)
+                    .expect("an entry");
+                std::io::copy(&mut fs::File::open(folder.join(file)).expect(file), &mut zip).expect("copied");
+            }
+            zip.finish().expect("an archive");
+            archives.push((path, stored.verdict));
+        }
+        for (path, verdict) in archives.iter().chain(&archives) {
+            let run = perjury_results::RunFolder::from_archive(path).expect("the run");
+            assert_eq!(run.verdict().expect("a verdict"), *verdict, "{}", path.display());
+        }
+    }
+    assert!(!dir.path().join("latest").exists());
+}
+
+#[test]
 fn an_archive_that_is_no_run_is_refused_and_leaves_nothing() {
     use std::io::Write;
 
