@@ -97,13 +97,133 @@ fn commands_that_are_printed_look_where_the_runs_are() {
     );
 }
 
+/// The writing end of a pipe that nobody reads.
+fn closed_pipe() -> Stdio {
+    std::io::pipe().expect("a pipe").1.into()
+}
+
 #[test]
-fn nobody_need_read_what_is_told_besides() {
+fn closed_output_does_not_change_the_exit_code() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut child = perjury(folder.path(), &LIES).spawn().expect("it starts");
-    drop(child.stderr.take());
-    let output = child.wait_with_output().expect("it ends");
-    assert_eq!(output.status.code(), Some(1), "{}", told(&output));
+    let (test, hunt) = (LIES.join(" "), FINDS.join(" "));
+    for (line, code) in [
+        (&*test, 1),
+        ("check results/runs/latest results/runs/latest/history.jsonl", 1),
+        ("show", 0),
+        ("replay", 1),
+        (&*hunt, 1),
+        (
+            "explore --nodes 2 --operations write --mutant raft/vote-not-durable --crashes 1",
+            1,
+        ),
+        (
+            "test --system om --nodes 3 --nemesis traitors --unsafe --seed 1",
+            1,
+        ),
+        ("test --env sim --time-limit 10ms --nodes 1", 2),
+        ("test --no-such-option", 254),
+    ] {
+        for json in [None, Some("--json")] {
+            let words: Vec<&str> = line.split(' ').chain(json).collect();
+            let mut command = perjury(folder.path(), &words);
+            let status = command.stdout(closed_pipe()).stderr(closed_pipe()).status();
+            assert_eq!(status.expect("perjury runs").code(), Some(code), "{words:?}");
+            for file in ["verdict.json", "report.html", "junit.xml"] {
+                assert!(
+                    folder.path().join("results/runs/latest").join(file).exists(),
+                    "{words:?}: {file}"
+                );
+            }
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn output_on_a_full_disk_is_an_error_that_a_violation_outranks() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for (words, code) in [(&LIES[..], 1), (&["check", "latest"], 1), (&["show"], 255)] {
+        let full = std::fs::File::options()
+            .write(true)
+            .open("/dev/full")
+            .expect("/dev/full");
+        let printed = ends_with(perjury(folder.path(), words).stdout(full), code);
+        assert!(printed.contains("cannot write to standard output"), "{printed}");
+    }
+}
+
+#[test]
+fn a_run_has_the_same_verdict_in_every_command_and_file() {
+    // All archives go into one folder, where they could be mistaken for each other.
+    let folder = tempfile::tempdir().expect("a folder");
+    let run = |line: &str, code| {
+        let words = shlex::split(line).expect("a command");
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        ends_with(&mut perjury(folder.path(), &words), code)
+    };
+    let read = |file: &str| std::fs::read_to_string(folder.path().join(file)).expect(file);
+    let dies = r#"read l; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'
+        read l; id=${l##*msg_id\":}; id=${id%%[,\}]*}
+        echo '{"src":"n0","dest":"c9","body":{"type":"echo_ok","in_reply_to":'$id'}}'
+        read l; exit 3"#;
+    std::fs::write(folder.path().join("dies.sh"), dies).expect("written");
+    let cases = [
+        ("--env sim --nodes 1 --time-limit 1s", 0, "✓ VALID", ": valid."),
+        (
+            "--env sim --nodes 1 --time-limit 10ms",
+            2,
+            "? UNKNOWN",
+            "coverage: unknown.",
+        ),
+        (
+            "--env sim --mutant raft/double-vote --nemesis partition --time-limit 5s --rate 20 --seed 1",
+            1,
+            "✗ INVALID",
+            "invariants: invalid.",
+        ),
+        (
+            "--system om --nodes 3 --nemesis traitors --unsafe --seed 1",
+            1,
+            "✗ INVALID",
+            ": invalid.",
+        ),
+        (
+            "--maelstrom 'sh dies.sh' -w echo --nodes 1",
+            1,
+            "✗ INVALID",
+            "system: invalid. n1 died",
+        ),
+        (
+            "--maelstrom false -w lin-kv --nodes 1",
+            255,
+            "! HARNESS FAILED",
+            "harness: unknown.",
+        ),
+    ];
+    for (number, (options, code, headline, reason)) in cases.into_iter().enumerate() {
+        let tested = run(&format!("test {options}"), code);
+        let archive = format!("{number}.zip");
+        run(&format!("export results/runs/latest --output {archive}"), 0);
+        for source in ["latest", "results/runs/latest", &archive] {
+            assert!(
+                run(&format!("show {source}"), 0).starts_with(headline),
+                "{options}"
+            );
+            let checked = run(&format!("check {source} --store checked"), code);
+            assert!(checked.contains(reason), "{options}: {checked}");
+            assert!(run("show --store checked", 0).starts_with(headline), "{options}");
+        }
+        let junit = read("results/runs/latest/junit.xml");
+        assert_eq!(junit.contains("<failure"), code == 1, "{junit}");
+        assert!(code == 1 || junit.contains("<error") == (code != 0), "{junit}");
+        if code == 255 {
+            assert!(!tested.contains('✓'), "{tested}");
+            assert!(!read("results/runs/latest/verdict.json").contains("\"valid\""));
+            assert!(!read("results/runs/latest/report.html").contains("healthy"));
+        }
+    }
+    std::fs::remove_file(folder.path().join("results/runs/latest/verdict.json")).expect("removed");
+    assert!(run("check latest", 2).contains("has not finished"));
 }
 
 #[test]

@@ -83,15 +83,14 @@ fn write_summary(
         writeln!(out, "  {circumstances}")?;
     }
     if let Some(verdict) = &evidence.verdict {
-        // The headline is the first of them.
-        let above = usize::from(verdict.outcome == RunOutcome::HarnessFailed);
-        for trouble in verdict.troubles.iter().skip(above) {
-            writeln!(
-                out,
-                "  {} {}",
-                paint.bold("harness:"),
-                words::join_lines(trouble, 1_000)
-            )?;
+        for (index, trouble) in verdict.troubles.iter().enumerate() {
+            if index > 0 || verdict.outcome != RunOutcome::HarnessFailed {
+                writeln!(out, "  {} {}", paint.bold("harness:"), words::first_line(trouble))?;
+            } else if !headline::is_summed_up(trouble) {
+                // The headline has all of it.
+                continue;
+            }
+            write_quoted_log(out, trouble)?;
         }
         for finding in &verdict.findings {
             write_finding(
@@ -246,21 +245,26 @@ fn write_story(out: &mut String, story: &[String], witness: &Witness, paint: Sty
     Ok(())
 }
 
+fn write_quoted_log(out: &mut String, message: &str) -> std::fmt::Result {
+    words::quoted_lines(message).try_for_each(|line| writeln!(out, "      {line}"))
+}
+
 fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let quotes_log = verdict
         .system_failures
         .first()
         .is_some_and(|failure| failure.reason.contains('\n'));
     let said = verdict.outcome == RunOutcome::Invalid && verdict.violation().is_none() && !quotes_log;
-    for problem in headline::system_problems(verdict)
-        .into_iter()
-        .skip(usize::from(said))
-    {
-        writeln!(
-            out,
-            "  {} {problem}",
-            paint.verdict(Verdict::Invalid, "✗ system:")
-        )?;
+    let label = paint.verdict(Verdict::Invalid, "✗ system:");
+    let problems = headline::system_problems(verdict).into_iter().enumerate();
+    for (index, problem) in problems.skip(usize::from(said)) {
+        match verdict.system_failures.get(index) {
+            Some(failure) => {
+                writeln!(out, "  {label} {}", headline::describe_failure_briefly(failure))?;
+                write_quoted_log(out, &failure.reason)?;
+            }
+            None => writeln!(out, "  {label} {problem}")?,
+        }
     }
     if let Some(recovery) = verdict.recovery.as_ref().filter(|recovery| recovery.complete())
         && let Some(slowest) = recovery.slowest_ns()

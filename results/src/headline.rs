@@ -8,6 +8,9 @@ use crate::record::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{breach_of, culprit};
 use crate::words;
 
+/// The property that replies follow the protocol.
+pub const PROTOCOL: &str = "protocol";
+
 /// Characters of a headline.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
 
@@ -89,7 +92,10 @@ pub(crate) fn sentence(evidence: &Evidence) -> String {
         RunOutcome::Unknown => describe_undecided(verdict),
         RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
             || "The harness failed.".to_owned(),
-            |trouble| words::join_lines(trouble, MAX_HEADLINE_CHARS),
+            |trouble| match is_summed_up(trouble) {
+                true => words::first_line(trouble),
+                false => words::join_lines(trouble, MAX_HEADLINE_CHARS),
+            },
         ),
         RunOutcome::Interrupted => "Interrupted before anything was proven.".to_owned(),
     }
@@ -198,12 +204,13 @@ pub(crate) fn more_witnesses(finding: &Finding) -> Option<String> {
     (more > 0).then(|| format!("{} {are}", words::plural(more, "more witness")))
 }
 
-/// The first property that was not decided.
+/// The first property that was not decided. Unreadable replies come first, since they explain the others.
 fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
-    verdict
+    let undecided = verdict
         .findings
         .iter()
-        .find(|finding| finding.verdict == Verdict::Unknown)
+        .filter(|finding| finding.verdict == Verdict::Unknown);
+    undecided.min_by_key(|finding| finding.property != PROTOCOL)
 }
 
 /// The circumstances of the lie, in one sentence: who answered, who led, what was broken.
@@ -293,16 +300,21 @@ fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<Str
     })
 }
 
+/// Whether the first line of a message says what happened, and does not just introduce the others, which quote a log.
+pub(crate) fn is_summed_up(message: &str) -> bool {
+    message.lines().next().is_some_and(|line| !line.ends_with(':'))
+}
+
+/// A failure without the log that it quotes.
+pub(crate) fn describe_failure_briefly(failure: &SystemFailure) -> String {
+    describe_failure(failure, &words::first_line(&failure.reason))
+}
+
 fn describe_system_failure(verdict: &VerdictRecord) -> String {
-    // The first line says what happened, unless it only announces the others, which quote a log.
-    let brief = verdict.system_failures.first().and_then(|failure| {
-        let first = failure
-            .reason
-            .lines()
-            .next()
-            .filter(|line| !line.ends_with(':'))?;
-        Some(describe_failure(failure, first))
-    });
+    let first = verdict.system_failures.first();
+    let brief = first
+        .filter(|failure| is_summed_up(&failure.reason))
+        .map(describe_failure_briefly);
     let problem = brief.or_else(|| system_problems(verdict).into_iter().next());
     problem.map_or_else(
         || "A violation is proven.".to_owned(),

@@ -10,7 +10,7 @@ use perjury_checker::{Finding, Verdict};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::evidence::Evidence;
-use crate::record::{TestRecord, VerdictRecord};
+use crate::record::{RunOutcome, TestRecord, VerdictRecord};
 use crate::{headline, teller, words};
 
 /// Characters of a description at most.
@@ -51,13 +51,16 @@ pub fn render(evidence: &Evidence) -> String {
                 suite.add_test_case(cases.build_case(&name, trouble_of(finding, &evidence.test)));
             }
             if verdict.findings.is_empty() {
-                let mut status = TestCaseStatus::skipped();
-                status.set_message("nothing was judged");
-                suite.add_test_case(cases.named_case("properties", status));
+                suite.add_test_case(cases.skipped_case("properties", "nothing was judged"));
             }
             if !verdict.is_check_only() {
                 suite.add_test_case(cases.build_case("coverage", coverage_failure(verdict)));
-                suite.add_test_case(cases.build_case("system", system(verdict)));
+                suite.add_test_case(match system(verdict) {
+                    None if verdict.outcome == RunOutcome::HarnessFailed => {
+                        cases.skipped_case("system", "not checked: the harness failed")
+                    }
+                    failure => cases.build_case("system", failure),
+                });
                 suite.add_test_case(cases.build_case("harness", harness_failure(verdict)));
             }
         }
@@ -98,6 +101,12 @@ impl CaseBuilder {
         let mut case = TestCase::new(format!("{name}{}", self.run), status);
         case.set_classname(&self.class);
         case
+    }
+
+    fn skipped_case(&self, name: &str, reason: &str) -> TestCase {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(reason);
+        self.named_case(name, status)
     }
 
     /// A case that succeeded if nothing is wrong. Some systems show nothing but the text inside a failure: so it begins with
@@ -168,5 +177,17 @@ fn system(verdict: &VerdictRecord) -> Option<CaseFailure> {
 }
 
 fn harness_failure(verdict: &VerdictRecord) -> Option<CaseFailure> {
-    from_problems(NonSuccessKind::Error, "harness", &verdict.troubles)
+    if verdict.outcome == RunOutcome::Interrupted {
+        return from_problems(
+            NonSuccessKind::Error,
+            "interrupted",
+            &["the run was interrupted".to_owned()],
+        );
+    }
+    let errors: Vec<String> = verdict
+        .troubles
+        .iter()
+        .map(|error| words::join_lines(error, 1_000))
+        .collect();
+    from_problems(NonSuccessKind::Error, "harness", &errors)
 }

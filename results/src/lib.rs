@@ -44,6 +44,7 @@ pub use error::StoreError;
 pub use evidence::{Evidence, NodeLog};
 pub use folder::{RunFolder, RunState};
 pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
+pub use headline::PROTOCOL;
 pub use history::{ReadHistory, read_history};
 pub use jiff::Timestamp;
 pub use likelihood::{DecisiveRecord, LikelihoodRecord, MomentRecord};

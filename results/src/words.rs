@@ -7,6 +7,9 @@ pub(crate) use perjury_checker::words::{
 use perjury_checker::{Function, Operation, Outcome};
 use perjury_runner::FaultRecord;
 
+/// Lines of a quoted log that are shown at most.
+const MAX_QUOTED_LINES: usize = 200;
+
 /// A moment since the start, to the millisecond: `4.299 s`.
 pub(crate) fn format_moment(nanoseconds: u64) -> String {
     format!("{:.3} s", nanoseconds as f64 / 1e9)
@@ -35,14 +38,31 @@ pub(crate) fn plural(number: u64, one: &str) -> String {
     }
 }
 
-/// A message that may quote a log, on one line and sanitised.
+/// A message that may quote a log, on one line and sanitised. A long one loses its middle: a traceback ends with the cause.
 pub(crate) fn join_lines(text: &str, limit: usize) -> String {
     let lines: Vec<&str> = text
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
-    sanitize(&lines.join("\n").replace(":\n", ": ").replace('\n', "; "), limit)
+    let joined = lines.join("\n").replace(":\n", ": ").replace('\n', "; ");
+    let length = joined.chars().count();
+    if length <= limit || lines.len() == 1 {
+        return sanitize(&joined, limit);
+    }
+    let end: String = joined.chars().skip(length - limit / 3).collect();
+    sanitize(&joined, (limit - limit / 3).saturating_sub(1)) + &sanitize(&end, limit)
+}
+
+/// The lines after the first of a message that quotes a log, sanitised and with their indentation.
+pub(crate) fn quoted_lines(text: &str) -> impl Iterator<Item = String> {
+    let lines = text.lines().skip(1).take(MAX_QUOTED_LINES);
+    lines.map(|line| sanitize(&line.replace('\t', "    "), 1_000))
+}
+
+/// The first line of a message, sanitised.
+pub(crate) fn first_line(text: &str) -> String {
+    sanitize(text.lines().next().unwrap_or_default(), 1_000)
 }
 
 /// A fault in a few words that say of what kind it is: `partition {n1} | {n2,n3}`, `kill n3`. What is too long ends where

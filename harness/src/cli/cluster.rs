@@ -56,7 +56,7 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
         .map_err(|error| CommandError::Harness(format!("cannot watch for Ctrl-C: {error}")))?;
 
     let addresses = cluster.addresses();
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     for (node, address) in &addresses {
         writeln!(out, "{node} http://{address}")?;
     }

@@ -39,7 +39,7 @@ pub fn doctor_command() -> Outcome {
     });
     looks.extend([other_clocks(), other_disks()]);
     looks.push(check_systems());
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     for look in &looks {
         let mark = if look.good { "ok  " } else { "no  " };
         writeln!(out, "{mark}{:<13}{}", look.what, look.found)?;

@@ -33,7 +33,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
     })?;
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
     let nodes = args.nodes.unwrap_or(description.nodes());
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     let mut mistakes = 0;
     for problem in description.direct_calls() {
         mistakes += 1;

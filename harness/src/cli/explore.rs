@@ -116,7 +116,7 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
     })
     .map_err(|error| CommandError::Usage(error.to_string()))?;
     let took = began.elapsed();
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if args.json {
         writeln!(out, "{}", to_json(&exploration, &walked, took))?;
     } else {

@@ -54,7 +54,7 @@ pub fn export_command(args: &ExportArgs) -> Outcome {
         let _ = fs::remove_file(&partial);
         return Err(error);
     }
-    writeln!(std::io::stdout().lock(), "{}", path.display())?;
+    writeln!(super::stdout::lock(), "{}", path.display())?;
     Ok(exit::VALID)
 }
 

@@ -83,7 +83,7 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     };
     let mut generator = Generator::new(&recipe);
     match &args.output {
-        None => write(&mut generator, format, BufWriter::new(std::io::stdout().lock()))?,
+        None => write(&mut generator, format, BufWriter::new(super::stdout::lock()))?,
         Some(path) => {
             let out = File::create(path).map_err(|error| write_error(path, &error))?;
             match write(&mut generator, format, BufWriter::new(out)) {
@@ -109,7 +109,7 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
 fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> Result<(), CommandError> {
     let mut line = Vec::new();
     let mut first = matches!(format, FileFormat::Jsonl | FileFormat::Json | FileFormat::Edn);
-    for event in generator {
+    for event in generator.take_while(|_| !super::stdout::has_failed()) {
         line.clear();
         format.write(&event, &mut line).map_err(|error| {
             let problem = &error.problem;

@@ -117,7 +117,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
             .collect(),
         ListSubject::Runs => list_runs(args)?,
     };
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if args.json {
         for row in &rows {
             writeln!(

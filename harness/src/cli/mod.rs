@@ -37,6 +37,7 @@ mod serve;
 mod shards;
 mod shrink;
 mod spec;
+mod stdout;
 mod store;
 mod table;
 mod test;
@@ -73,16 +74,11 @@ pub enum CommandError {
         /// What went wrong, and what the run proved.
         problem: String,
     },
-    /// Whoever reads the output has gone.
-    Gone,
 }
 
 impl From<std::io::Error> for CommandError {
     fn from(error: std::io::Error) -> Self {
-        match error.kind() {
-            std::io::ErrorKind::BrokenPipe => CommandError::Gone,
-            _ => CommandError::Harness(error.to_string()),
-        }
+        CommandError::Harness(error.to_string())
     }
 }
 
@@ -91,22 +87,16 @@ pub type Outcome = Result<u8, CommandError>;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
-    match dispatch() {
-        Ok(code) => ExitCode::from(code),
-        Err(CommandError::Gone) => ExitCode::SUCCESS,
-        Err(CommandError::Usage(problem)) => {
-            say!("error: {problem}");
-            ExitCode::from(exit::USAGE)
-        }
-        Err(CommandError::Harness(problem)) => {
-            say!("error: {problem}");
-            ExitCode::from(exit::HARNESS)
-        }
-        Err(CommandError::Unkept { code, problem }) => {
-            say!("error: {problem}");
-            ExitCode::from(code)
-        }
-    }
+    let code = dispatch().unwrap_or_else(|error| {
+        let (code, problem) = match error {
+            CommandError::Usage(problem) => (exit::USAGE, problem),
+            CommandError::Harness(problem) => (exit::HARNESS, problem),
+            CommandError::Unkept { code, problem } => (code, problem),
+        };
+        say!("error: {problem}");
+        code
+    });
+    ExitCode::from(stdout::finish(code))
 }
 
 fn dispatch() -> Outcome {
@@ -114,18 +104,18 @@ fn dispatch() -> Outcome {
         .map_err(|error| CommandError::Usage(error.to_string()))?;
     let matches = match command.try_get_matches() {
         Ok(matches) => matches,
+        // Help and version are what was asked for; everything else is wrong usage.
+        Err(text) if !text.use_stderr() => {
+            stdout::attempt(|| text.print());
+            return Ok(exit::VALID);
+        }
         Err(error) => {
-            // Help and version are what was asked for; everything else is wrong usage.
-            let code = if error.use_stderr() {
-                exit::USAGE
-            } else {
-                exit::VALID
-            };
-            error.print()?;
+            // A closed standard error must not change the exit code.
+            let _ = error.print();
             if let Some(variable) = refused_variable(&error) {
                 say!("\n  tip: the value is that of {variable} in the environment");
             }
-            return Ok(code);
+            return Ok(exit::USAGE);
         }
     };
     let cli = Cli::from_arg_matches(&matches).map_err(|error| CommandError::Usage(error.to_string()))?;
@@ -195,7 +185,7 @@ fn refused_variable(error: &clap::Error) -> Option<String> {
 }
 
 fn print(bytes: &[u8]) -> Outcome {
-    let mut out = std::io::stdout().lock();
+    let mut out = stdout::lock();
     out.write_all(bytes)?;
     out.flush()?;
     Ok(exit::VALID)

@@ -21,7 +21,7 @@ pub struct PlayArgs {
 
 /// Plays a schedule and says what came of it; without one, lists those that there are.
 pub fn play_command(args: &PlayArgs) -> Outcome {
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     let Some(name) = &args.schedule else {
         for (name, text) in SCHEDULES {
             let schedule = parse(name, text)?;

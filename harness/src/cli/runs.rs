@@ -74,8 +74,8 @@ pub fn find(store: &StoreArg, run: &str) -> Result<RunFolder, CommandError> {
 }
 
 /// Whether colour is welcome: on a terminal, unless `NO_COLOR` says otherwise.
-pub fn is_colourful(out: &impl IsTerminal) -> bool {
-    out.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+fn is_colourful() -> bool {
+    std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
 /// A run as one JSON object: its folder, what it was, and what it came to.
@@ -91,11 +91,11 @@ pub fn summary_json(folder: &RunFolder) -> Result<String, CommandError> {
 /// Prints the verdict of a run that has just ended, and passes it on to the CI job.
 pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Result<(), CommandError> {
     super::ci::publish_run(evidence);
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if json {
         writeln!(out, "{}", summary_json(folder)?)?;
     } else {
-        out.write_all(console::render_summary(evidence, Some(folder), is_colourful(&out)).as_bytes())?;
+        out.write_all(console::render_summary(evidence, Some(folder), is_colourful()).as_bytes())?;
     }
     Ok(())
 }
@@ -103,13 +103,13 @@ pub fn print_verdict(folder: &RunFolder, evidence: &Evidence, json: bool) -> Res
 /// Prints a run's verdict.
 pub fn show_command(args: &RunArg) -> Outcome {
     let folder = find(&args.store, &args.run)?;
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if args.json {
         let json = summary_json(&folder)?;
         writeln!(out, "{json}")?;
     } else {
         out.write_all(
-            console::render_summary(&folder.read_evidence()?, Some(&folder), is_colourful(&out)).as_bytes(),
+            console::render_summary(&folder.read_evidence()?, Some(&folder), is_colourful()).as_bytes(),
         )?;
     }
     Ok(exit::VALID)
@@ -120,7 +120,7 @@ pub fn report_command(args: &ReportArgs) -> Outcome {
     let folder = find(&args.store, &args.run)?;
     folder.write_reports(&folder.read_evidence()?)?;
     let page = folder.report_path();
-    writeln!(std::io::stdout().lock(), "{}", page.display())?;
+    writeln!(super::stdout::lock(), "{}", page.display())?;
     if args.open {
         open(page.as_os_str())?;
     }
@@ -158,7 +158,7 @@ pub fn prune_command(args: &PruneArgs) -> Outcome {
     } else {
         store.prune(&rule, now)?
     };
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     for run in &pruned {
         writeln!(out, "{}", run.folder.path().display())?;
     }

@@ -82,7 +82,7 @@ pub fn serve(args: &ServeArgs) -> Outcome {
         })?;
         let url = format!("http://{}/", listener.local_addr()?);
         {
-            let mut out = std::io::stdout().lock();
+            let mut out = super::stdout::lock();
             writeln!(out, "{url}")?;
             out.flush()?;
         }

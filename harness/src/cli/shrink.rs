@@ -121,7 +121,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
     run_file::write(&output, &small)?;
     say!("from {}", describe_size(&shrunk.before));
     say!("to   {}, in {} runs", describe_size(&shrunk.size), shrunk.runs);
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if args.json {
         let size = |size: &RunSize| {
             serde_json::json!({
@@ -167,7 +167,7 @@ pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
         return Ok(exit::UNKNOWN);
     };
     let record = record(&found);
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     if args.json {
         serde_json::to_writer(&mut out, &record).map_err(std::io::Error::from)?;
         writeln!(out)?;
@@ -186,7 +186,7 @@ pub fn likelihood_command(args: &LikelihoodArgs) -> Outcome {
 /// Columns of a bar that stands for certainty.
 const FULL_BAR: f64 = 40.0;
 
-fn print_likelihood(out: &mut (impl Write + IsTerminal), found: &Likelihood) -> Result<(), CommandError> {
+fn print_likelihood(out: &mut impl Write, found: &Likelihood) -> Result<(), CommandError> {
     writeln!(
         out,
         "probability that {} fails, if everything after the moment is random:",

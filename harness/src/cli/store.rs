@@ -22,6 +22,11 @@ pub struct StoreArg {
 /// Where runs are kept if nothing else is said.
 const USUAL_STORE: &str = "results/runs";
 
+/// The store of a command that has no option to name one for reading.
+pub fn default_dir() -> PathBuf {
+    std::env::var_os("PERJURY_STORE").map_or_else(|| USUAL_STORE.into(), PathBuf::from)
+}
+
 impl StoreArg {
     /// What a command has to be given besides, to look there too.
     pub fn as_given(&self) -> String {

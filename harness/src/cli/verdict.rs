@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use perjury_checker::Finding;
+use perjury_checker::{Finding, Verdict};
 use perjury_results::{
-    MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, TestRecord, VerdictRecord,
+    INVARIANTS, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, TestRecord, VerdictRecord,
 };
 use perjury_runner::{Failure, Summary, exit};
 use perjury_workloads::Coverage;
@@ -17,7 +17,7 @@ pub fn record(
     ran: Duration,
     checked: Duration,
 ) -> VerdictRecord {
-    VerdictRecord {
+    withdraw_unfounded_passes(VerdictRecord {
         coverage: summary.coverage.clone(),
         ran_ns: ran.as_nanos() as u64,
         recovery: (!summary.recovery.is_empty()).then(|| RecoveryRecord {
@@ -32,7 +32,76 @@ pub fn record(
         troubles: summary.trouble.clone(),
         mutant,
         ..record_findings(test, summary.findings.clone(), summary.exit_code, checked)
+    })
+}
+
+/// The verdict of a stored run whose history was checked again. What a history cannot show is kept: invariants, nodes that
+/// died, coverage, harness errors.
+pub fn recheck(stored: VerdictRecord, mut findings: Vec<Finding>) -> VerdictRecord {
+    let rechecked: Vec<String> = findings.iter().map(|finding| finding.property.clone()).collect();
+    let others = stored.findings.iter();
+    findings.extend(
+        others
+            .filter(|finding| !rechecked.contains(&finding.property))
+            .cloned(),
+    );
+    let circumstances = [
+        (!stored.system_failures.is_empty(), exit::VIOLATION),
+        (!stored.troubles.is_empty(), exit::HARNESS),
+        (stored.outcome == RunOutcome::Interrupted, exit::INTERRUPTED),
+        (
+            !stored.coverage.missing.is_empty() || findings.is_empty(),
+            exit::UNKNOWN,
+        ),
+    ];
+    let codes = circumstances
+        .into_iter()
+        .filter_map(|(holds, code)| holds.then_some(code));
+    let exit_code = exit::worst(findings.iter().map(exit_code_of).chain(codes));
+    withdraw_unfounded_passes(VerdictRecord {
+        outcome: outcome_of(exit_code),
+        exit_code,
+        findings,
+        ..stored
+    })
+}
+
+/// The exit code of one finding.
+pub fn exit_code_of(finding: &Finding) -> u8 {
+    match finding.verdict {
+        Verdict::Valid => exit::VALID,
+        Verdict::Invalid => exit::VIOLATION,
+        Verdict::Unknown => exit::UNKNOWN,
     }
+}
+
+/// A checker finds no violation in a history that is empty or that the harness failed to complete. That is not a pass.
+fn withdraw_unfounded_passes(mut verdict: VerdictRecord) -> VerdictRecord {
+    let coverage = &verdict.coverage;
+    let nothing_succeeded = !coverage.missing.is_empty()
+        && coverage
+            .functions
+            .values()
+            .all(|counts| counts.count_succeeded() == 0);
+    for finding in &mut verdict.findings {
+        let reason = match finding.verdict {
+            Verdict::Valid if nothing_succeeded && finding.property != INVARIANTS => {
+                "Not checked: no operation succeeded."
+            }
+            Verdict::Valid if verdict.outcome == RunOutcome::HarnessFailed => {
+                "Not decided: the harness failed. The recorded part of the run shows no violation."
+            }
+            _ => continue,
+        };
+        *finding = Finding::new(
+            &finding.property,
+            Verdict::Unknown,
+            reason.to_owned(),
+            String::new(),
+        )
+        .with_evidence(finding.operations, Vec::new());
+    }
+    verdict
 }
 
 /// The record of what a history from elsewhere came to.

@@ -202,21 +202,29 @@ fn system(verdict: &VerdictRecord) -> VerdictRow {
         }
         None => "whether every node serves again was not observed".to_owned(),
     };
-    let (class, mark, word, sentence) = if problems.is_empty() {
-        (
-            "valid",
-            "✓",
-            "healthy",
-            format!("No node crashed by itself; {recovered}."),
-        )
-    } else {
-        (
-            "invalid",
-            "✗",
-            "failed",
-            format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
-        )
-    };
+    let (class, mark, word, sentence) =
+        if problems.is_empty() && verdict.outcome == crate::RunOutcome::HarnessFailed {
+            (
+                "unknown",
+                "?",
+                "unknown",
+                "Not checked: the harness failed.".to_owned(),
+            )
+        } else if problems.is_empty() {
+            (
+                "valid",
+                "✓",
+                "healthy",
+                format!("No node crashed by itself; {recovered}."),
+            )
+        } else {
+            (
+                "invalid",
+                "✗",
+                "failed",
+                format!("{}.", words::sanitize(&problems.join("; "), 1_500)),
+            )
+        };
     VerdictRow {
         name: "system".to_owned(),
         class,

@@ -14,8 +14,8 @@ use crate::cli::parse::duration;
 /// The options of `check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// Files with histories, or the folders or archives of runs, of perjury or of Jepsen; `-` for standard input. The worst
-    /// verdict of all is the exit code.
+    /// Files with histories, or the folders or archives of runs, of perjury or of Jepsen; a run's id or `latest`; `-` for
+    /// standard input. The worst verdict of all is the exit code.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Model: the object that the system promises to be; `perjury list models` names them. If not given, the operations of a

@@ -16,13 +16,16 @@ use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::{self, Judgement, Question, ReadAs};
 use perjury_checker::models::ModelName;
 use perjury_checker::{Finding, Options, Value, Verdict};
-use perjury_results::{RunFolder, TestRecord};
+use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 
-use super::{CommandError, Outcome, ci, execute};
+use super::{CommandError, Outcome, ci, execute, generals, verdict};
 use args::CheckArgs;
 use memory::MemoryMonitor;
 use source::{HistorySource, ReadError};
+
+/// Why a run without a stored verdict cannot be valid.
+const UNFINISHED: &str = "The run has not finished, so its coverage and the health of its nodes are unknown.";
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
 pub fn check(args: &CheckArgs) -> Outcome {
@@ -40,7 +43,7 @@ pub fn check(args: &CheckArgs) -> Outcome {
     for (place, file) in args.files.iter().enumerate() {
         if !args.json {
             let space = if place > 0 { "\n" } else { "" };
-            writeln!(std::io::stdout().lock(), "{space}{}", file.display())?;
+            writeln!(crate::cli::stdout::lock(), "{space}{}", file.display())?;
         }
         codes.push(match how.check(file) {
             Err(CommandError::Usage(why)) => {
@@ -73,6 +76,8 @@ struct FileResult {
     read_as: ReadAs,
     reading: Reading,
     run: Option<RunFolder>,
+    /// The whole verdict of a run that was checked against its own guarantees.
+    verdict: Option<VerdictRecord>,
     took: Duration,
     /// A legal order of transactions, line by line.
     order: Vec<String>,
@@ -116,11 +121,14 @@ impl<'a> CheckSettings<'a> {
                 file.display()
             );
         }
-        let mut out = BufWriter::new(std::io::stdout().lock());
+        let mut out = BufWriter::new(crate::cli::stdout::lock());
         output::print_judgement(&mut out, file, &judged, self.args)?;
         out.flush()?;
         drop(out);
-        let code = exit::worst(judged.findings.iter().map(code_of));
+        let code = match &judged.verdict {
+            Some(verdict) => verdict.exit_code,
+            None => exit::worst(judged.findings.iter().map(verdict::exit_code_of)),
+        };
         if self.needs_history() {
             match record::store_judgement(self.args, file, judged, code) {
                 // A proven violation stands even if it cannot be stored.
@@ -183,11 +191,24 @@ impl<'a> CheckSettings<'a> {
             ..Options::default()
         };
         let began = Instant::now();
-        let (findings, read_as) = match promised {
-            Some(record) => (
-                self.judge_as_promised(&record, &reading, &options)?,
-                ReadAs::default(),
-            ),
+        let mut verdict = None;
+        let (findings, read_as) = match promised.zip(run.as_ref()) {
+            Some((record, run)) => {
+                let mut findings = self.judge_as_promised(&record, &reading, &options)?;
+                match run.verdict().map_err(CommandError::from)? {
+                    Some(stored) => {
+                        let rechecked = verdict.insert(verdict::recheck(stored, findings));
+                        findings = rechecked.findings.clone();
+                    }
+                    None => findings.push(Finding::new(
+                        "run",
+                        Verdict::Unknown,
+                        UNFINISHED.to_owned(),
+                        String::new(),
+                    )),
+                }
+                (findings, ReadAs::default())
+            }
             None => match judging::judge(&reading, &self.question, &options) {
                 Ok(Judgement { finding, read_as }) => (vec![finding], read_as),
                 Err(why) => (vec![undecided(&reading, &why.to_string())], ReadAs::default()),
@@ -198,6 +219,7 @@ impl<'a> CheckSettings<'a> {
             read_as,
             reading,
             run,
+            verdict,
             took: began.elapsed(),
             order: Vec::new(),
         })
@@ -223,6 +245,7 @@ impl<'a> CheckSettings<'a> {
             },
             reading,
             run,
+            verdict: None,
             took: began.elapsed(),
             order: found.order,
         }
@@ -251,6 +274,10 @@ impl<'a> CheckSettings<'a> {
                     .to_owned(),
             ));
         }
+        if generals::find_protocol(&record.system).is_some() {
+            // Generals have no clients and no history.
+            return Ok(Vec::new());
+        }
         execute::judge(record, &reading.history, options)
     }
 }
@@ -270,14 +297,6 @@ fn parse_value(text: &str) -> Result<Value, CommandError> {
 pub fn budget_within(limit: Duration) -> Budget {
     let began = Instant::now();
     Budget::default().within(limit, move || began.elapsed())
-}
-
-fn code_of(finding: &Finding) -> u8 {
-    match finding.verdict {
-        Verdict::Valid => exit::VALID,
-        Verdict::Invalid => exit::VIOLATION,
-        Verdict::Unknown => exit::UNKNOWN,
-    }
 }
 
 /// A history that was not judged.
@@ -302,6 +321,7 @@ fn too_large(memory: &MemoryMonitor) -> FileResult {
         read_as: ReadAs::default(),
         reading,
         run: None,
+        verdict: None,
         took: Duration::ZERO,
         order: Vec::new(),
     }

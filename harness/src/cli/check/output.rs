@@ -4,7 +4,9 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
+use perjury_checker::words::sanitize;
 use perjury_checker::{Finding, History, Verdict};
+use perjury_results::{RunOutcome, VerdictRecord};
 
 use super::FileResult;
 use super::args::CheckArgs;
@@ -36,6 +38,17 @@ pub fn print_judgement(
             );
         }
     }
+    for finding in judged.verdict.iter().flat_map(circumstances) {
+        if args.json {
+            writeln!(out, "{}", render_json(&finding, file, judged, args)?)?;
+        } else {
+            writeln!(
+                out,
+                "\n{}: {}. {}",
+                finding.property, finding.verdict, finding.sentence
+            )?;
+        }
+    }
     if !args.json && !judged.order.is_empty() {
         writeln!(out, "\nA legal order:")?;
         for line in &judged.order {
@@ -46,6 +59,38 @@ pub fn print_judgement(
         writeln!(out, "read as: {read_as}")?;
     }
     Ok(())
+}
+
+/// The parts of a run's verdict that belong to no property, in the form of findings.
+fn circumstances(run: &VerdictRecord) -> Vec<Finding> {
+    let failures = run
+        .system_failures
+        .iter()
+        .map(|failure| ("system", Verdict::Invalid, &*failure.reason));
+    let errors = run
+        .troubles
+        .iter()
+        .map(|error| ("harness", Verdict::Unknown, &**error));
+    let gaps = run
+        .coverage
+        .missing
+        .iter()
+        .map(|gap| ("coverage", Verdict::Unknown, &**gap));
+    let interrupted = (run.outcome == RunOutcome::Interrupted).then_some((
+        "run",
+        Verdict::Unknown,
+        "The run was interrupted.",
+    ));
+    let all = failures.chain(errors).chain(gaps).chain(interrupted);
+    all.map(|(property, verdict, text)| {
+        // These texts quote the nodes' logs.
+        let lines: Vec<String> = text
+            .lines()
+            .map(|line| sanitize(&line.replace('\t', "    "), 1_000))
+            .collect();
+        Finding::new(property, verdict, lines.join("\n"), String::new())
+    })
+    .collect()
 }
 
 /// A finding with how the history was read and, of several files, which it was.

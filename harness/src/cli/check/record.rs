@@ -23,6 +23,7 @@ pub fn store_judgement(
         findings,
         reading,
         run,
+        verdict: rechecked,
         took,
         ..
     } = judged;
@@ -39,7 +40,13 @@ pub fn store_judgement(
         }
         None => record(args, file),
     };
-    let verdict = verdict::record_findings(&test, findings, code, took);
+    let verdict = match rechecked {
+        Some(rechecked) => VerdictRecord {
+            id: test.id.clone(),
+            ..rechecked
+        },
+        None => verdict::record_findings(&test, findings, code, took),
+    };
     let evidence = match &run {
         Some(run) => Evidence {
             test,

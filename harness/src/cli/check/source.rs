@@ -5,10 +5,10 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use perjury_checker::formats::{self, FileFormat, FormatError, Reading};
-use perjury_results::RunFolder;
+use perjury_results::{RunFolder, RunStore};
 
 use super::memory::{MemoryLimitedInput, MemoryMonitor};
-use crate::cli::{CommandError, export};
+use crate::cli::{CommandError, export, store};
 
 /// A source of a history.
 pub enum HistorySource {
@@ -27,6 +27,12 @@ const PIECE_BYTES: usize = 1 << 18;
 impl HistorySource {
     /// Finds out what a path names, and says so where it is not the path itself.
     pub fn at_path(path: &Path) -> Result<Self, CommandError> {
+        if let (false, Some(name)) = (path.exists() || path == Path::new("-"), path.to_str())
+            && !name.contains('/')
+            && let Ok(run) = RunStore::at(store::default_dir()).find(name)
+        {
+            return Ok(HistorySource::Run(run));
+        }
         if !path.is_dir() {
             return Ok(match export::run_at(path)? {
                 Some(run) => HistorySource::Run(run),

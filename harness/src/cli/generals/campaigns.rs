@@ -78,7 +78,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
         args.campaigns
     );
     let _armed = InterruptGuard::new(|| say!("interrupted: the table ends here"))?;
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
     }

@@ -174,7 +174,7 @@ fn report_campaign(
         0 => format!("### hunt: nothing found\n\n{took}\n"),
         found => format!("### hunt: {found} runs failed, {} kinds\n\n{took}\n", kinds.len()),
     });
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if as_json {
         writeln!(out, "{}", to_json(tally, &kinds, &kept))?;
     } else {
@@ -317,7 +317,6 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
             say!("cannot keep the run of seed {}: {why}", found.seed);
             None
         }
-        Err(CommandError::Gone) => None,
     };
     StoredFailure {
         run,

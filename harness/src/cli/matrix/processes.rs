@@ -278,7 +278,7 @@ const HEADS: [&str; 7] = [
 
 /// A table in Markdown, or an object a line; and a page, if one is wanted.
 fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(), CommandError> {
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if json {
         for row in rows {
             let json = serde_json::to_string(row).map_err(std::io::Error::from)?;

@@ -23,7 +23,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
     let mut writer = create_writer(args, shards::ShardKind::Matrix, mutants, seed)?;
     // Rows are dealt out across systems.
     let mut is_ours = (0..).map(|row| args.part.shard.is_none_or(|shard| shard.contains(row)));
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
     }
@@ -70,7 +70,7 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         .into_records()
         .map(|record| Ok(record?.1))
         .collect::<Result<Vec<MatrixRow>, CommandError>>()?;
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if !args.json {
         writeln!(out, "{}", markdown_head(&HEADS))?;
     }

@@ -130,13 +130,13 @@ pub fn probe_command(args: &ProbeArgs) -> Outcome {
         }
         let row = row?;
         if args.json {
-            let mut out = std::io::stdout().lock();
+            let mut out = crate::cli::stdout::lock();
             writeln!(out, "{}", output::render_json(&row, seed))?;
         }
         rows.push(row);
     }
     if !args.json {
-        let mut out = std::io::stdout().lock();
+        let mut out = crate::cli::stdout::lock();
         match rows.as_slice() {
             [] => {}
             [one] if !all => output::render_details(&mut out, one)?,

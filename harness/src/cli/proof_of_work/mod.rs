@@ -136,7 +136,7 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
     let exact = furthest(|measured| measured.undisturbed, formula::exact);
     let nakamoto = furthest(|measured| measured.undisturbed, formula::nakamoto);
     let punctual = furthest(|measured| measured.punctual, formula::nakamoto);
-    let mut out = std::io::stdout().lock();
+    let mut out = crate::cli::stdout::lock();
     if args.json {
         let json = to_json(args, seed, &all, (exact, nakamoto, punctual));
         writeln!(out, "{json}")?;
