@@ -25,7 +25,10 @@ runs:
       shell: bash
       run: |
         cd "$GITHUB_ACTION_PATH"
-        sources=$(find . -type f ! -path './.git/*' ! -path './target/*' ! -name '*.md' -print0 | LC_ALL=C sort -z | xargs -0 cat | git hash-object --stdin)
+        # Only the crates count: with `uses: ./`, this directory also holds downloaded shards and stored runs.
+        crates=$(sed -n 's/^members = //p' Cargo.toml | tr -d '[]",')
+        sources=$(find Cargo.toml Cargo.lock $crates -type f ! -name '*.md' \( -name 'Cargo.*' -o -path '*/src/*' -o -path '*/assets/*' -o -path '*/templates/*' -o -path '*/schemas/*' \) \
+          ! -path 'results/runs/*' -print0 | LC_ALL=C sort -z | xargs -0 cat | git hash-object --stdin)
         echo "folder=$RUNNER_TEMP/perjury-$sources" >> "$GITHUB_OUTPUT"
         echo "key=perjury-$RUNNER_OS-$RUNNER_ARCH-$sources" >> "$GITHUB_OUTPUT"
     - name: Keep the program for later jobs

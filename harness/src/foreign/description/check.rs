@@ -107,13 +107,26 @@ fn check_ports(group: &ProcessGroup, part: &str) -> BTreeMap<String, usize> {
 /// Whether a text says what to take if this name is not there.
 fn has_default(text: &LocatedTemplate, name: &str) -> bool {
     let source = text.template.source();
+    let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
     source.match_indices(name).any(|(at, _)| {
-        let rest = source[at + name.len()..].trim_start();
-        rest.strip_prefix('|')
-            .is_some_and(|rest| rest.trim_start().starts_with("default"))
-            || ["is defined", "is not defined", "is undefined", "is not undefined"]
-                .iter()
-                .any(|test| rest.starts_with(test))
+        let rest = &source[at + name.len()..];
+        if source[..at].ends_with(is_word) || rest.starts_with(is_word) {
+            return false;
+        }
+        let rest: String = rest
+            .chars()
+            .filter(|letter| !letter.is_whitespace())
+            .take(16)
+            .collect();
+        let forms = [
+            "|default",
+            "|d(",
+            "isdefined",
+            "isnotdefined",
+            "isundefined",
+            "isnotundefined",
+        ];
+        forms.iter().any(|form| rest.starts_with(form))
     })
 }
 

@@ -12,6 +12,7 @@ use super::message::{ACCEPTS, ASK, Hello, RawExchange, Request, Response, SETUP,
 use super::routes::{Route, Routes};
 use crate::foreign::description::Description;
 use crate::foreign::layout::Layout;
+use crate::foreign::protocol::secrets::Secrets;
 use crate::foreign::protocol::{self, Connection, Destination, Exchange, Settings};
 
 /// State that all clients share.
@@ -75,19 +76,22 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
             .certificate
             .as_ref()
             .map(|file| told.folder.join(file).display().to_string()),
+        secrets: Secrets::of(&description, told.layout.password.as_deref()),
         ..Settings::default()
     };
-    for address in told
-        .layout
-        .processes
-        .iter()
-        .flat_map(|process| process.ports.values())
-    {
-        let real = address.direct.to_string();
-        settings
-            .announced
-            .insert(address.announced.to_string(), real.clone());
-        settings.announced.insert(address.listen.to_string(), real);
+    for process in &told.layout.processes {
+        for (port, address) in &process.ports {
+            let real = address.direct.to_string();
+            settings
+                .announced
+                .insert(address.announced.to_string(), real.clone());
+            settings
+                .announced
+                .insert(address.listen.to_string(), real.clone());
+            settings
+                .ports
+                .insert(real, (process.node.to_string(), port.clone()));
+        }
     }
     let routes = Routes::new(&description, &told.layout)?;
     Ok(DriverState {
@@ -128,9 +132,9 @@ fn serve_client(shared: &DriverState, inbox: &mpsc::Receiver<Request>) {
                 // While no leader is known, the node itself stands in for it in the headers.
                 let route = shared.routes.find(&node, Some(&node));
                 let to = Destination {
-                    headers: route.map(|route| route.to.headers.clone()).unwrap_or_default(),
                     node,
                     url: request.node.clone(),
+                    ..route.map(|route| route.to.clone()).unwrap_or_default()
                 };
                 let limit = Duration::from_millis(request.timeout_ms);
                 Response {

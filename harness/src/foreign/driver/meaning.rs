@@ -1,15 +1,15 @@
 //! The interpretation of answers: done, surely not done, or unknown. Everything is unknown unless the description claims
 //! otherwise, or the protocol defines it.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde_json::Value as Json;
 
-use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
+use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response, SETUP};
 use crate::foreign::description::{DescribedRequest, Description, Expression, is_true, text_of};
-use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, abbreviate};
+use crate::foreign::protocol::{Connection, Destination, Exchange, Reply, abbreviate, zookeeper};
 
 /// What is kept of an answer that says nothing, so that a person can see why.
 const MAX_QUOTED_CHARS: usize = 160;
@@ -40,7 +40,7 @@ pub struct DescribedClient<'a> {
 impl DescribedClient<'_> {
     /// Carries an operation out.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
-        let mut raws = Vec::new();
+        let (mut raws, began) = (Vec::new(), SystemTime::now());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let outcome = match self.description.clients.operations.get(&request.f) {
             Some(action) if needs_version(action) => {
@@ -55,7 +55,11 @@ impl DescribedClient<'_> {
         };
         let mut response = Response {
             id: request.id,
-            raw: raws,
+            unframed_since: raws
+                .iter()
+                .any(|raw| matches!(&raw.got, Exchange::Answered(reply) if reply.unframed))
+                .then_some(began),
+            raw: if self.raw { raws } else { Vec::new() },
             ..Response::default()
         };
         match outcome {
@@ -90,8 +94,9 @@ impl DescribedClient<'_> {
             let (outcome, reply) = self.request_once(&reading, read, &Json::Null, connection, deadline, raws);
             let value = match outcome {
                 RequestOutcome::Done(value) => value,
+                RequestOutcome::Not(why) => return RequestOutcome::Not(why),
                 // Reading changes nothing.
-                RequestOutcome::Not(why) | RequestOutcome::Unknown(why) => {
+                RequestOutcome::Unknown(why) => {
                     return RequestOutcome::Not(format!("the version cannot be read: {why}"));
                 }
             };
@@ -104,15 +109,22 @@ impl DescribedClient<'_> {
                 Some(Err(why)) => return RequestOutcome::Not(format!("the version cannot be read: {why}")),
                 None => Json::Null,
             };
-            match self
-                .request_once(request, action, &version, connection, deadline, raws)
-                .0
-            {
-                RequestOutcome::Not(_) if Instant::now() < deadline => {}
-                RequestOutcome::Not(_) => {
-                    return RequestOutcome::Not("others were always quicker".to_owned());
+            let (outcome, reply) = self.request_once(request, action, &version, connection, deadline, raws);
+            // Only a conflict is retried. After any other failure, such as one that `fail` wrongly claims, the next read could
+            // see this operation's own write and take it for a failed comparison.
+            let conflict = match &outcome {
+                RequestOutcome::Not(why)
+                    if why == PRECONDITION || zookeeper::CONFLICTS.contains(&why.as_str()) =>
+                {
+                    true
                 }
-                other => return other,
+                _ => reply.is_some_and(|reply| reply.status == 412),
+            };
+            if !conflict {
+                return outcome;
+            }
+            if Instant::now() >= deadline {
+                return RequestOutcome::Not("version conflicts until the timeout".to_owned());
             }
         }
     }
@@ -148,14 +160,26 @@ impl DescribedClient<'_> {
         };
         let left = deadline.saturating_duration_since(Instant::now());
         let exchange = connection.exchange(self.to, &text, left);
-        if self.raw {
-            raws.push(RawExchange {
-                sent: text,
-                got: exchange.clone(),
-            });
-        }
+        raws.push(RawExchange {
+            sent: text,
+            got: exchange.clone(),
+        });
         match exchange {
-            Exchange::Answered(reply) => {
+            Exchange::Answered(mut reply) => {
+                if request.f == "txn"
+                    && action.meaning.is_none()
+                    && let Err(why) = select_reads(&request.value, &mut reply)
+                {
+                    return (RequestOutcome::Unknown(why), None);
+                }
+                // The expression of a plain write is about the last command, even if that is `WAIT`.
+                if let Some(count) = reply
+                    .waited
+                    .take()
+                    .filter(|_| !matches!(&*request.f, "read" | "members" | "txn" | "cas"))
+                {
+                    (reply.text, reply.json) = (count.to_string(), count);
+                }
                 let outcome = interpret_answer(self.description, &request.f, action.meaning.as_ref(), &reply);
                 let outcome = match outcome {
                     RequestOutcome::Done(read) if request.f == "txn" => with_reads(&request.value, read),
@@ -169,12 +193,43 @@ impl DescribedClient<'_> {
     }
 }
 
+fn is_read(step: &Json) -> bool {
+    matches!(step.get(0).and_then(Json::as_str), Some("r" | "read"))
+}
+
+/// Leaves one SQL result for each read of a transaction: a query after `COMMIT` may be none of them.
+fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
+    let Some(mut rows) = reply.rows.take() else {
+        return Ok(());
+    };
+    let reads = steps
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|step| is_read(step))
+        .count();
+    let returned = rows.values.len();
+    if reads > 0 && reads != returned && reads != rows.before_commit {
+        return Err(format!(
+            "the transaction has {reads} reads, and {returned} statements returned rows"
+        ));
+    }
+    rows.values.truncate(reads);
+    reply.json = if reads == 1 {
+        rows.values.remove(0)
+    } else {
+        rows.values.into()
+    };
+    reply.text.clear();
+    Ok(())
+}
+
 /// A transaction's steps with what its reads returned: of one read that is the answer, of several the answer lists it.
 fn with_reads(steps: &Json, read: Json) -> RequestOutcome {
     let mut steps = steps.as_array().cloned().unwrap_or_default();
     let mut reads: Vec<&mut Json> = steps
         .iter_mut()
-        .filter(|step| matches!(step.get(0).and_then(Json::as_str), Some("r" | "read")))
+        .filter(|step| is_read(step))
         .filter_map(|step| step.get_mut(2))
         .collect();
     let values = match (read, reads.len()) {
@@ -231,19 +286,42 @@ pub fn interpret_answer(
             Err(why) => return RequestOutcome::Unknown(format!("`fail`: {why}")),
         }
     }
-    match &clients.ok {
-        Some(ok) => match says(ok) {
-            Ok(value) if is_true(&value) => {}
-            Ok(_) => return RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS)),
-            Err(why) => return RequestOutcome::Unknown(format!("`ok`: {why}")),
-        },
-        // By the definition of HTTP: there is nothing, and the condition did not hold.
-        None if reply.status == 404 && reads => return RequestOutcome::Done(Json::Null),
-        None if reply.status == 412 && f == "cas" => return RequestOutcome::Not(PRECONDITION.to_owned()),
-        None if reply.error.is_some() || reports_error(&reply.json) => {
-            return RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS));
+    let unknown = || RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS));
+    // RFC 9110, section 15.5.13: the condition was false, and the method was not applied.
+    if reply.status == 412 && f == "cas" {
+        return RequestOutcome::Not(PRECONDITION.to_owned());
+    }
+    match clients.ok.as_ref().map(says) {
+        Some(Ok(value)) if !is_true(&value) => return unknown(),
+        Some(Err(why)) => return RequestOutcome::Unknown(format!("`ok`: {why}")),
+        _ => {}
+    }
+    let reads_one = matches!(f, "read" | "members");
+    if reply.status == 404 && reads_one {
+        return RequestOutcome::Done(Json::Null);
+    }
+    if reply.error.is_some() {
+        // An error that `ok` accepts describes the state of a key, such as "not found". It never acknowledges a write.
+        let applies = match f {
+            _ if (200..400).contains(&reply.status) => true,
+            "read" | "members" | SETUP => true,
+            "delete" => matches!(reply.status, 404 | 410),
+            "cas" => meaning.is_some() && reply.status < 500,
+            _ => false,
+        };
+        if !applies || !clients.ok.as_ref().is_some_and(|ok| accepts_error(ok, reply)) {
+            return unknown();
         }
-        None => {}
+        if reads_one && meaning.is_none() && !(200..400).contains(&reply.status) {
+            return RequestOutcome::Done(Json::Null);
+        }
+    } else if reports_error(&reply.json)
+        && clients
+            .ok
+            .as_ref()
+            .is_none_or(|ok| !reads_one && !ok.source().contains("error"))
+    {
+        return unknown();
     }
     let asks_json = meaning.is_some_and(|meaning| meaning.names().contains("json"));
     if asks_json && reply.status > 0 && reply.json.is_null() && reply.text.trim() != "null" {
@@ -274,6 +352,27 @@ pub fn interpret_answer(
         (false, "cas") => RequestOutcome::Not(PRECONDITION.to_owned()),
         (false, _) => RequestOutcome::Unknown(reply.summary_line(MAX_QUOTED_CHARS)),
     }
+}
+
+/// Whether `ok`, which is true of this error, singles it out. `not json.failure` and `status != 500` do not: they are also
+/// true of errors that their author never thought of.
+fn accepts_error(ok: &Expression, reply: &Reply) -> bool {
+    let http = reply.status > 0;
+    let fields: &[&str] = if http {
+        &["status"]
+    } else {
+        &["code", "error", "text"]
+    };
+    let unforeseen = Reply {
+        status: if http { 599 } else { 0 },
+        code: if http { Json::Null } else { "?".into() },
+        error: Some("?".to_owned()),
+        ..Reply::default()
+    };
+    ok.names().iter().any(|name| fields.contains(&name.as_str()))
+        && !ok
+            .evaluate(&answer_context(&unforeseen))
+            .is_ok_and(|value| is_true(&value))
 }
 
 /// Many systems tell errors with a status of success: `{"error": "no leader"}`.
@@ -321,7 +420,7 @@ mod tests {
         let reply = Reply {
             status,
             json: serde_json::from_str(text).unwrap_or_default(),
-            error: (status >= 300).then(|| format!("status {status}")),
+            error: (status >= 300 || status == 202).then(|| format!("status {status}")),
             text: text.to_owned(),
             ..Reply::default()
         };
@@ -343,6 +442,21 @@ mod tests {
             fail = "'not leader' in text"
             read = "GET /{{ key }}"
             write = "PUT /{{ key }} {{ value }}""#;
+        const LOOSE: &str = r#"
+            ok = "not json.failure"
+            read = "GET /{{ key }}"
+            write = "PUT /{{ key }} {{ value }}"
+            cas = "POST /{{ key }} {{ old }} {{ new }}""#;
+        const NEGATED: &str = r#"
+            ok = "status != 500"
+            read = "GET /{{ key }}""#;
+        const LISTED: &str = r#"
+            ok = "status in [200, 303, 400, 404]"
+            read = "GET /{{ key }}"
+            write = "PUT /{{ key }} {{ value }}"
+            delete = "DELETE /{{ key }}"
+            cas = "POST /{{ key }} {{ old }} {{ new }}"
+            txn = "POST /txn {{ steps }}""#;
         for (client, f, status, text, expected) in [
             (PLAIN, "read", 200, "41", "41"),
             (PLAIN, "read", 200, "", "done"),
@@ -380,6 +494,20 @@ mod tests {
             (CLAIMS, "write", 503, "not leader", "not done"),
             (CLAIMS, "write", 202, "", "unknown"),
             (CLAIMS, "read", 404, "", "unknown"),
+            (LOOSE, "write", 200, "", "done"),
+            (LOOSE, "write", 503, "no leader", "unknown"),
+            (LOOSE, "write", 202, "{}", "unknown"),
+            (LOOSE, "write", 200, r#"{"error":"no leader"}"#, "unknown"),
+            (LOOSE, "read", 503, "", "unknown"),
+            (LOOSE, "read", 404, "no such key", "done"),
+            (LOOSE, "cas", 412, "", "not done"),
+            (NEGATED, "read", 503, "", "unknown"),
+            (LISTED, "read", 400, "no such key", "done"),
+            (LISTED, "write", 303, "", "done"),
+            (LISTED, "write", 400, "", "unknown"),
+            (LISTED, "delete", 404, "", "done"),
+            (LISTED, "cas", 404, "", "unknown"),
+            (LISTED, "txn", 404, "", "unknown"),
         ] {
             let made = match made_of(client, f, status, text) {
                 RequestOutcome::Done(Json::Null) => "done".to_owned(),
@@ -389,5 +517,82 @@ mod tests {
             };
             assert_eq!(made, expected, "{f}: {status} {text}");
         }
+    }
+
+    /// Returns these replies in turn.
+    struct Scripted(Vec<Reply>);
+
+    impl Connection for Scripted {
+        fn exchange(&mut self, _: &Destination, _: &str, _: Duration) -> Exchange {
+            Exchange::Answered(self.0.remove(0))
+        }
+    }
+
+    fn run(client: &str, request: Request, replies: Vec<Reply>) -> Response {
+        let file = format!("[node]\nstart = \"x {{{{ http.listen }}}}\"\n[client]\n{client}");
+        let client = DescribedClient {
+            description: &Description::parse("x.toml", Path::new("/"), &file, &BTreeMap::new())
+                .expect("valid"),
+            context: &context! {},
+            to: &Destination::default(),
+            raw: false,
+        };
+        client.carry_out(
+            &Request {
+                timeout_ms: 60_000,
+                ..request
+            },
+            &mut Scripted(replies),
+        )
+    }
+
+    #[test]
+    fn a_versioned_cas_retries_only_conflicts() {
+        const FILE: &str = r#"
+            fail = "status == 504"
+            version = "status"
+            read = "GET /{{ key }}"
+            cas = "PUT /{{ key }}?v={{ version }} {{ new }}""#;
+        let cas = |replies: &[(i64, i64)]| {
+            let reply = |(status, value): &(i64, i64)| Reply {
+                status: *status,
+                json: (*value).into(),
+                ..Reply::default()
+            };
+            let request = Request {
+                f: "cas".into(),
+                old: 1.into(),
+                new: 2.into(),
+                ..Request::default()
+            };
+            run(FILE, request, replies.iter().map(reply).collect())
+        };
+        assert!(cas(&[(200, 1), (412, 0), (200, 1), (200, 0)]).ok);
+        assert_eq!(
+            cas(&[(200, 1), (504, 0), (200, 2)]).fail.as_deref(),
+            Some("said: 504")
+        );
+    }
+
+    #[test]
+    fn a_query_after_commit_is_not_a_read_of_the_transaction() {
+        let values = vec![serde_json::json!([5]), 1.into()];
+        let reply = Reply {
+            json: values.clone().into(),
+            rows: Some(crate::foreign::protocol::Rows {
+                values,
+                before_commit: 1,
+            }),
+            ..Reply::default()
+        };
+        let request = Request {
+            f: "txn".into(),
+            value: serde_json::json!([["r", "k", null]]),
+            ..Request::default()
+        };
+        assert_eq!(
+            run("txn = '{{ steps }}'", request, vec![reply]).value,
+            serde_json::json!([["r", "k", [5]]])
+        );
     }
 }

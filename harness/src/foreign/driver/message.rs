@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -125,6 +126,9 @@ pub struct Response {
     /// The node that handled the request, if it is not the one that was asked: after a redirect, for example.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// From the built-in driver: when the operation began, if an HTTP body ended only with its connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unframed_since: Option<SystemTime>,
     /// The raw exchange, if it was asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub raw: Vec<RawExchange>,

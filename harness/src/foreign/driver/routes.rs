@@ -34,9 +34,17 @@ impl Routes {
         let leaders = nodes().filter(|_| description.clients.uses_leader).map(Some);
         let mut routes = BTreeMap::new();
         for leader in leaders.chain([None]) {
-            let own: Vec<_> = nodes()
+            let mut own: Vec<_> = nodes()
                 .map(|node| route(description, layout, node, leader))
                 .collect();
+            let headers = own
+                .iter()
+                .flatten()
+                .map(|route| (route.to.node.clone(), route.to.headers.clone()));
+            let headers: BTreeMap<_, _> = headers.collect();
+            for route in own.iter_mut().flatten() {
+                route.to.peer_headers.clone_from(&headers);
+            }
             // The clients of a node without the client port are spread over the nodes that have it.
             let mut spares = own.iter().flatten().cycle();
             for (node, route) in nodes().zip(&own) {
@@ -96,6 +104,7 @@ fn route(
         node: node.to_string(),
         url: url.trim().to_owned(),
         headers: headers.collect::<Result<_, String>>()?,
+        peer_headers: BTreeMap::new(),
     };
     Ok(Route { to, context })
 }

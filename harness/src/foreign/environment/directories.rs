@@ -1,11 +1,12 @@
-//! The permissions of data directories.
+//! Where data directories are, and who can enter them.
 
 use std::fs::{self, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
 use crate::foreign::description::Description;
+use crate::host::guard::Guard;
 
 /// Words of a command or script that runs a program as another user.
 const USER_SWITCHES: &[&str] = &[
@@ -63,6 +64,48 @@ impl Modes {
             data: mode(other_user && !description.uses_password()),
         }
     }
+}
+
+/// Creates the directory for a cluster's data in `TMPDIR`, and returns a path to it that needs no quoting. Templates put the
+/// path into commands, scripts and configuration files, each of which quotes in its own way.
+pub(super) fn create_root(mode: u32, guard: &mut Guard) -> io::Result<PathBuf> {
+    let mut create_in = |parent: &Path| -> io::Result<PathBuf> {
+        let mut builder = tempfile::Builder::new();
+        builder
+            .prefix("perjury-")
+            .permissions(Permissions::from_mode(0o700));
+        let path = builder.tempdir_in(parent)?.keep();
+        guard.remove(&path);
+        create(&path, mode)?;
+        Ok(path)
+    };
+    let root = create_in(&std::env::temp_dir())?;
+    if root
+        .to_string_lossy()
+        .chars()
+        .all(|letter| letter.is_alphanumeric() || "/._-+".contains(letter))
+    {
+        return Ok(root);
+    }
+    let Some(plain) = ["/tmp", "/var/tmp"]
+        .into_iter()
+        .find_map(|parent| create_in(Path::new(parent)).ok())
+    else {
+        return Ok(root);
+    };
+    let link = plain.join("data");
+    std::os::unix::fs::symlink(&root, &link)?;
+    Ok(link)
+}
+
+/// Writes a new file that only this user can read.
+pub(super) fn write_private(path: &Path, content: &str) -> io::Result<()> {
+    let mut file = fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    file.write_all(content.as_bytes())
 }
 
 /// Creates a directory with exactly this mode.

@@ -7,16 +7,17 @@
 mod directories;
 mod faults;
 mod leader;
+mod logs;
 mod manual;
 mod programs;
 mod queries;
+mod responses;
 mod run;
 mod setup;
 mod start;
 
 use std::collections::{BTreeSet, HashMap};
-use std::fs::OpenOptions;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex};
@@ -27,6 +28,7 @@ use super::description::{Description, required_keys};
 use super::driver::message::{DriverConfig, Hello, Response};
 use super::driver::{Driver, DriverOutput};
 use super::layout::Layout;
+use super::protocol::secrets::Secrets;
 use crate::bundled::environment::{StartError, Summary};
 use crate::event_loop::Interrupter;
 use crate::host::guard::Guard;
@@ -36,6 +38,7 @@ use crate::subprocess;
 use directories::Modes;
 use faults::ForeignFaults;
 use leader::Leaders;
+use logs::Log;
 use programs::Programs;
 use queries::QueryPurpose;
 
@@ -81,6 +84,8 @@ pub struct ForeignCluster {
     // Drivers and programs end before the network that they are in.
     clients: Option<Driver>,
     asker: Driver,
+    _driver_logs: [Log; 2],
+    secrets: Arc<Secrets>,
     programs: Programs,
     net: Box<dyn Net>,
     events: Receiver<LoopEvent>,
@@ -129,14 +134,8 @@ impl ForeignCluster {
         crate::host::processes::raise_descriptor_limit();
         let mut guard =
             Guard::start(program.as_deref()).map_err(|error| cannot("cannot start the guard", error))?;
-        let data = tempfile::Builder::new()
-            .prefix("perjury-")
-            .tempdir()
-            .map_err(|error| cannot("cannot make a directory for data", error))?
-            .keep();
-        guard.remove(&data);
         let modes = Modes::of(&description);
-        directories::create(&data, modes.root)
+        let data = directories::create_root(modes.root, &mut guard)
             .map_err(|error| cannot("cannot make a directory for data", error))?;
         std::fs::create_dir_all(&folder)
             .map_err(|error| cannot("cannot make a directory for logs", error))?;
@@ -144,6 +143,10 @@ impl ForeignCluster {
             .map_err(|error| cannot("cannot find ports", error))?;
         directories::create(&layout.shared, modes.data)
             .map_err(|error| cannot("cannot make a directory for data", error))?;
+        let secrets = Arc::new(Secrets::of(&description, layout.password.as_deref()));
+        let failed = |why: String| StartError(secrets.redact(&why));
+        let programs = Programs::new(&description, &layout, &folder, disks, program.clone(), &secrets)
+            .map_err(failed)?;
         let (happened, events) = mpsc::channel();
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let happened = happened.clone();
@@ -158,11 +161,16 @@ impl ForeignCluster {
             description: None,
         };
         let hear = |what: &'static str| {
-            let happened = happened.clone();
+            let (happened, secrets, kills) = (happened.clone(), Arc::clone(&secrets), programs.kills.clone());
             move |said| {
                 let event = match said {
-                    DriverOutput::Answer(response) => LoopEvent::Answered(response),
-                    DriverOutput::Silent(why) => LoopEvent::Silent { what, why },
+                    DriverOutput::Answer(response) => {
+                        LoopEvent::Answered(responses::screen(response, &secrets, &kills))
+                    }
+                    DriverOutput::Silent(why) => LoopEvent::Silent {
+                        what,
+                        why: secrets.redact(&why),
+                    },
                 };
                 // It fails only if the run is over.
                 let _ = happened.send(event);
@@ -170,9 +178,8 @@ impl ForeignCluster {
         };
         let mut built_in = crate::host::spawn::this_program(program.as_deref())
             .map_err(|error| cannot("cannot start the clients", error))?;
-        built_in
-            .arg(subprocess::CLIENTS)
-            .stderr(open_log(&folder, "clients")?);
+        built_in.arg(subprocess::CLIENTS);
+        let mut logs = ["clients", "driver"].map(|name| Log::new(&folder, name, &secrets));
         let told = Hello {
             description: Some(Box::new(DriverConfig {
                 file: description.file.clone(),
@@ -183,31 +190,36 @@ impl ForeignCluster {
             })),
             ..hello.clone()
         };
-        let asker = Driver::start(&mut *net, built_in, &told, hear("the clients' process"))
-            .map_err(|why| StartError(format!("the clients' process: {why}")))?;
+        let asker = start_driver(
+            &mut *net,
+            built_in,
+            &told,
+            &mut logs[0],
+            hear("the clients' process"),
+        )
+        .map_err(|why| failed(format!("the clients' process: {why}")))?;
         let clients = match &description.clients.driver {
             Some(text) => {
                 let context = layout.client_context(&description, Node(1), None);
-                let words = split_command(&text.template.fill(&context).map_err(StartError)?)?;
+                let words = split_command(&description.render(text, &context).map_err(failed)?)
+                    .map_err(|error| failed(error.0))?;
                 let mut command = Command::new(&words[0]);
-                command
-                    .args(&words[1..])
-                    .current_dir(&description.folder)
-                    .stderr(open_log(&folder, "driver")?);
-                let driver = Driver::start(&mut *net, command, &hello, hear("the driver"));
-                let driver = driver.map_err(|why| StartError(format!("the driver: {why}")))?;
+                command.args(&words[1..]).current_dir(&description.folder);
+                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], hear("the driver"));
+                let driver = driver.map_err(|why| failed(format!("the driver: {why}")))?;
                 guard.watch(driver.id());
                 Some(driver)
             }
             None => None,
         };
-        let programs = Programs::new(&description, &layout, &folder, disks, program).map_err(StartError)?;
         Ok(ForeignCluster {
             description: Arc::new(description),
             layout,
             workload,
             clients,
             asker,
+            _driver_logs: logs,
+            secrets,
             programs,
             net,
             events,
@@ -223,7 +235,28 @@ impl ForeignCluster {
 
     /// The command of each program, for a person.
     pub fn commands(&self) -> Vec<(String, String)> {
-        self.programs.lines()
+        let lines = self.programs.lines().into_iter();
+        lines
+            .map(|(name, line)| (name, self.secrets.redact(&line)))
+            .collect()
+    }
+
+    /// The credentials of this run.
+    pub fn secrets(&self) -> &Arc<Secrets> {
+        &self.secrets
+    }
+
+    /// Writes the generated password, if there is one, to a file that only this user can read and that goes with the data.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_password(&self) -> std::io::Result<Option<PathBuf>> {
+        let Some(password) = &self.layout.password else {
+            return Ok(None);
+        };
+        let path = self.layout.shared.with_file_name("password");
+        directories::write_private(&path, password)?;
+        Ok(Some(path))
     }
 
     /// A handle that interrupts the run.
@@ -267,14 +300,22 @@ impl Drop for ForeignCluster {
     }
 }
 
-/// A file for what a program says.
-fn open_log(folder: &Path, name: &str) -> Result<std::fs::File, StartError> {
-    let path = folder.join(format!("{name}.log"));
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(&path)
-        .map_err(|error| StartError(format!("{}: {error}", path.display())))
+/// Starts a driver. If it does not come up, the error has the end of its log.
+fn start_driver(
+    net: &mut dyn Net,
+    mut command: Command,
+    hello: &Hello,
+    log: &mut Log,
+    hear: impl Fn(DriverOutput) + Send + 'static,
+) -> Result<Driver, String> {
+    command.stderr(
+        log.open()
+            .map_err(|error| format!("cannot open its log: {error}"))?,
+    );
+    Driver::start(net, command, hello, hear).map_err(|why| match log.last_lines() {
+        last if last.is_empty() => why,
+        last => format!("{why}\nits last output:\n{last}"),
+    })
 }
 
 /// The words of a command line, as a shell splits them.

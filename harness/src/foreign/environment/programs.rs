@@ -1,25 +1,23 @@
 //! The programs of all nodes: started, frozen and killed with everything that they started themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::OpenOptions;
-use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Instant;
 
 use minijinja::Value;
 use perjury_nemesis::Node;
 
+use super::logs::Log;
+use super::responses::Kills;
 use super::{LoopEvent, split_command};
 use crate::foreign::description::Description;
 use crate::foreign::layout::{Layout, Process};
+use crate::foreign::protocol::secrets::Secrets;
 use crate::host::Supervised;
 use crate::host::keeper::{self, KeeperHandle, Order, Report};
 use crate::net::Net;
-
-/// How much of what a program wrote last is shown.
-const LAST_BYTES: u64 = 600;
-const LAST_LINES: usize = 6;
 
 /// A program of a node.
 #[derive(Debug)]
@@ -29,8 +27,9 @@ pub(super) struct Program {
     /// The context of its templates.
     pub context: Value,
     command: Vec<String>,
-    log: PathBuf,
+    // It ends before its log is drained.
     supervisor: Option<Box<dyn Supervised>>,
+    log: Log,
     frozen: bool,
     started: Instant,
     starts: u64,
@@ -44,6 +43,7 @@ pub(super) struct Programs {
     /// Whether their disks are to be broken.
     disks: bool,
     this: Option<PathBuf>,
+    pub kills: Kills,
 }
 
 impl Programs {
@@ -53,6 +53,7 @@ impl Programs {
         logs: &Path,
         disks: bool,
         this: Option<PathBuf>,
+        secrets: &Arc<Secrets>,
     ) -> Result<Self, String> {
         let mut all = Vec::new();
         for process in &layout.processes {
@@ -67,7 +68,7 @@ impl Programs {
                 process: process.clone(),
                 context,
                 command: split_command(&line).map_err(|error| error.0)?,
-                log: logs.join(format!("{}.log", process.name)),
+                log: Log::new(logs, &process.name, secrets),
                 supervisor: None,
                 frozen: false,
                 started: Instant::now(),
@@ -79,6 +80,7 @@ impl Programs {
             folder: description.folder.clone(),
             disks,
             this,
+            kills: Kills::default(),
         })
     }
 
@@ -118,11 +120,8 @@ impl Programs {
         let program = &mut self.all[place];
         let name = &program.process.name;
         let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(&program.log)
-            .map_err(cannot)?;
+        let log = program.log.open().map_err(cannot)?;
+        self.kills.finish(place);
         let disk = self.disks.then_some(&*program.process.data);
         let (happened, start) = (happened.clone(), program.starts + 1);
         // Sending fails only if the run is over.
@@ -152,7 +151,10 @@ impl Programs {
 
     /// Kills a program with all that it started; says whether there was anything to kill.
     pub fn kill(&mut self, place: usize) -> bool {
-        self.all[place].supervisor.take().is_some()
+        self.kills.begin(place);
+        let ran = self.all[place].supervisor.take().is_some();
+        self.kills.finish(place);
+        ran
     }
 
     pub fn kill_all(&mut self) {
@@ -164,6 +166,9 @@ impl Programs {
     /// Tells a program's keeper to do something; says whether there is one.
     pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
         let kept = self.all[place].supervisor.as_mut();
+        if kept.is_some() && matches!(order, Order::Crash(_)) {
+            self.kills.begin(place);
+        }
         kept.is_some_and(|kept| kept.send_order(order).is_ok())
     }
 
@@ -218,7 +223,10 @@ impl Programs {
     /// How a program ended, with what it wrote last, and what may be wrong in the description.
     pub fn describe_exit(&self, place: usize, report: &Report) -> String {
         let program = &self.all[place];
-        let last = program.last_lines();
+        if let Report::NotStarted(why) = report {
+            return format!("cannot run {}: {why}", program.command[0]);
+        }
+        let last = program.log.last_lines();
         let mut text = format!("{report} after {:.1} s", program.started.elapsed().as_secs_f64());
         if let Report::Ended { left, .. } = report
             && *left > 0
@@ -265,28 +273,5 @@ impl Program {
             .as_ref()
             .map(|kept| kept.listeners())
             .unwrap_or_default()
-    }
-
-    fn last_lines(&self) -> String {
-        let read = || -> std::io::Result<String> {
-            let mut file = std::fs::File::open(&self.log)?;
-            let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(LAST_BYTES)))?;
-            let mut bytes = Vec::new();
-            file.read_to_end(&mut bytes)?;
-            Ok(String::from_utf8_lossy(&bytes).into_owned())
-        };
-        let text = read().unwrap_or_default();
-        let lines: Vec<&str> = text
-            .lines()
-            .map(str::trim_end)
-            .filter(|line| !line.is_empty())
-            .collect();
-        let first = lines.len().saturating_sub(LAST_LINES);
-        lines[first..]
-            .iter()
-            .map(|line| format!("    {line}"))
-            .collect::<Vec<_>>()
-            .join("\n")
     }
 }

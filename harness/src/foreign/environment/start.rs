@@ -25,6 +25,11 @@ impl ForeignCluster {
     /// # Errors
     /// If the system does not come up, with what may be wrong in its description.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
+        self.start_groups()
+            .map_err(|error| StartError(self.secrets.redact(&error.0)))
+    }
+
+    fn start_groups(&mut self) -> Result<(), StartError> {
         let description = std::sync::Arc::clone(&self.description);
         let patience = description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
         for (group, kind) in description.groups.iter().enumerate() {
@@ -96,6 +101,21 @@ impl ForeignCluster {
             None => directories::create(&process.data, Modes::of(&self.description).data),
         };
         created.map_err(|error| cannot(&process.data, error))?;
+        if host.is_some() {
+            let data = process.data.to_string_lossy();
+            let mode = Modes::of(&self.description).data;
+            let line = format!("chmod {mode:o} {}", shlex::try_quote(&data).unwrap_or_default());
+            let restricted = self
+                .carry_out(place, &line, "data")
+                .map_err(|error| error.0)
+                .and_then(|result| result);
+            // A minimal container has no `chmod`, which matters only if the directory will hold a password.
+            if let Err(why) = restricted
+                && self.description.uses_password()
+            {
+                return Err(StartError(format!("{}: {line}: {why}", process.name)));
+            }
+        }
         for (file, content) in self.fill_files(place)? {
             if let Some(folder) = file.parent() {
                 create_dir(folder).map_err(|error| cannot(folder, error))?;
@@ -130,7 +150,10 @@ impl ForeignCluster {
         let places = self.programs.indexes_of_node(perjury_nemesis::Node(1));
         let files: Result<Vec<_>, StartError> =
             places.into_iter().map(|place| self.fill_files(place)).collect();
-        Ok(files?.concat())
+        let files = files?.into_iter().flatten();
+        Ok(files
+            .map(|(path, content)| (path, self.secrets.redact(&content)))
+            .collect())
     }
 
     /// Waits until a program that was started again listens.
@@ -166,14 +189,13 @@ impl ForeignCluster {
             .map(|(name, address)| format!("{name} = {}", address.listen))
             .collect();
         let real = program.listeners();
-        let instead = match real.first() {
-            Some(_) => format!("it listens at {} instead", real.join(", ")),
-            None => "it listens nowhere".to_owned(),
-        };
+        let given = given.join(", ");
+        if real.is_empty() {
+            return format!("is not listening yet ({given})");
+        }
         format!(
-            "ignores its port: it was to listen at {}, and {instead}. Does `start` tell the program its port as it wants to \
-             be told?",
-            given.join(", ")
+            "is not listening yet ({given}), except at {}. If it ignores its port, check how `start` passes the port to it",
+            real.join(", ")
         )
     }
 
@@ -195,7 +217,11 @@ impl ForeignCluster {
             )));
         }
         if left + QUIET_PERIOD < patience && self.announced_waits.insert(place) {
-            say!("waiting: {} {}", self.programs.get(place).process.name, why(self));
+            say!(
+                "waiting: {} {}",
+                self.programs.get(place).process.name,
+                self.secrets.redact(&why(self))
+            );
         }
         std::thread::sleep(RETRY_PAUSE);
         Ok(())

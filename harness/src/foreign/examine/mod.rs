@@ -130,7 +130,7 @@ impl<'a> Examination<'a> {
 
     fn print_mistake(&mut self, what: &str) -> io::Result<()> {
         self.mistakes += 1;
-        writeln!(self.out, "MISTAKE  {what}\n")
+        writeln!(self.out, "MISTAKE  {}\n", self.cluster.secrets().redact(what))
     }
 
     fn print_success(&mut self, what: &str) -> io::Result<()> {
@@ -188,11 +188,16 @@ impl<'a> Examination<'a> {
             InterpretedAnswer::Unknown(why) => format!("unknown: {why}"),
         };
         writeln!(self.out, "{what}")?;
+        let secrets = self.cluster.secrets();
         for raw in &self.last {
-            writeln!(self.out, "    → {}", abbreviate(&raw.sent, MAX_SHOWN_CHARS))?;
-            writeln!(self.out, "    ← {}", describe_answer(&raw.got))?;
+            writeln!(
+                self.out,
+                "    → {}",
+                abbreviate(&secrets.redact(&raw.sent), MAX_SHOWN_CHARS)
+            )?;
+            writeln!(self.out, "    ← {}", secrets.redact(&describe_answer(&raw.got)))?;
         }
-        writeln!(self.out, "    = {meant}")
+        writeln!(self.out, "    = {}", secrets.redact(&meant))
     }
 
     fn timeout(&self) -> Duration {

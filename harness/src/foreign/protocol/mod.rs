@@ -4,9 +4,8 @@
 //! protocol only knows what was surely never carried out.
 
 pub mod http;
-pub mod mysql;
-pub mod postgres;
 pub mod redis;
+pub mod secrets;
 mod sql;
 pub mod zookeeper;
 
@@ -14,6 +13,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use secrets::Secrets;
+
+/// Header names and their values.
+pub type Headers = BTreeMap<String, String>;
 
 /// Where a request goes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +27,9 @@ pub struct Destination {
     /// Where clients reach it, with everything that its protocol wants to know: `redis://127.0.0.1:21001`.
     pub url: String,
     /// Sent with each request, where the protocol has headers.
-    pub headers: BTreeMap<String, String>,
+    pub headers: Headers,
+    /// The headers for each node, in case the request is redirected there.
+    pub peer_headers: BTreeMap<String, Headers>,
 }
 
 impl Destination {
@@ -67,9 +73,37 @@ pub struct Reply {
     pub code: serde_json::Value,
     /// What went wrong in the protocol's own eyes; none if it is an answer.
     pub error: Option<String>,
+    /// Whether the HTTP body ended only because the connection closed, so that a crash may have cut it short.
+    #[serde(skip)]
+    pub unframed: bool,
+    /// What the SQL statements returned.
+    #[serde(skip)]
+    pub rows: Option<Rows>,
+    /// What a final Redis `WAIT` returned; `json` is the response to the command before it.
+    #[serde(skip)]
+    pub waited: Option<serde_json::Value>,
+}
+
+/// One value for each SQL statement that returns rows.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rows {
+    /// In the order of the statements.
+    pub values: Vec<serde_json::Value>,
+    /// How many of them precede the end of the last transaction.
+    pub before_commit: usize,
 }
 
 impl Reply {
+    /// An error in a protocol that has error codes.
+    fn of_error(code: String, text: String) -> Self {
+        Reply {
+            text: text.clone(),
+            code: code.into(),
+            error: Some(text),
+            ..Reply::default()
+        }
+    }
+
     /// Its status or error and its text in one line of at most so many letters, for a person.
     pub fn summary_line(&self, longest: usize) -> String {
         let text = abbreviate(&self.text, longest);
@@ -91,13 +125,41 @@ pub fn abbreviate(text: &str, longest: usize) -> String {
     }
 }
 
+/// Splits a text at a separator that is neither quoted nor escaped as in a shell.
+fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
+    let (mut quote, mut escaped) = (None, false);
+    text.split(move |letter| {
+        match (quote, letter) {
+            _ if escaped => escaped = false,
+            (None | Some('"'), '\\') => escaped = true,
+            (Some(open), _) if open == letter => quote = None,
+            (None, '"' | '\'') => quote = Some(letter),
+            (None, _) => return letter == separator,
+            _ => {}
+        }
+        false
+    })
+}
+
 /// The settings of connections.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
     /// The addresses that nodes announce, and where clients really reach them: to follow redirects.
     pub announced: BTreeMap<String, String>,
     /// A file with certificates to trust, besides those of the system.
     pub certificate: Option<String>,
+    /// The node and the port's name for each address at which clients reach the cluster.
+    pub ports: BTreeMap<String, (String, String)>,
+    /// What must not leave the cluster.
+    pub secrets: Secrets,
+}
+
+impl Settings {
+    /// The node and the port's name at an address, if it belongs to the cluster.
+    fn port_at(&self, address: &str) -> Option<&(String, String)> {
+        let address = address.replace("localhost:", "127.0.0.1:");
+        self.ports.get(self.announced.get(&address).unwrap_or(&address))
+    }
 }
 
 /// One client's conversation with all nodes, on a thread of its own.
@@ -119,8 +181,8 @@ pub type Open = fn(&Settings) -> Result<Box<dyn Connection>, String>;
 pub const PROTOCOLS: &[(&str, Open)] = &[
     ("http", http::open),
     ("https", http::open),
-    ("mysql", mysql::open),
-    ("postgres", postgres::open),
+    ("mysql", sql::mysql::open),
+    ("postgres", sql::postgres::open),
     ("redis", redis::open),
     ("redis+sentinel", redis::open),
     ("zookeeper", zookeeper::open),

@@ -35,6 +35,7 @@ pub fn find(name: &str, settings: &BTreeMap<String, String>) -> Option<Result<De
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::foreign::protocol::secrets::Secrets;
 
     #[test]
     fn what_is_shipped_is_well() {
@@ -42,6 +43,10 @@ mod tests {
             match find(name, &BTreeMap::new()) {
                 Some(Ok(description)) => {
                     assert_eq!(description.name, name);
+                    assert!(
+                        Secrets::of(&description, None).is_empty(),
+                        "{name} has a fixed password"
+                    );
                     assert!(!description.about.is_empty() && description.install.is_some());
                 }
                 Some(Err(problems)) => panic!("{problems}"),

@@ -9,7 +9,8 @@
 //! create /s/7                with the nodes above it; refused if it is there
 //! delete /k0                 the same whether there was one or not; `delete /k0 3` only at version 3
 //! ls /s                      its children's names
-//! sync /k0; get /k0          no older than what was acknowledged before
+//! sync /k0; get /k0          the server first catches up with the node that it believes to lead
+//! put /barrier 0; get /k0    linearizable, because a write needs a quorum
 //! ```
 //!
 //! The version that a `get`, `set` or `put` saw is a header: `headers.version`.
@@ -22,9 +23,12 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, Destination, Exchange, Reply, Settings};
+use super::{Connection, Destination, Exchange, Reply, Settings, split_unquoted};
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
+
+/// The errors of a write that lost a race against another one.
+pub const CONFLICTS: [&str; 3] = ["BadVersion", "NodeExists", "NoNode"];
 
 /// One client, with its session.
 struct ZooKeeper(Session);
@@ -53,7 +57,10 @@ impl From<NoAnswer> for RequestError {
 impl Connection for ZooKeeper {
     fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
         let deadline = Instant::now() + limit;
-        let commands: Result<Vec<CommandLine>, String> = request.split(';').map(CommandLine::parse).collect();
+        let commands: Result<Vec<CommandLine>, String> =
+            split_unquoted(request.trim().trim_end_matches(';'), ';')
+                .map(CommandLine::parse)
+                .collect();
         let commands = match commands {
             Ok(commands) => commands,
             Err(problem) => return Exchange::NotDone(problem),
@@ -177,6 +184,11 @@ impl ZooKeeper {
             Verb::Get => ask(&Command::Get { path }).or_else(nothing),
             Verb::List => ask(&Command::List { path }).or_else(nothing),
             Verb::Sync => ask(&Command::Sync { path }),
+            // A missing node does not have the expected version.
+            Verb::Delete if *version != ANY => ask(&Command::Delete {
+                path,
+                version: *version,
+            }),
             Verb::Delete => ask(&Command::Delete {
                 path,
                 version: *version,

@@ -48,7 +48,8 @@ impl ErrorCode {
 
     /// Whether the server says that it did nothing. Its other errors are of its own making, and say nothing.
     pub fn is_refusal(self) -> bool {
-        self.name().is_some()
+        // A command that was in flight when its session expired or moved may have been applied.
+        self.name().is_some() && !matches!(self.0, -112 | -118)
     }
 
     fn name(self) -> Option<&'static str> {

@@ -1,0 +1,446 @@
+//! HTTP: `METHOD /path body`.
+//!
+//! A refused connection proves that nothing happened. Whatever goes wrong after that proves nothing.
+
+mod redirect;
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::time::{Duration, Instant};
+
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
+use reqwest::{Certificate, Client, Method, StatusCode, Url, retry};
+use tokio::runtime::{Builder, Runtime};
+
+use super::{Connection, Destination, Exchange, Headers, Reply, Settings};
+
+/// The methods that make a line a request.
+const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
+
+/// More redirects than this lead in circles.
+const MAX_REDIRECTS: usize = 5;
+
+/// Whether a line is a request by HTTP.
+pub fn is_http(line: &str) -> bool {
+    let method = line.split_whitespace().next();
+    method.is_some_and(|method| METHODS.contains(&method))
+}
+
+/// A client's connections by HTTP.
+struct Http {
+    runtime: Runtime,
+    client: Client,
+    settings: Settings,
+    last_server: Option<String>,
+}
+
+/// The one that needs no C compiler. Nobody records what a test says, to break it with a quantum computer.
+#[expect(
+    deprecated,
+    reason = "it is so for its lack of key exchanges that resist such computers"
+)]
+fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+/// Opens a client's connections.
+///
+/// # Errors
+/// If a header or a certificate cannot be.
+pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
+    // A second client finds it installed.
+    let _ = crypto_provider().install_default();
+    let builder = || {
+        Client::builder()
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(retry::never())
+            .no_proxy()
+    };
+    let mut certificates = Vec::new();
+    if let Some(file) = &settings.certificate {
+        let wrong = |error: &dyn std::fmt::Display| format!("the certificate {file}: {error}");
+        let text = std::fs::read(file).map_err(|error| wrong(&error))?;
+        certificates = Certificate::from_pem_bundle(&text).map_err(|error| wrong(&error))?;
+    }
+    // The first attempt fails on a machine without CA certificates, which plain HTTP does not need.
+    let client = (builder().tls_certs_merge(certificates.clone()).build())
+        .or_else(|_| builder().tls_certs_only(certificates).build())
+        .map_err(|error| innermost_reason(&error))?;
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| error.to_string())?;
+    Ok(Box::new(Http {
+        runtime,
+        client,
+        settings: settings.clone(),
+        last_server: None,
+    }))
+}
+
+fn header_map(given: &Headers) -> Result<HeaderMap, String> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in given {
+        let name = HeaderName::try_from(name.as_str()).map_err(|_| format!("{name:?} names no header"))?;
+        let value = HeaderValue::try_from(value.as_str())
+            .map_err(|_| format!("the header {name} has an invalid value"))?;
+        headers.insert(name, value);
+    }
+    Ok(headers)
+}
+
+impl Connection for Http {
+    fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.last_server = None;
+        let (method, url, body) = match parse(&to.url, request) {
+            Ok(parts) => parts,
+            Err(why) => return Exchange::NotDone(why),
+        };
+        let deadline = Instant::now() + limit;
+        let mut last = url;
+        let exchange = self.runtime.block_on(async {
+            // A connection that the node closed meanwhile is noticed now, and not when the request is lost on it.
+            for _ in 0..2 {
+                tokio::task::yield_now().await;
+            }
+            self.send(to, &method, &mut last, &body, deadline).await
+        });
+        self.last_server = Some(redirect::address(&last));
+        exchange
+    }
+
+    fn last_server(&self) -> Option<&str> {
+        self.last_server.as_deref()
+    }
+}
+
+fn parse(base: &str, request: &str) -> Result<(Method, Url, String), String> {
+    let request = request.trim_start();
+    let (method, rest) = request.split_once(char::is_whitespace).unwrap_or((request, "/"));
+    let rest = rest.trim_start();
+    let (target, body) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+    let method = METHODS
+        .contains(&method)
+        .then(|| Method::from_bytes(method.as_bytes()).ok())
+        .flatten()
+        .ok_or_else(|| format!("{method:?} is no method: write \"GET /path\""))?;
+    let wrong = |error: &dyn std::fmt::Display| format!("{base}{target} is no address: {error}");
+    let url = if target.contains("://") {
+        Url::parse(target).map_err(|error| wrong(&error))?
+    } else {
+        let base = Url::parse(base).map_err(|error| wrong(&error))?;
+        join(&base, target).ok_or_else(|| wrong(&"the path is invalid"))?
+    };
+    Ok((method, url, body.to_owned()))
+}
+
+/// Appends a request's path to the path of `url`, and its query to the query.
+fn join(base: &Url, target: &str) -> Option<Url> {
+    let prefix = base.path().trim_end_matches('/');
+    let repeats = target
+        .strip_prefix(prefix)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?']));
+    let mut url = if repeats || target.starts_with('?') {
+        base.join(target).ok()?
+    } else {
+        base.join(&format!("{prefix}/{}", target.trim_start_matches('/')))
+            .ok()?
+    };
+    let queries: Vec<&str> = base.query().into_iter().chain(url.query()).collect();
+    let query = queries.join("&");
+    url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
+    Some(url)
+}
+
+impl Http {
+    /// Sends a request and follows its redirects; `url` is left at the last one.
+    async fn send(
+        &self,
+        to: &Destination,
+        method: &Method,
+        url: &mut Url,
+        body: &str,
+        deadline: Instant,
+    ) -> Exchange {
+        let first = url.clone();
+        let mut headers = to.headers.clone();
+        // Some servers answer 302 after they have acted, and some take writes by GET.
+        let mut may_have_acted = false;
+        for _ in 0..=MAX_REDIRECTS {
+            let mut map = match header_map(&headers) {
+                Ok(map) => map,
+                Err(why) => return Exchange::NotDone(why),
+            };
+            let mut request = self.client.request(method.clone(), url.clone());
+            if !body.is_empty() {
+                if body.starts_with(['{', '[']) {
+                    map.entry(CONTENT_TYPE)
+                        .or_insert(HeaderValue::from_static("application/json"));
+                }
+                request = request.body(body.to_owned());
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            let response = match request.headers(map).timeout(left).send().await {
+                Ok(response) => response,
+                Err(error) if error.is_connect() && !error.is_timeout() && !may_have_acted => {
+                    return Exchange::NotDone(innermost_reason(&error));
+                }
+                Err(error) => return Exchange::Unknown(innermost_reason(&error)),
+            };
+            let Some(mut next) = redirect::target(&response, method, url, &self.settings) else {
+                return read_response(response).await;
+            };
+            may_have_acted |= response.status() == StatusCode::FOUND;
+            let trusted;
+            (headers, trusted) = redirect::authorize(&mut next, &first, to, &self.settings);
+            let secrets = &self.settings.secrets;
+            if !trusted && (secrets.occur_in(body) || secrets.occur_in(next.as_str())) {
+                let origin = redirect::address(&next);
+                return Exchange::Unknown(format!(
+                    "redirected to {origin}, which may not see the request's credentials"
+                ));
+            }
+            *url = next;
+        }
+        Exchange::Unknown("redirected in circles".to_owned())
+    }
+}
+
+async fn read_response(response: reqwest::Response) -> Exchange {
+    let status = response.status();
+    let chunked = response.headers().get_all(TRANSFER_ENCODING).iter().next_back();
+    let chunked = chunked.is_some_and(|coding| coding.as_bytes().to_ascii_lowercase().ends_with(b"chunked"));
+    // RFC 9112, section 6.3: any other body lasts until the connection closes.
+    let framed = chunked || response.content_length().is_some();
+    let headers = response.headers().iter().map(|(name, value)| {
+        let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
+        (name.as_str().to_owned(), value)
+    });
+    let headers: BTreeMap<String, String> = headers.collect();
+    let text = match response.text().await {
+        Ok(text) => text,
+        Err(error) => return Exchange::Unknown(innermost_reason(&error)),
+    };
+    let first = serde_json::Deserializer::from_str(&text)
+        .into_iter::<serde_json::Value>()
+        .next();
+    if !framed
+        && text.trim_start().starts_with(['{', '[', '"'])
+        && first.is_some_and(|json| json.is_err_and(|error| error.is_eof()))
+    {
+        return Exchange::Unknown("the connection closed in the middle of the body".to_owned());
+    }
+    let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    // RFC 9110, section 15.3: 202 is not done yet, and 206 and 207 report only a part.
+    let done = matches!(status.as_u16(), 200 | 201 | 203 | 204 | 205);
+    Exchange::Answered(Reply {
+        status: i64::from(status.as_u16()),
+        unframed: !framed && !json.is_object() && !json.is_array(),
+        json,
+        headers,
+        error: (!done).then(|| format!("status {}", status.as_u16())),
+        text,
+        ..Reply::default()
+    })
+}
+
+/// The innermost reason, in a few words.
+fn innermost_reason(error: &reqwest::Error) -> String {
+    if error.is_timeout() {
+        return "timeout".to_owned();
+    }
+    let mut cause = error.source();
+    let mut words = error.to_string();
+    while let Some(deeper) = cause {
+        words = deeper.to_string();
+        if let Some(error) = deeper.downcast_ref::<std::io::Error>() {
+            match error.kind() {
+                std::io::ErrorKind::ConnectionRefused => return "connection-refused".to_owned(),
+                std::io::ErrorKind::ConnectionReset | std::io::ErrorKind::BrokenPipe => {
+                    return "connection-reset".to_owned();
+                }
+                _ => {}
+            }
+        }
+        cause = deeper.source();
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    /// Asks a server that answers each connection's first request with the next of these texts; an empty one closes it.
+    fn asked(request: &str, answers: Vec<&'static str>) -> (Exchange, Vec<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let server = std::thread::spawn(move || {
+            let mut heard = Vec::new();
+            for answer in answers {
+                let (mut stream, _) = listener.accept().expect("a client");
+                let mut reader = BufReader::new(stream.try_clone().expect("a second handle"));
+                let (mut first, mut length) = (String::new(), 0);
+                reader.read_line(&mut first).expect("a line");
+                loop {
+                    let mut line = String::new();
+                    reader.read_line(&mut line).expect("a line");
+                    if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
+                        length = value.trim().parse().expect("a length");
+                    }
+                    if line.trim().is_empty() {
+                        break;
+                    }
+                }
+                let mut body = vec![0; length];
+                reader.read_exact(&mut body).expect("the body");
+                heard.push(format!("{} {}", first.trim(), String::from_utf8_lossy(&body)));
+                stream.write_all(answer.as_bytes()).expect("the client listens");
+            }
+            heard
+        });
+        let mut connection = open(&Settings::default()).expect("a client");
+        let to = Destination {
+            node: "n1".into(),
+            url,
+            ..Destination::default()
+        };
+        let exchange = connection.exchange(&to, request, Duration::from_secs(20));
+        (exchange, server.join().expect("the server is well"))
+    }
+
+    #[test]
+    fn an_answer_is_taken_apart() {
+        let answer =
+            "HTTP/1.1 200 OK\r\nETag: 7\r\ncontent-length: 9\r\nconnection: close\r\n\r\n{\"a\":[1]}";
+        let (exchange, heard) = asked("PUT /kv/k0 a body of words", vec![answer]);
+        assert_eq!(heard, ["PUT /kv/k0 HTTP/1.1 a body of words"]);
+        let Exchange::Answered(reply) = exchange else {
+            panic!("{exchange:?}")
+        };
+        assert_eq!((reply.status, &*reply.headers["etag"]), (200, "7"));
+        assert_eq!(reply.json["a"][0], 1);
+        assert_eq!(reply.error, None);
+    }
+
+    #[test]
+    fn a_connection_that_ends_without_an_answer_leaves_the_outcome_open_and_is_not_tried_again() {
+        let (exchange, heard) = asked("PUT /kv/k0 1", vec![""]);
+        assert!(matches!(exchange, Exchange::Unknown(_)), "{exchange:?}");
+        assert_eq!(heard.len(), 1);
+    }
+
+    #[test]
+    fn a_redirect_is_followed_with_method_and_body() {
+        let there = "HTTP/1.1 307 Temporary Redirect\r\nlocation: /there\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+        let done = "HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
+        let (exchange, heard) = asked("POST /here x", vec![there, done]);
+        assert!(matches!(exchange, Exchange::Answered(_)), "{exchange:?}");
+        assert_eq!(heard, ["POST /here HTTP/1.1 x", "POST /there HTTP/1.1 x"]);
+    }
+
+    #[test]
+    fn only_a_complete_and_final_response_is_a_success() {
+        for (answer, expected) in [
+            ("201 Created\r\ncontent-length: 0\r\n\r\n", "done"),
+            ("204 No Content\r\n\r\n", "done"),
+            (
+                "200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\n7\r\n0\r\n\r\n",
+                "done",
+            ),
+            ("200 OK\r\n\r\n[1, 2]", "done"),
+            ("200 OK\r\n\r\n", "unframed"),
+            ("200 OK\r\n\r\n12", "unframed"),
+            ("200 OK\r\n\r\n[1, 2", "unknown"),
+            ("200 OK\r\ncontent-length: 3\r\n\r\n12", "unknown"),
+            (
+                "200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\n7\r\n",
+                "unknown",
+            ),
+            ("202 Accepted\r\ncontent-length: 0\r\n\r\n", "error"),
+            ("206 Partial Content\r\ncontent-length: 0\r\n\r\n", "error"),
+            ("207 Multi-Status\r\ncontent-length: 0\r\n\r\n", "error"),
+            (
+                "303 See Other\r\nlocation: /k\r\ncontent-length: 0\r\n\r\n",
+                "error",
+            ),
+        ] {
+            let found = match asked("PUT /k 1", vec![format!("HTTP/1.1 {answer}").leak()]).0 {
+                Exchange::Answered(Reply { error: Some(_), .. }) => "error",
+                Exchange::Answered(Reply { unframed: true, .. }) => "unframed",
+                Exchange::Answered(_) => "done",
+                Exchange::NotDone(_) => "failed",
+                Exchange::Unknown(_) => "unknown",
+            };
+            assert_eq!(found, expected, "{answer}");
+        }
+    }
+
+    #[test]
+    fn the_path_and_query_of_the_url_are_kept() {
+        for (base, target, expected) in [
+            ("", "/kv/a", "/kv/a"),
+            ("/api/v1", "/kv/a?x=1", "/api/v1/kv/a?x=1"),
+            ("/api/v1/", "kv/a", "/api/v1/kv/a"),
+            ("/api", "/api/kv", "/api/kv"),
+            ("/api", "/apis", "/api/apis"),
+            ("/db?level=strong", "/q?x=1", "/db/q?level=strong&x=1"),
+        ] {
+            let (_, url, _) = parse(&format!("http://n1{base}"), &format!("GET {target}")).expect("valid");
+            assert_eq!(url.as_str(), format!("http://n1{expected}"));
+        }
+    }
+
+    #[test]
+    fn credentials_follow_a_redirect_only_to_the_same_port_of_a_node() {
+        let headers = |token: &str| {
+            Headers::from(
+                [("X-Api-Key", token), ("X-Level", "strong")]
+                    .map(|(name, value)| (name.to_owned(), value.to_owned())),
+            )
+        };
+        let to = Destination {
+            headers: headers("one"),
+            peer_headers: [("n2".to_owned(), headers("two"))].into(),
+            ..Destination::default()
+        };
+        let ports = [(1, "n1", "http"), (2, "n2", "http"), (3, "n2", "blobs")];
+        let settings = Settings {
+            ports: ports
+                .map(|(port, node, name)| (format!("127.0.0.1:{port}"), (node.to_owned(), name.to_owned())))
+                .into(),
+            ..Settings::default()
+        };
+        let first = Url::parse("https://me:pw@127.0.0.1:1/").expect("a URL");
+        for (location, key) in [
+            ("https://127.0.0.1:1/x", Some("one")),
+            ("https://localhost:2/x", Some("two")),
+            ("http://127.0.0.1:2/x", None),
+            ("https://127.0.0.1:3/x", None),
+            ("https://127.0.0.1:4/x", None),
+        ] {
+            let mut next = Url::parse(location).expect("a URL");
+            let (sent, _) = redirect::authorize(&mut next, &first, &to, &settings);
+            assert_eq!(sent.get("X-Api-Key").map(String::as_str), key, "{location}");
+            assert_eq!(next.password().is_some(), key.is_some(), "{location}");
+            assert_eq!(sent["X-Level"], "strong");
+        }
+    }
+
+    #[test]
+    fn a_refused_connection_proves_that_nothing_happened() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let to = Destination {
+            node: "n1".into(),
+            url: format!("http://{}", listener.local_addr().expect("an address")),
+            ..Destination::default()
+        };
+        drop(listener);
+        let mut connection = open(&Settings::default()).expect("a client");
+        let exchange = connection.exchange(&to, "GET /", Duration::from_secs(20));
+        assert_eq!(exchange, Exchange::NotDone("connection-refused".to_owned()));
+    }
+}

@@ -1,0 +1,304 @@
+//! SQL, whichever protocol carries it.
+//!
+//! A request is one or more statements, which are sent one at a time. Each statement that returns rows contributes the first
+//! value of its first row; the response is that value, or a list if there are several.
+//!
+//! A request definitely failed only if nothing that could commit was sent, or if the server rejected the first such statement.
+
+pub mod mysql;
+pub mod postgres;
+mod statements;
+
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{Connection, Destination, Exchange, Reply};
+use statements::{Dialect, Kind};
+
+/// How long the cancellation of a statement may take.
+const CANCEL_LIMIT: Duration = Duration::from_secs(2);
+
+/// Why a statement has no result.
+struct SqlError {
+    /// The server's code; none if it did not report an outcome.
+    code: Option<String>,
+    text: String,
+}
+
+/// A connection to a server.
+trait Session: Sized + Send + 'static {
+    const DIALECT: Dialect;
+
+    async fn connect(url: &str) -> Result<Self, String>;
+
+    /// Runs a statement: the first value of the first row, null if there is none; nothing if it returns no rows.
+    async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError>;
+
+    /// Whether this error to a commit, or to a statement in autocommit mode, means that it had no effect.
+    fn is_undone(code: &str) -> bool;
+
+    /// Whether the server is known to have closed it.
+    fn is_closed(&self) -> bool {
+        false
+    }
+
+    /// Cancels the running statement through another connection.
+    fn cancel(&self) -> impl Future<Output = ()> + Send + 'static;
+}
+
+/// One client. Each session has its own runtime: dropping that closes the socket at once, which releases the session's locks.
+struct SqlClient<S> {
+    open: Option<(String, S, Runtime)>,
+}
+
+fn new_runtime() -> std::io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
+
+impl<S: Session> Connection for SqlClient<S> {
+    fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        let deadline = Instant::now() + limit;
+        let known = self
+            .open
+            .take()
+            .filter(|(url, session, _)| *url == to.url && !session.is_closed());
+        let (url, mut session, runtime) = match known {
+            Some(open) => open,
+            None => {
+                let runtime = match new_runtime() {
+                    Ok(runtime) => runtime,
+                    Err(error) => return Exchange::NotDone(error.to_string()),
+                };
+                match runtime.block_on(async { timeout_at(deadline, S::connect(&to.url)).await }) {
+                    Ok(Ok(session)) => (to.url.clone(), session, runtime),
+                    Ok(Err(why)) => return Exchange::NotDone(why),
+                    Err(_) => return Exchange::NotDone("no connection in time".to_owned()),
+                }
+            }
+        };
+        let (exchange, next) = runtime.block_on(carry_out(&mut session, request, deadline));
+        match next {
+            Next::Reuse => self.open = Some((url, session, runtime)),
+            Next::Close => {}
+            Next::Cancel => {
+                let cancel = session.cancel();
+                // Best effort: the outcome is already decided.
+                let _ = std::thread::Builder::new().spawn(move || {
+                    if let Ok(runtime) = new_runtime() {
+                        let _ = runtime.block_on(async { timeout(CANCEL_LIMIT, cancel).await });
+                    }
+                });
+            }
+        }
+        exchange
+    }
+}
+
+/// What happens to the session after a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    Reuse,
+    Close,
+    /// Close it, and cancel its statement. Never for a statement that can commit: PostgreSQL and MySQL make a commit
+    /// visible when its wait for a synchronous replica is cancelled.
+    Cancel,
+}
+
+async fn carry_out<S: Session>(session: &mut S, request: &str, deadline: Instant) -> (Exchange, Next) {
+    let mut results = Vec::new();
+    let mut results_at_commit = None;
+    // Whether a transaction is open, what it has done, and whether anything may have been committed.
+    let (mut open, mut queried, mut written, mut committed) = (false, false, false, false);
+    let mut discarded = false;
+    let mut next = Next::Reuse;
+    for statement in statements::split(request, S::DIALECT) {
+        let kind = statement.kind;
+        let may_commit = match kind {
+            Kind::Commit | Kind::Other => true,
+            Kind::Query | Kind::Write => !open,
+            // In MySQL it commits the open transaction.
+            Kind::Begin => open && (queried || written),
+            Kind::ManualCommit | Kind::Rollback | Kind::Session => false,
+        };
+        let harmless = !committed && !may_commit;
+        let SqlError { code, text } = match timeout_at(deadline, session.run(statement.text)).await {
+            Ok(Ok(result)) => {
+                results.extend(result);
+                committed |= may_commit;
+                match kind {
+                    Kind::Begin => open = true,
+                    Kind::ManualCommit => (open, next) = (true, Next::Close),
+                    Kind::Query => queried |= open,
+                    Kind::Write => written |= open,
+                    Kind::Commit | Kind::Rollback => {
+                        discarded |= written && kind == Kind::Rollback;
+                        (open, queried, written) = (next == Next::Close, false, false);
+                        results_at_commit = Some(results.len());
+                    }
+                    // It may have ended the transaction, as `XA COMMIT` does.
+                    Kind::Other if open => (queried, written, next) = (false, false, Next::Close),
+                    Kind::Other | Kind::Session => {}
+                }
+                continue;
+            }
+            Ok(Err(failure)) => failure,
+            Err(_) if harmless => {
+                return (
+                    Exchange::NotDone("timeout before the commit".to_owned()),
+                    Next::Cancel,
+                );
+            }
+            Err(_) => return (Exchange::Unknown("timeout".to_owned()), Next::Close),
+        };
+        let Some(code) = code else {
+            let lost = if harmless {
+                Exchange::NotDone
+            } else {
+                Exchange::Unknown
+            };
+            return (lost(text), Next::Close);
+        };
+        let text = format!("{code} {text}");
+        if open && !matches!(timeout_at(deadline, session.run("ROLLBACK")).await, Ok(Ok(_))) {
+            next = Next::Close;
+        }
+        let exchange = if committed {
+            // Not a response: the file's `fail` rule could match it.
+            Exchange::Unknown(text)
+        } else if harmless || kind != Kind::Other && S::is_undone(&code) {
+            Exchange::NotDone(text)
+        } else {
+            Exchange::Answered(Reply::of_error(code, text))
+        };
+        return (exchange, next);
+    }
+    // A lone BEGIN stays open, since `setup` sends each line as a request of its own.
+    if queried || written {
+        next = Next::Close;
+    }
+    if written || discarded {
+        let lost = if committed {
+            Exchange::Unknown
+        } else {
+            Exchange::NotDone
+        };
+        return (lost("the transaction ends without COMMIT".to_owned()), next);
+    }
+    (Exchange::Answered(build_reply(results, results_at_commit)), next)
+}
+
+fn build_reply(results: Vec<Json>, results_at_commit: Option<usize>) -> Reply {
+    let json = match &results[..] {
+        [] => Json::Null,
+        [one] => one.clone(),
+        _ => Json::Array(results.clone()),
+    };
+    Reply {
+        text: match &json {
+            Json::Null => String::new(),
+            Json::String(text) => text.clone(),
+            other => other.to_string(),
+        },
+        json,
+        rows: Some(super::Rows {
+            before_commit: results_at_commit.unwrap_or(results.len()),
+            values: results,
+        }),
+        ..Reply::default()
+    }
+}
+
+/// A value that a server returned as text; JSON is parsed.
+fn parse_value(text: &str) -> Json {
+    serde_json::from_str(text).unwrap_or_else(|_| Json::from(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A server that a statement's comment makes hang, disconnect, or return an error.
+    struct Scripted;
+
+    impl Session for Scripted {
+        const DIALECT: Dialect = Dialect::Postgres;
+
+        async fn connect(_: &str) -> Result<Self, String> {
+            Ok(Scripted)
+        }
+
+        async fn run(&mut self, statement: &str) -> Result<Option<Json>, SqlError> {
+            let code = match statement
+                .split_once("/*")
+                .map(|(_, comment)| comment.trim_end_matches("*/"))
+            {
+                None => return Ok(None),
+                Some("hang") => std::future::pending().await,
+                Some("reset") => None,
+                Some(code) => Some(code.to_owned()),
+            };
+            Err(SqlError {
+                code,
+                text: String::new(),
+            })
+        }
+
+        fn is_undone(code: &str) -> bool {
+            code == "40001"
+        }
+
+        fn cancel(&self) -> impl Future<Output = ()> + Send + 'static {
+            async {}
+        }
+    }
+
+    #[test]
+    fn a_request_fails_only_if_nothing_can_have_committed() {
+        use Next::{Cancel, Close, Reuse};
+        let runtime = new_runtime().expect("a runtime");
+        for (request, outcome, next) in [
+            ("BEGIN; INSERT; COMMIT; -- done", "ok", Reuse),
+            ("BEGIN; INSERT /*hang*/; COMMIT", "fail", Cancel),
+            ("BEGIN; INSERT /*reset*/; COMMIT", "fail", Close),
+            ("BEGIN; INSERT /*XX000*/; COMMIT", "fail", Reuse),
+            ("BEGIN; INSERT; COMMIT /*40001*/; SELECT 1", "fail", Reuse),
+            ("BEGIN; INSERT; COMMIT /*XX000*/", "error", Reuse),
+            ("BEGIN; INSERT; COMMIT /*hang*/; -- done", "unknown", Close),
+            ("BEGIN; INSERT; END /*reset*/; SELECT 1", "unknown", Close),
+            ("BEGIN; INSERT; COMMIT; SELECT 1 /*40001*/", "unknown", Reuse),
+            (
+                "BEGIN; INSERT; COMMIT; BEGIN; INSERT /*hang*/; COMMIT",
+                "unknown",
+                Close,
+            ),
+            ("INSERT; BEGIN; INSERT /*40001*/; COMMIT", "unknown", Reuse),
+            (
+                "BEGIN; INSERT; CALL p(); INSERT /*reset*/; COMMIT",
+                "unknown",
+                Close,
+            ),
+            ("INSERT /*hang*/", "unknown", Close),
+            ("SET a = 1; INSERT /*40001*/", "fail", Reuse),
+            ("INSERT; INSERT /*40001*/", "unknown", Reuse),
+            ("CALL p() /*40001*/", "error", Reuse),
+            ("SET autocommit = 0; INSERT /*hang*/; COMMIT", "fail", Cancel),
+            ("SET autocommit = 0; INSERT; COMMIT", "ok", Close),
+            ("BEGIN; INSERT", "fail", Close),
+            ("BEGIN; INSERT; ROLLBACK", "fail", Reuse),
+            ("BEGIN; SELECT 1; ROLLBACK", "ok", Reuse),
+        ] {
+            let deadline = Instant::now() + Duration::from_millis(5);
+            let (exchange, found) = runtime.block_on(carry_out(&mut Scripted, request, deadline));
+            let class = match exchange {
+                Exchange::Answered(Reply { error: None, .. }) => "ok",
+                Exchange::Answered(_) => "error",
+                Exchange::NotDone(_) => "fail",
+                Exchange::Unknown(_) => "unknown",
+            };
+            assert_eq!((class, found), (outcome, next), "{request}");
+        }
+    }
+}
