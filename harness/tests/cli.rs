@@ -463,8 +463,12 @@ fn a_store_is_judged_by_what_is_expected_of_it_instead_of_what_it_promises() {
     let again = perjury(folder.path(), &["check", "results/runs/latest"]);
     assert_eq!(again.status.code(), Some(1));
     // Clients saw nothing wrong here. That fewer replicas took part than a linearizable store would need proves nothing.
-    let (code, told) = tested("n=3,w=1,r=2", &expected);
-    assert_eq!(code, Some(0), "{told}");
+    let healthy =
+        "test --system nwr --set n=3,w=1,r=2 --env sim --time-limit 2s --seed 1 --expect linearizable";
+    let output = perjury(folder.path(), &healthy.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+    let (code, told) = tested("n=3,w=1,r=2", &["--expect", "regular"]);
+    assert_eq!(code, Some(1), "{told}");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 mod campaigns;
 
 use campaigns::campaign;
-use perjury_checker::quorum::{Visibility, staleness};
-use perjury_checker::{Function, History, Operation, Outcome};
+use perjury_checker::quorum::{Visibility, regularity, staleness};
+use perjury_checker::{Function, History, Operation, Outcome, Verdict};
 use perjury_runner::Options;
 use perjury_simulator::{RunOptions, Setup, Weather, WorkloadSpec, all_marks, predicted_visibility, run};
 use perjury_systems::nwr::MUTANTS;
@@ -42,6 +42,40 @@ fn planted_bugs_of_the_core_are_found_within_a_few_runs() {
 #[test]
 fn a_swarm_run_is_the_same_every_time() {
     campaigns::same_every_time("nwr");
+}
+
+#[test]
+fn partitions_break_regularity_exactly_where_quorums_need_not_intersect() {
+    let sizes = |n: u16| (1..=n).flat_map(move |w| (1..=n).map(move |r| (n, w, r)));
+    for (n, w, r) in sizes(3).chain(sizes(5)) {
+        let options = Options {
+            // The default time limit, and so the default plan, with fewer operations.
+            rate: 50.0,
+            seed: 1,
+            ..Options::default()
+        };
+        let faults = perjury_nemesis::Options::new(options.nodes, options.time_limit_ms);
+        let mut rng = perjury_nemesis::stream(options.seed, "nemesis");
+        let mut setup = Setup::new("nwr", "register", options);
+        let partition = "partition".parse().expect("a nemesis");
+        setup.plan = perjury_nemesis::plan(&partition, &faults, &mut rng).expect("a plan");
+        let settings = [("n", n), ("w", w), ("r", r)];
+        setup.settings = settings
+            .map(|(name, size)| (name.to_owned(), size.to_string()))
+            .into();
+        let outcome = run(&setup, &RunOptions::default()).expect("it can be run");
+        assert!(outcome.is_clean(), "N={n} W={w} R={r}: {:?}", outcome.violations);
+        let expected = if w + r > n {
+            Verdict::Valid
+        } else {
+            Verdict::Invalid
+        };
+        assert_eq!(
+            regularity(&outcome.finished.history).verdict,
+            expected,
+            "N={n} W={w} R={r}"
+        );
+    }
 }
 
 /// A store of registers that nothing repairs, so that what reads see is a matter of delays alone.

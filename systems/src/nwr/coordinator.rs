@@ -40,6 +40,13 @@ impl Nwr {
             let n = self.settings.n;
             return self.refuse_request(id, &format!("w and r go from 1 to n, which is {n}"), cx);
         };
+        // A write first asks R replicas for the newest version. If those need not include the last write anyway, waiting for
+        // more than W of them guarantees nothing, and would make writes less available than W says.
+        let r = if kind != OperationKind::Read && w < r && !self.rules.intersect(w, r, self.settings.n) {
+            w
+        } else {
+            r
+        };
         if self.operations.len() >= MAX_OPERATIONS {
             return self.reply_unavailable(id, "too many requests are waiting", cx);
         }
