@@ -308,13 +308,13 @@ fn delta(operation: &Operation) -> i64 {
     }
 }
 
-/// Whether every read lies between the sums that its window allows.
-fn counter_bounds_hold(history: &History) -> bool {
+/// Whether every read is the acknowledged sum plus a subset of the other increments in its window.
+fn every_read_is_a_subset_sum(history: &History) -> bool {
     ok_reads(history).iter().all(|read| {
         let Value::Int(value) = read.completion.value else {
             return false;
         };
-        let (mut low, mut high) = (0, 0);
+        let mut sums = std::collections::BTreeSet::from([0]);
         for increment in history
             .operations
             .iter()
@@ -325,12 +325,15 @@ fn counter_bounds_hold(history: &History) -> bool {
             let possible =
                 increment.completion.outcome != Outcome::Fail && increment.invoked.index < read.returned();
             if known {
-                (low, high) = (low + delta(increment), high + delta(increment));
+                sums = sums.iter().map(|sum| sum + delta(increment)).collect();
             } else if possible {
-                (low, high) = (low + delta(increment).min(0), high + delta(increment).max(0));
+                sums = sums
+                    .iter()
+                    .flat_map(|sum| [*sum, sum + delta(increment)])
+                    .collect();
             }
         }
-        (low..=high).contains(&value)
+        sums.contains(&value)
     })
 }
 
@@ -342,7 +345,7 @@ fn counters_are_judged_by_their_definition_and_never_falsely_accused() {
     for round in 0..HISTORIES {
         let history = draw_counter(&mut rng, round % 3 * 10, if round % 2 == 0 { -2 } else { 1 });
         let finding = counter::check(&history, 0);
-        if !counter_bounds_hold(&history) {
+        if !every_read_is_a_subset_sum(&history) {
             assert_eq!(finding.verdict, Verdict::Invalid, "{}", show(&history, &finding));
         } else {
             sharper += u64::from(finding.verdict == Verdict::Invalid);

@@ -10,7 +10,10 @@
 //! A read must count every increment that was acknowledged before it began, may count those that were in
 //! flight or whose outcome is unknown, and no others: not those that failed, nor those invoked after it ended.
 //! Two reads that follow each other bound each other in the same way. Where nothing is in flight and nothing
-//! unknown, the bounds meet and the read must be exact.
+//! unknown, the bounds meet and the read must be exact. Each increment counts wholly or not at all, so a read between the
+//! bounds must also be the acknowledged sum plus a subset of the others.
+
+mod subsets;
 
 use std::collections::BTreeMap;
 
@@ -24,6 +27,15 @@ const MAX_WITNESSES: usize = 10;
 
 /// Judges every read of every key's counter, which all begin with `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
+    check_with(history, initial, true)
+}
+
+/// The same for increments that may be visible in part.
+pub(crate) fn check_bounds(history: &History, initial: i64) -> Finding {
+    check_with(history, initial, false)
+}
+
+fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
     let mut keys: BTreeMap<Option<&Key>, CounterHistory> = BTreeMap::new();
     let mut unknown = Vec::new();
     for operation in &history.operations {
@@ -45,7 +57,7 @@ pub fn check(history: &History, initial: i64) -> Finding {
             violated.extend(bound.map(|bound| (*key, counter, read, bound)));
         }
     }
-    let violations = violated.len();
+    let mut violations = violated.len();
     // Those that it takes few operations to show: since a read there are fewer than since the beginning.
     violated.sort_by_key(|(_, _, read, bound)| (bound.since.is_none(), read.operation.returned()));
     violated.truncate(MAX_WITNESSES);
@@ -54,6 +66,20 @@ pub fn check(history: &History, initial: i64) -> Finding {
         .map(|(key, counter, read, bound)| counter.explain(*key, read, bound, initial))
         .collect();
     witnesses.sort_by_key(|witness| witness.operations.len());
+    if atomic && violations == 0 {
+        for (key, counter) in &keys {
+            let gaps = subsets::find_gaps(counter, initial);
+            violations += gaps.reads.len();
+            let first = gaps.reads.first().filter(|_| witnesses.len() < MAX_WITNESSES);
+            witnesses.extend(first.map(|read| subsets::explain(counter, *key, read, initial)));
+            unknown.extend(gaps.undecided.map(|read| {
+                format!(
+                    "the increments that operation {} may have seen have too many possible sums",
+                    read.operation.id
+                )
+            }));
+        }
+    }
     if none_read && keys.values().any(|counter| !counter.increments.is_empty()) {
         unknown.push("no read succeeded".to_owned());
     }
