@@ -1,5 +1,7 @@
 //! `g-set` and `broadcast`: elements are added at any node, and every node has them all in the end.
 
+use std::collections::BTreeSet;
+
 use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
@@ -59,7 +61,20 @@ impl Workload for GrowOnly {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![sets::check(&without_unsettled_reads(history, self.settle_ms))]
+        let mut history = without_unsettled_reads(history, self.settle_ms);
+        // As in Maelstrom, a read is a set: a node may list an element twice.
+        for operation in &mut history.operations {
+            if let Value::List(elements) = &operation.completion.value {
+                let mut seen = BTreeSet::new();
+                let distinct: Vec<Value> = elements
+                    .iter()
+                    .filter(|element| seen.insert(*element))
+                    .cloned()
+                    .collect();
+                operation.completion.value = distinct.into();
+            }
+        }
+        vec![sets::check(&history)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -18,6 +18,7 @@ pub fn check(history: &History, settle_ms: u64) -> Finding {
             by_key.entry(key).or_default().push(operation);
         }
     }
+    let healed_ns = history.faults.iter().map(|event| event.time).max().unwrap_or(0);
     let mut anomalies = Anomalies::default();
     let (mut polled, mut withheld) = (0, None);
     for (key, operations) in &by_key {
@@ -25,6 +26,7 @@ pub fn check(history: &History, settle_ms: u64) -> Finding {
         log.check_sends(&mut anomalies);
         log.check_polls(&mut anomalies);
         log.check_commits(&mut anomalies);
+        log.check_lost_commits(healed_ns, settle_ms, &mut anomalies);
         polled += log.polled.len();
         withheld = withheld.or_else(|| log.find_withheld(settle_ms));
     }
@@ -285,6 +287,42 @@ impl<'h> ObservedLog<'h> {
                     node(listing)
                 );
                 anomalies.record("Uncommitted offset", self.key, &[passed.source, listing], &reason);
+            }
+        }
+    }
+
+    /// Once it has had time to settle, a node must list a commit that it acknowledged, or another that may have replaced it.
+    /// Other nodes need not: Maelstrom accepts nodes that keep commits to themselves, or read them from `seq-kv`.
+    fn check_lost_commits(&self, healed_ns: u64, settle_ms: u64, anomalies: &mut Anomalies) {
+        for listing in self.successes_of(COMMITTED) {
+            let is_settled = |commit: &&Operation| {
+                let since = commit.completion.at.map_or(u64::MAX, |at| at.time.max(healed_ns));
+                node(commit) == node(listing)
+                    && commit.returned() < listing.invoked.index
+                    && listing.invoked.time >= since.saturating_add(settle_ms.saturating_mul(1_000_000))
+            };
+            let Some(commit) = self.successes_of(COMMIT).filter(is_settled).last() else {
+                continue;
+            };
+            // Consumers commit independently, so a later commit may be lower.
+            let explains = |other: &Operation| {
+                let replaced = node(other) == node(commit) && other.returned() < commit.invoked.index;
+                let is_covered = matches!((&other.argument, &listing.completion.value), (Value::Int(offset), Value::Int(listed)) if offset <= listed);
+                !replaced && other.invoked.index < listing.returned() && is_covered
+            };
+            if !self.invocations_of(COMMIT).any(explains) {
+                let listed = match &listing.completion.value {
+                    Value::Nil => "no committed offset".to_owned(),
+                    offset => format!("offset {offset} as committed"),
+                };
+                let waited_ms =
+                    (listing.invoked.time - commit.completion.at.map_or(0, |at| at.time)) / 1_000_000;
+                let reason = format!(
+                    "{} acknowledged the commit of offset {}, and listed {listed} {waited_ms} ms later",
+                    node(commit),
+                    commit.argument
+                );
+                anomalies.record("Lost commit", self.key, &[commit, listing], &reason);
             }
         }
     }

@@ -50,6 +50,8 @@ pub(super) struct Kafka {
     positions: BTreeMap<(usize, Key), i64>,
     acknowledged: BTreeSet<(Key, i64)>,
     polled: BTreeSet<(Key, i64)>,
+    /// The key of each acknowledged commit, in order.
+    committed: Vec<Key>,
 }
 
 impl Kafka {
@@ -65,6 +67,7 @@ impl Kafka {
             positions: BTreeMap::new(),
             acknowledged: BTreeSet::new(),
             polled: BTreeSet::new(),
+            committed: Vec::new(),
         }
     }
 
@@ -161,6 +164,9 @@ impl Workload for Kafka {
         {
             self.acknowledged.insert((key.clone(), *offset));
         }
+        if operation.f.name() == COMMIT {
+            self.committed.extend(operation.key.clone());
+        }
         for (key, _) in requested_offsets(&operation.argument) {
             for (offset, _) in polled_records(operation, key) {
                 self.polled.insert((key.clone(), offset));
@@ -170,7 +176,8 @@ impl Workload for Kafka {
         }
     }
 
-    /// Polls the newest logs from their beginning, and some from the first message that nobody has seen.
+    /// Polls the newest logs from their beginning, and some from the first message that nobody has seen. Lists the
+    /// offsets that were committed last.
     fn final_calls(&mut self) -> Vec<Call> {
         let mut unseen: Vec<_> = self.acknowledged.difference(&self.polled).cloned().collect();
         unseen.dedup_by(|later, first| later.0 == first.0);
@@ -183,9 +190,17 @@ impl Workload for Kafka {
             .iter()
             .filter(exists)
             .map(|key| (key.clone(), 0));
+        let mut listed = BTreeSet::new();
+        let latest = self.committed.iter().rev().filter(|key| listed.insert(*key));
+        let listings = latest.take(FINAL_LOGS).map(|key| Call {
+            f: COMMITTED.into(),
+            key: key.clone(),
+            value: Value::Nil,
+        });
         newest
             .chain(unseen.into_iter().step_by(stride))
             .map(|offset| poll(&[offset]))
+            .chain(listings)
             .collect()
     }
 

@@ -196,6 +196,30 @@ fn a_message_that_is_never_returned_leaves_the_verdict_unknown() {
 }
 
 #[test]
+fn a_node_must_list_a_commit_that_it_acknowledged() {
+    let idle = || Step::Poll {
+        from: 0,
+        records: Vec::new(),
+    };
+    let is_lost = |commits: &[usize], listed: Value, node: &str, settle_ms| {
+        let commits = commits.iter().flat_map(|offset| [Step::Commit(*offset), idle()]);
+        let mut history = history(&commits.chain([Step::Committed(0)]).collect::<Vec<_>>());
+        for operation in &mut history.operations {
+            operation.completion.node = Some("n1".into());
+        }
+        let listing = &mut history.operations.last_mut().expect("a listing").completion;
+        (listing.value, listing.node) = (listed, Some(node.into()));
+        check(&history, settle_ms).sentence.starts_with("Lost commit")
+    };
+    assert!(is_lost(&[2], Value::Nil, "n1", 500));
+    assert!(is_lost(&[1, 2], Value::Int(1), "n1", 500));
+    assert!(!is_lost(&[2], Value::Int(2), "n1", 500));
+    assert!(!is_lost(&[2, 1], Value::Int(1), "n1", 500));
+    assert!(!is_lost(&[2], Value::Nil, "n1", 501));
+    assert!(!is_lost(&[2], Value::Nil, "n2", 500));
+}
+
+#[test]
 fn only_logs_with_a_message_are_polled_in_the_end() {
     let mut kafka = Kafka::new(&Options::default());
     kafka.acknowledged.insert(("k1".into(), 7));
