@@ -124,20 +124,31 @@ pub fn run(
 ) -> Result<ExecutedTest, CommandError> {
     folder.clone_into(&mut config.folder);
     let settings = config.settings;
+    let runner = match settings.idle {
+        true => runner
+            .with_operations(&[])
+            .map_err(|error| CommandError::Harness(error.to_string()))?,
+        false => runner,
+    };
     let cluster = match MaelstromCluster::start(config) {
         Ok(cluster) => cluster,
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let (finished, summary) = drive_to_end(
+    let (mut protocol, mut aborted) = (None, false);
+    let (mut finished, summary) = drive_to_end(
         runner,
         move || interrupter.interrupt(),
-        |step| cluster.run(step, listener),
+        |step| {
+            let observed = cluster.run(step, listener);
+            (protocol, aborted) = (observed.protocol, observed.aborted);
+            observed.summary
+        },
     )?;
+    finished.interrupted &= !aborted;
     let (history, messages) = (&finished.history, summary.messages);
-    let mut more = Vec::new();
+    let mut more = Vec::from_iter(protocol);
     if let Some(messages) = messages.as_ref().filter(|_| !history.operations.is_empty()) {
-        more.extend(replies::check_protocol(history));
         more.extend(
             settings
                 .availability

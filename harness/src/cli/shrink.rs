@@ -1,6 +1,6 @@
 //! `perjury shrink` and `perjury likelihood`: what a failing run needs to fail, and when it was bound to.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 

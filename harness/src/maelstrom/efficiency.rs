@@ -1,6 +1,6 @@
 //! The efficiency of a cluster: messages for each operation, and how long until every node knows what one was told.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use perjury_checker::{Finding, Function, History, Operation, Outcome, Value, Verdict};
@@ -29,7 +29,12 @@ pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
             "{per_operation:.1} messages for each operation, where at most {most} were asked for"
         ));
     }
-    let latencies = stable_latencies(history);
+    let (latencies, missing) = stable_latencies(history);
+    if missing > 0 {
+        told.push(format!(
+            "{missing} elements were not seen at every node, and have no latency"
+        ));
+    }
     if let (Some(median), Some(longest)) = (latencies.get(latencies.len() / 2), latencies.last()) {
         told.push(format!(
             "an element is known everywhere after {} ms in the median, {} ms at most",
@@ -64,8 +69,9 @@ pub fn judge(history: &History, messages: &Messages, goals: &EfficiencyGoals) ->
     build_finding(history, "efficiency", verdict, sentence + ".")
 }
 
-/// For each element that was acknowledged: how long after that some read still lacked it; sorted.
-fn stable_latencies(history: &History) -> Vec<Duration> {
+/// For each acknowledged element, how long after that some read still lacked it, sorted. Elements that a node's last read
+/// lacked are only counted.
+fn stable_latencies(history: &History) -> (Vec<Duration>, usize) {
     let succeeded = |f: Function| {
         let fits =
             move |operation: &&Operation| operation.f == f && operation.completion.outcome == Outcome::Ok;
@@ -75,6 +81,10 @@ fn stable_latencies(history: &History) -> Vec<Duration> {
         .filter_map(|add| Some((add.completion.at?.time, &add.argument, 0)))
         .collect();
     elements.sort_unstable_by_key(|(at, ..)| *at);
+    let last_reads: HashMap<_, _> = succeeded(Function::Read)
+        .map(|read| (&read.completion.node, read.id))
+        .collect();
+    let mut missing = HashSet::new();
     for read in succeeded(Function::Read) {
         let Value::List(seen) = &read.completion.value else {
             continue;
@@ -84,15 +94,19 @@ fn stable_latencies(history: &History) -> Vec<Duration> {
         for (at, element, late) in &mut elements[..known] {
             if !seen.contains(element) {
                 *late = (*late).max(read.invoked.time - *at);
+                if last_reads[&read.completion.node] == read.id {
+                    missing.insert(*element);
+                }
             }
         }
     }
     let mut latencies: Vec<Duration> = elements
         .into_iter()
+        .filter(|(_, element, _)| !missing.contains(element))
         .map(|(_, _, late)| Duration::from_nanos(late))
         .collect();
     latencies.sort_unstable();
-    latencies
+    (latencies, missing.len())
 }
 
 #[cfg(test)]
@@ -143,8 +157,12 @@ mod tests {
             read(41, &[1, 2]),
         ]
         .concat();
+        assert_eq!(
+            stable_latencies(&history(&events[..8])),
+            (vec![Duration::ZERO], 1)
+        );
         let history = history(&events);
-        assert_eq!(stable_latencies(&history), [0, 20].map(Duration::from_millis));
+        assert_eq!(stable_latencies(&history).0, [0, 20].map(Duration::from_millis));
         let goals = EfficiencyGoals {
             max_latency: Some(Duration::from_millis(19)),
             ..EfficiencyGoals::default()

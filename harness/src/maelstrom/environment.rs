@@ -1,20 +1,24 @@
 //! The environment of Maelstrom's nodes: one thread carries their messages, breaks what is to be broken, and tells the
 //! runner what happens.
 
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use perjury_checker::Finding;
 use perjury_nemesis::{Crash, Link, Node, ResolvedFault, list_nodes, stream};
-use perjury_runner::{Answer, Attempt, ClusterView, FaultEffect, Input, Notice};
+use perjury_runner::{Action, Answer, Attempt, ClusterView, FaultEffect, Input, Notice, Phase};
 use serde_json::Value as Json;
 
-use super::dialect::Dialect;
-use super::message::{Body, Message, build_body, codes, error_body};
-use super::names::{find_node, wire_name};
+use super::dialect::{Dialect, MALFORMED};
+use super::message::{Body, Message, build_body};
+use super::names::Names;
 use super::network::Network;
 use super::nodes::{NodeOutput, Nodes};
+use super::replies::{MalformedReplies, UNMATCHED};
 use super::services::Services;
 use super::settings::Settings;
 use crate::bundled::environment::{StartError, Summary};
@@ -30,6 +34,8 @@ const TOPOLOGY: u64 = 2;
 
 /// Clients' messages are numbered from here.
 const FIRST_CLIENT_MESSAGE: u64 = 3;
+
+const PRINT_LOGS_EVERY: Duration = Duration::from_millis(50);
 
 /// A cluster of Maelstrom's nodes.
 #[derive(Clone, Debug)]
@@ -50,6 +56,17 @@ pub struct MaelstromConfig {
     pub program: Option<PathBuf>,
 }
 
+/// What a cluster saw during a test, besides the history.
+#[derive(Debug)]
+pub struct Observed {
+    /// Restarts and messages.
+    pub summary: Summary,
+    /// The first malformed reply.
+    pub protocol: Option<Finding>,
+    /// Whether the cluster ended the test, which the runner takes for an interrupt.
+    pub aborted: bool,
+}
+
 #[derive(Debug)]
 enum LoopEvent {
     Said {
@@ -65,6 +82,7 @@ enum LoopEvent {
 pub struct MaelstromCluster {
     config: MaelstromConfig,
     nodes: Nodes,
+    names: Names,
     /// Those that answered `init`, and `topology` where there is one.
     ready: BTreeSet<Node>,
     /// Messages of peers for nodes that were started again and are not ready yet. Programs written for Maelstrom never get
@@ -72,6 +90,14 @@ pub struct MaelstromCluster {
     held: BTreeMap<Node, Vec<Message>>,
     /// The number of messages that were handed to nodes.
     delivered: u64,
+    /// The client of each attempt, and the latest attempt of each client.
+    clients: BTreeMap<u64, String>,
+    latest: BTreeMap<String, u64>,
+    /// These two are shared with the wrapper around the runner's step.
+    malformed: Rc<RefCell<MalformedReplies>>,
+    phase: Rc<Cell<Phase>>,
+    /// When the nodes' standard error is printed next, if at all.
+    logs_due: Option<Instant>,
     network: Network,
     services: Services,
     faults: BTreeMap<u32, ResolvedFault>,
@@ -95,6 +121,15 @@ impl MaelstromCluster {
         let (happened, events) = mpsc::channel();
         let mut cluster = MaelstromCluster {
             nodes,
+            names: Names {
+                nodes: config.nodes,
+                first: config.settings.first_node,
+            },
+            clients: BTreeMap::new(),
+            latest: BTreeMap::new(),
+            malformed: Rc::default(),
+            phase: Rc::new(Cell::new(Phase::Start)),
+            logs_due: config.settings.logs.stderr.then(Instant::now),
             ready: BTreeSet::new(),
             held: BTreeMap::new(),
             delivered: 0,
@@ -129,76 +164,128 @@ impl MaelstromCluster {
             let _ = happened.send(LoopEvent::Said { node, start, said });
         })?;
         let names: Vec<Json> = (0..self.config.nodes)
-            .map(|number| format!("n{number}").into())
+            .map(|number| self.names.at(number).into())
             .collect();
         let init = [
             ("msg_id", INIT.into()),
-            ("node_id", wire_name(node, self.config.nodes).into()),
+            ("node_id", self.names.of(node).into()),
             ("node_ids", names.into()),
         ];
-        self.send_to_node(node, HARNESS, build_body("init", init));
+        self.send_request(node, HARNESS, &build_body("init", init));
         Ok(())
     }
 
+    /// Sends a client's request, which no latency or fault affects.
+    fn send_request(&mut self, node: Node, client: &str, body: &Body) {
+        let request = Message::new(client, &self.names.of(node), body);
+        self.log_sent(&request);
+        self.hand_over(node, &request);
+    }
+
     /// Hands a message to a node's program.
-    fn send_to_node(&mut self, node: Node, src: &str, body: Body) {
+    fn hand_over(&mut self, node: Node, message: &Message) {
+        self.log_received(message);
         self.delivered += 1;
-        let dest = wire_name(node, self.config.nodes);
-        let (id, src, body) = (self.delivered, Json::from(src), Json::from(body));
+        let (id, src, dest) = (self.delivered, Json::from(&*message.src), self.names.of(node));
+        let body = &message.body;
         self.nodes.write_line(
             node,
             format!("{{\"id\":{id},\"src\":{src},\"dest\":\"{dest}\",\"body\":{body}}}\n"),
         );
     }
 
+    fn log_sent(&self, Message { src, dest, body }: &Message) {
+        if self.config.settings.logs.sent {
+            say!("send {src} -> {dest} {body}");
+        }
+    }
+
+    fn log_received(&self, Message { src, dest, body }: &Message) {
+        if self.config.settings.logs.received {
+            say!("recv {src} -> {dest} {body}");
+        }
+    }
+
     fn send_topology(&mut self, node: Node) {
-        // Places in the shape count from 1; Maelstrom has n0 in the first.
-        let name = |place: &Node| format!("n{}", place.0 - 1);
+        // Places in the shape count from 1; Maelstrom has its first node in the first.
+        let name = |place: &Node| self.names.at(place.0 - 1);
         let neighbours = self.config.settings.topology.neighbours(self.config.nodes);
         let topology = neighbours
             .iter()
             .map(|(place, others)| (name(place), others.iter().map(name).collect::<Json>()));
         let fields = [("msg_id", TOPOLOGY.into()), ("topology", topology.collect())];
-        self.send_to_node(node, HARNESS, build_body("topology", fields));
+        self.send_request(node, HARNESS, &build_body("topology", fields));
     }
 
     /// Hands a node the messages that were held for it.
     fn release_held(&mut self, node: Node) {
         for message in self.held.remove(&node).unwrap_or_default() {
-            self.send_to_node(node, &message.src, message.body);
+            self.hand_over(node, &message);
         }
     }
 
     /// Runs a test to its end: feeds `step` with inputs, carries out its actions, tells `listener` what it is to be
     /// told, and stops the cluster.
-    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
-        event_loop::run(&mut self, step, listener);
-        Summary {
-            restarts: self.nodes.restarts().collect(),
-            messages: Some(self.network.into_messages()),
-            ..Summary::default()
+    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Observed {
+        let (malformed, phase) = (Rc::clone(&self.malformed), Rc::clone(&self.phase));
+        let (mut seen, mut aborted, idle) = (0, false, self.config.settings.idle);
+        let mut step = |now, mut input, actions: &mut Vec<Action>| {
+            malformed.borrow_mut().explain_timeout(&mut input);
+            step(now, input, actions);
+            for action in actions.iter() {
+                if let Action::Notice(Notice::Phase { phase: entered, .. }) = action {
+                    phase.set(*entered);
+                }
+            }
+            // These phases repeat a request until it succeeds, and would then report the node as unavailable.
+            let waits = matches!(phase.get(), Phase::Start | Phase::Recover | Phase::Final);
+            let count = malformed.borrow().count();
+            let is_stuck = std::mem::replace(&mut seen, count) < count && waits;
+            if !aborted && (is_stuck || idle && phase.get() == Phase::Recover) {
+                aborted = true;
+                step(now, Input::Interrupt, actions);
+            }
+        };
+        event_loop::run(&mut self, &mut step, listener);
+        self.print_logs();
+        Observed {
+            summary: Summary {
+                restarts: self.nodes.restarts().collect(),
+                messages: Some(self.network.into_messages()),
+                ..Summary::default()
+            },
+            protocol: malformed.take().into_finding(),
+            aborted,
+        }
+    }
+
+    /// Prints what nodes have written to standard error since the last call, if that was asked for.
+    fn print_logs(&mut self) {
+        if self.config.settings.logs.stderr {
+            for node in self.all() {
+                for line in self.nodes.new_log_lines(node) {
+                    say!("{}: {line}", self.names.of(node));
+                }
+            }
         }
     }
 
     /// Routes a line that a node wrote.
     fn route_line(&mut self, node: Node, line: &str, inbox: &mut Inbox) -> Result<(), String> {
-        let shown = || line.chars().take(200).collect::<String>();
-        let message: Message = serde_json::from_str(line.trim_start_matches('\u{feff}')).map_err(|error| {
-            format!(
-                "it wrote {:?} to its standard output, which is for messages only ({error}); what is for people belongs \
-                 on standard error", shown()
-            )
-        })?;
+        let message = Message::parse(line)?;
+        self.log_sent(&message);
         // A node may pass a request on under its sender's name. Faults go by the node that really sends it.
-        if message.dest == HARNESS {
+        if message.dest == HARNESS
+            || !self.ready.contains(&node) && message.kind().as_deref() == Some("init_ok")
+        {
             self.continue_start(node, &message);
             return Ok(());
         }
         if is_client(&message.dest) {
-            self.answer_client(&message, inbox);
+            self.answer_client(&self.names.describe(node), &message, inbox);
             return Ok(());
         }
-        let link = find_node(&message.dest, self.config.nodes).map(|to| Link { from: node, to });
+        let link = self.names.find(&message.dest).map(|to| Link { from: node, to });
         if link.is_some() {
             // It may need its peers' answers to become ready.
             self.release_held(node);
@@ -209,65 +296,100 @@ impl MaelstromCluster {
 
     /// Takes a node's reply to `init` or `topology`.
     fn continue_start(&mut self, node: Node, reply: &Message) {
-        match reply.in_reply_to() {
-            Some(INIT) if self.config.dialect == Dialect::Broadcast => self.send_topology(node),
+        self.log_received(reply);
+        if self.ready.contains(&node) {
+            return;
+        }
+        let kind = reply.kind().unwrap_or_default();
+        let request = match in_reply_to(&reply.parse_body()).filter(|_| reply.dest == HARNESS) {
+            Some(INIT) => Some("init"),
+            Some(TOPOLOGY) => Some("topology"),
+            _ if kind.ends_with("_ok") => None,
+            _ => return,
+        };
+        let problem = match request {
+            None => UNMATCHED.to_owned(),
+            Some(request) if kind.strip_suffix("_ok") != Some(request) => {
+                format!("the reply to {request} must have the type {request}_ok")
+            }
+            Some("init") if self.config.dialect == Dialect::Broadcast => return self.send_topology(node),
             Some(_) => {
                 self.ready.insert(node);
-                self.release_held(node);
+                return self.release_held(node);
             }
-            None => {}
-        }
+        };
+        self.malformed
+            .borrow_mut()
+            .record(&self.names.describe(node), reply, &problem);
     }
 
-    fn answer_client(&self, message: &Message, inbox: &mut Inbox) {
-        if let Some(id) = message
-            .in_reply_to()
-            .and_then(|number| number.checked_sub(FIRST_CLIENT_MESSAGE))
-            && let Some(call) = inbox.take_pending(id)
-        {
-            let answer = match self.config.dialect.conclude_answer(&call, &message.body) {
-                // Trying another node would hide the refusal.
-                Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
-                    Answer::Failed {
-                        error,
-                        observed: None,
-                        version: None,
-                    }
+    fn answer_client(&self, sender: &str, message: &Message, inbox: &mut Inbox) {
+        self.log_received(message);
+        let body = message.parse_body();
+        let attempt = in_reply_to(&body).and_then(|number| number.checked_sub(FIRST_CLIENT_MESSAGE));
+        let Some(id) = attempt.filter(|id| self.clients.get(id) == Some(&message.dest)) else {
+            let is_reply = message
+                .kind()
+                .is_some_and(|kind| kind == "error" || kind.ends_with("_ok"));
+            let candidates = attempt.into_iter().chain(self.latest.get(&message.dest).copied());
+            for id in candidates.filter(|id| is_reply && self.clients.contains_key(id)) {
+                self.malformed.borrow_mut().record_unmatched(id, sender, message);
+            }
+            return;
+        };
+        let Some(call) = inbox.take_pending(id) else {
+            return;
+        };
+        let answer = match self.config.dialect.conclude_answer(&call, &body) {
+            // Trying another node would hide the refusal.
+            Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
+                Answer::Failed {
+                    error,
+                    observed: None,
+                    version: None,
                 }
-                answer => answer,
-            };
-            inbox.answer(id, answer);
+            }
+            answer => answer,
+        };
+        if let Answer::Unknown { error } = &answer
+            && let Some(problem) = error.strip_prefix(MALFORMED)
+        {
+            self.malformed.borrow_mut().record(sender, message, problem);
         }
+        inbox.answer(id, answer);
     }
 
     /// Hands a message to a node, or to a service, whose answer goes back.
     fn deliver(&mut self, message: Message, now_ns: u64) {
-        if let Some(node) = find_node(&message.dest, self.config.nodes) {
-            let from_peer = find_node(&message.src, self.config.nodes).is_some();
+        if let Some(node) = self.names.find(&message.dest) {
+            let from_peer = self.names.find(&message.src).is_some();
             match self.held.get_mut(&node) {
                 Some(held) if from_peer => held.push(message),
-                _ => self.send_to_node(node, &message.src, message.body),
+                _ => self.hand_over(node, &message),
             }
             return;
         }
-        let Message { src, dest, body } = message;
-        let nobody = || error_body(codes::NODE_NOT_FOUND, &format!("there is nobody called {dest}"));
-        let mut answer = self
+        self.log_received(&message);
+        if self.config.dialect == Dialect::Kafka && self.phase.get() == Phase::Final {
+            // A node may keep its commits in a weak store, whose lag must not look like a lost commit.
+            self.services.converge(&message.src);
+        }
+        let mut request = message.raw_fields();
+        let mut response = self
             .services
-            .answer_request(&dest, &src, &body)
-            .unwrap_or_else(nobody);
-        let Some(number) = body.get("msg_id") else { return };
-        answer.insert("in_reply_to".to_owned(), number.clone());
-        self.network.send(
-            now_ns,
-            Message {
-                src: dest,
-                dest: src,
-                body: answer,
-            },
-            None,
-        );
+            .answer_request(&message.dest, &message.src, &request);
+        let Some(number) = request.remove("msg_id") else {
+            return;
+        };
+        response.insert("in_reply_to".to_owned(), number);
+        let response = Message::new(&message.dest, &message.src, &response);
+        self.log_sent(&response);
+        self.network.send(now_ns, response, None);
     }
+}
+
+fn in_reply_to(body: &Body) -> Option<u64> {
+    body.get("in_reply_to")?.as_u64()
 }
 
 impl Environment for MaelstromCluster {
@@ -294,9 +416,16 @@ impl Environment for MaelstromCluster {
                 },
             );
         }
+        if self.config.settings.idle {
+            // A probe of the recovery phase, with which an idle test ends.
+            return;
+        }
         let mut request = self.config.dialect.build_request(&call);
         request.insert("msg_id".to_owned(), (id + FIRST_CLIENT_MESSAGE).into());
-        self.send_to_node(node, &format!("c{}", client + 1), request);
+        let client = format!("c{}", client + 1);
+        self.send_request(node, &client, &request);
+        self.latest.insert(client.clone(), id);
+        self.clients.insert(id, client);
         inbox.await_answer(id, call, Duration::from_millis(timeout_ms));
     }
 
@@ -334,12 +463,17 @@ impl Environment for MaelstromCluster {
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
         while let Some(message) = self.network.pop_arrived(inbox.now_ns()) {
             if is_client(&message.dest) {
-                self.answer_client(&message, inbox);
+                self.answer_client(&message.src, &message, inbox);
             } else {
                 self.deliver(message, inbox.now_ns());
             }
         }
-        self.network.next().map(|at_ns| inbox.instant_at(at_ns))
+        let next_message = self.network.next().map(|at_ns| inbox.instant_at(at_ns));
+        if self.logs_due.is_some_and(|due| due <= Instant::now()) {
+            self.print_logs();
+            self.logs_due = Some(Instant::now() + PRINT_LOGS_EVERY);
+        }
+        next_message.into_iter().chain(self.logs_due).min()
     }
 
     fn current_view(&mut self) -> ClusterView {

@@ -8,6 +8,7 @@
 pub mod dialect;
 pub mod efficiency;
 pub mod environment;
+mod json;
 pub mod message;
 mod names;
 mod network;

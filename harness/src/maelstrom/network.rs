@@ -175,8 +175,9 @@ impl Network {
                 fate = what;
             }
         }
-        let kind = message.body.get("type").and_then(|kind| kind.as_str());
-        let kind = self.messages.intern_kind(kind.unwrap_or("?"));
+        let kind = self
+            .messages
+            .intern_kind(message.kind().as_deref().unwrap_or("?"));
         let arrived = (fate != Fate::Dropped).then_some(arrives + delay);
         let mut passed = |arrived, fate| {
             let (from, to) = (link.from, link.to);
@@ -265,11 +266,12 @@ mod tests {
     use crate::maelstrom::message::build_body;
 
     fn message(number: u64) -> Message {
-        Message {
-            src: "n1".to_owned(),
-            dest: "n2".to_owned(),
-            body: build_body("tell", [("number", number.into())]),
-        }
+        Message::new("n1", "n2", &build_body("tell", [("number", number.into())]))
+    }
+
+    /// The number of the next message that has arrived.
+    fn pop_number(network: &mut Network, now: u64) -> Option<u64> {
+        network.pop_arrived(now)?.parse_body()["number"].as_u64()
     }
 
     const LINK: Link = Link {
@@ -286,10 +288,10 @@ mod tests {
         let mut network = Network::new(latency, ChaCha8Rng::seed_from_u64(1));
         network.send(0, message(1), Some(LINK));
         network.send(0, message(2), Some(LINK));
-        assert_eq!(network.pop_arrived(99), None);
+        assert_eq!(pop_number(&mut network, 99), None);
         assert_eq!(network.next(), Some(100));
-        assert_eq!(network.pop_arrived(100), Some(message(1)));
-        assert_eq!(network.pop_arrived(100), Some(message(2)));
+        assert_eq!(pop_number(&mut network, 100), Some(1));
+        assert_eq!(pop_number(&mut network, 100), Some(2));
         assert_eq!(network.next(), None);
     }
 
@@ -303,11 +305,11 @@ mod tests {
             to: LINK.from,
         };
         network.send(0, message(2), Some(back));
-        assert_eq!(network.pop_arrived(0), Some(message(2)));
-        assert_eq!(network.pop_arrived(u64::MAX), None);
+        assert_eq!(pop_number(&mut network, 0), Some(2));
+        assert_eq!(pop_number(&mut network, u64::MAX), None);
         assert_eq!(network.heal(7), [(LINK, 1)]);
         network.send(1, message(3), Some(LINK));
-        assert_eq!(network.pop_arrived(1), Some(message(3)));
+        assert_eq!(pop_number(&mut network, 1), Some(3));
         let counts = &network.into_messages().counts;
         assert_eq!(counts[0], [2, 1, 0, 0]);
     }

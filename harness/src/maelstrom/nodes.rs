@@ -17,8 +17,9 @@ use crate::host::{command, spawn};
 /// How long a node whose output has ended may take to exit.
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
 
-/// The most bytes that are shown of a node's last output.
-const LAST_BYTES: u64 = 2_000;
+/// How much of a crashed node's standard error is shown at most.
+const LAST_BYTES: u64 = 6_000;
+const LAST_LINES: usize = 60;
 
 /// The variable that tells a node its own directory, which outlives its crashes but not the test.
 pub const DATA: &str = "PERJURY_DATA";
@@ -39,6 +40,8 @@ pub struct Nodes {
     data: PathBuf,
     running: Vec<Option<NodeProcess>>,
     starts: Vec<u64>,
+    /// How many bytes of each log were returned as new lines.
+    followed: Vec<u64>,
     guard: Guard,
 }
 
@@ -65,6 +68,7 @@ impl Nodes {
             data,
             running: (0..nodes).map(|_| None).collect(),
             starts: vec![0; usize::from(nodes)],
+            followed: vec![0; usize::from(nodes)],
             guard,
         })
     }
@@ -204,17 +208,37 @@ impl Nodes {
         self.logs.join(format!("{node}.log"))
     }
 
+    /// The bytes of a log from a position, which may depend on its length.
+    fn read_log(&self, node: Node, from: impl Fn(u64) -> u64) -> std::io::Result<Vec<u8>> {
+        let mut file = std::fs::File::open(self.log(node))?;
+        file.seek(SeekFrom::Start(from(file.metadata()?.len())))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
     fn last_lines(&self, node: Node) -> String {
-        let read = || -> std::io::Result<Vec<u8>> {
-            let mut file = std::fs::File::open(self.log(node))?;
-            let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(LAST_BYTES)))?;
-            let mut bytes = Vec::new();
-            file.read_to_end(&mut bytes)?;
-            Ok(bytes)
-        };
-        let bytes = read().unwrap_or_default();
-        String::from_utf8_lossy(&bytes).trim_end().to_owned()
+        let bytes = self
+            .read_log(node, |length| length.saturating_sub(LAST_BYTES))
+            .unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<&str> = text.trim_end().lines().collect();
+        lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
+    }
+
+    /// The complete lines that a node has written to standard error since the last call.
+    pub fn new_log_lines(&mut self, node: Node) -> Vec<String> {
+        let index = usize::from(node.0) - 1;
+        let bytes = self.read_log(node, |_| self.followed[index]).unwrap_or_default();
+        let complete = bytes
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |end| end + 1);
+        self.followed[index] += complete as u64;
+        String::from_utf8_lossy(&bytes[..complete])
+            .lines()
+            .map(str::to_owned)
+            .collect()
     }
 }
 

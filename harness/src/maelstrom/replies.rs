@@ -1,21 +1,87 @@
 //! Findings about replies as such: whether they follow the protocol, and whether enough requests got one.
 
+use std::collections::BTreeMap;
+
 use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_checker::words::sanitize;
 use perjury_checker::{Finding, History, Operation, Outcome, Verdict, Witness};
+use perjury_results::PROTOCOL;
+use perjury_runner::{Answer, Input};
 
 use super::dialect::MALFORMED;
-use super::message::{codes, definite_error};
+use super::message::{Message, codes, definite_error};
 
-/// Reports the first malformed reply. Its content could not be judged, so the run cannot be valid.
-pub fn check_protocol(history: &History) -> Option<Finding> {
-    history.operations.iter().find_map(|operation| {
-        let problem = operation.completion.error.as_deref()?.strip_prefix(MALFORMED)?;
-        let sentence = format!(
-            "The reply to {} could not be read: {problem}.",
-            describe(operation)
-        );
-        Some(build_finding(history, "protocol", Verdict::Unknown, sentence))
-    })
+/// Characters of a reply that are quoted.
+const QUOTED_CHARS: usize = 300;
+
+/// The problem of a reply that cannot be matched to a request.
+pub const UNMATCHED: &str = "`in_reply_to` must be the integer `msg_id` of the request, and `dest` its `src`";
+
+/// The replies of a run that did not follow the protocol.
+#[derive(Debug, Default)]
+pub struct MalformedReplies {
+    first: Option<String>,
+    count: u64,
+    /// Replies that matched no request, by the attempt that they were probably meant for. Maelstrom ignores such messages,
+    /// so one counts only if that attempt times out.
+    unmatched: BTreeMap<u64, String>,
+}
+
+impl MalformedReplies {
+    /// Records a malformed reply.
+    pub fn record(&mut self, sender: &str, reply: &Message, problem: &str) {
+        self.add(describe_reply(sender, reply, problem));
+    }
+
+    fn add(&mut self, description: String) {
+        self.first.get_or_insert(description);
+        self.count += 1;
+    }
+
+    /// Records a reply that matches no request.
+    pub fn record_unmatched(&mut self, attempt: u64, sender: &str, reply: &Message) {
+        self.unmatched
+            .insert(attempt, describe_reply(sender, reply, UNMATCHED));
+    }
+
+    /// Replaces a timeout with its cause, if the node did send a reply.
+    pub fn explain_timeout(&mut self, input: &mut Input) {
+        if let Input::Answer { attempt, answer } = input
+            && let Some(description) = self.unmatched.remove(attempt)
+            && let Answer::Unknown { error } = answer
+            && &**error == "timeout"
+        {
+            *error = format!("{MALFORMED}{UNMATCHED}").into();
+            self.add(description);
+        }
+    }
+
+    /// How many there were.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Reports the first one. Its content could not be checked, so the run cannot be valid.
+    pub fn into_finding(self) -> Option<Finding> {
+        let more = match self.count.checked_sub(1)? {
+            0 => String::new(),
+            more => format!(" ({more} more malformed)"),
+        };
+        Some(Finding::new(
+            PROTOCOL,
+            Verdict::Unknown,
+            self.first? + &more,
+            "counted",
+        ))
+    }
+}
+
+fn describe_reply(sender: &str, reply: &Message, problem: &str) -> String {
+    let body = sanitize(reply.body.get(), QUOTED_CHARS);
+    format!(
+        "Malformed reply from {sender}: {problem}. It sent {body} to {}.",
+        sanitize(&reply.dest, 40)
+    )
 }
 
 /// Checks that at least this share of operations was served. A comparison that differs is served too.
@@ -30,6 +96,7 @@ pub fn check_availability(history: &History, least: f64) -> Finding {
         operation.completion.outcome != Outcome::Ok
             && !answers.contains(&error)
             && error != Some("unanswered")
+            && !error.is_some_and(|error| error.starts_with(MALFORMED))
     };
     let unserved: Vec<&Operation> = history.operations.iter().filter(is_unserved).collect();
     let total = history.operations.len();

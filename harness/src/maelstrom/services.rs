@@ -6,12 +6,16 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
-use super::message::{Body, build_body, codes, error_body};
+use super::json::comparable;
+use super::message::{Body, RawFields, build_body, codes, error_body, kind_of, to_raw};
+
+/// A stored value, as its writer wrote it.
+type Stored = Box<RawValue>;
 
 /// Values by the JSON of their keys.
-type Store = BTreeMap<String, Value>;
+type Store = BTreeMap<String, Stored>;
 
 /// Replicas of the store in which the last writer wins.
 const REPLICAS: usize = 3;
@@ -21,7 +25,7 @@ const REPLICAS: usize = 3;
 pub struct Services {
     linearizable: Store,
     sequential: SequentialStore,
-    last_writer: [BTreeMap<String, (u64, Value)>; REPLICAS],
+    last_writer: [BTreeMap<String, (u64, Stored)>; REPLICAS],
     clock: u64,
     timestamp: u64,
     rng: ChaCha8Rng,
@@ -32,7 +36,7 @@ pub struct Services {
 struct SequentialStore {
     now: Store,
     /// Key → its values, each with the number of the change that made it.
-    past: BTreeMap<String, Vec<(u64, Value)>>,
+    past: BTreeMap<String, Vec<(u64, Stored)>>,
     changes: u64,
     /// Client → up to which change it has seen.
     seen: BTreeMap<String, u64>,
@@ -50,10 +54,10 @@ impl Services {
         }
     }
 
-    /// A service's answer; none if there is none of this name.
-    pub fn answer_request(&mut self, service: &str, from: &str, asked: &Body) -> Option<Body> {
-        let kind = asked.get("type").and_then(Value::as_str).unwrap_or_default();
-        Some(match service {
+    /// The response of a service; an error if there is no service of this name.
+    pub fn answer_request(&mut self, service: &str, from: &str, asked: &RawFields) -> RawFields {
+        let kind = &*kind_of(asked).unwrap_or_default();
+        match service {
             "lin-kv" => match kind {
                 "read" => read(self.linearizable.get(&key(asked))),
                 _ => apply_change(&mut self.linearizable, asked).0,
@@ -62,15 +66,34 @@ impl Services {
             "lww-kv" => self.last_writer_wins(kind, asked),
             "lin-tso" if kind == "ts" => {
                 self.timestamp += 1;
-                build_body("ts_ok", [("ts", self.timestamp.into())])
+                to_fields(build_body("ts_ok", [("ts", self.timestamp.into())]))
             }
-            "lin-tso" => unsupported_error(kind),
-            _ => return None,
-        })
+            "lin-tso" => to_fields(unsupported_error(kind)),
+            _ => to_fields(error_body(
+                codes::NODE_NOT_FOUND,
+                &format!("there is nobody called {service}"),
+            )),
+        }
+    }
+
+    /// Lets a client's next read of any store return the latest write.
+    pub fn converge(&mut self, client: &str) {
+        self.sequential
+            .seen
+            .insert(client.to_owned(), self.sequential.changes);
+        let mut entries: Vec<_> = self.last_writer.iter().flatten().collect();
+        entries.sort_by_key(|(_, (written_at, _))| *written_at);
+        let mut latest = BTreeMap::new();
+        latest.extend(
+            entries
+                .into_iter()
+                .map(|(key, entry)| (key.clone(), entry.clone())),
+        );
+        self.last_writer.fill(latest);
     }
 
     /// Any replica answers, and what two of them hold is compared only now and then.
-    fn last_writer_wins(&mut self, kind: &str, asked: &Body) -> Body {
+    fn last_writer_wins(&mut self, kind: &str, asked: &RawFields) -> RawFields {
         let (one, other) = (
             self.rng.random_range(0..REPLICAS),
             self.rng.random_range(0..REPLICAS),
@@ -103,7 +126,7 @@ impl Services {
 }
 
 impl SequentialStore {
-    fn answer(&mut self, kind: &str, from: &str, asked: &Body, rng: &mut ChaCha8Rng) -> Body {
+    fn answer(&mut self, kind: &str, from: &str, asked: &RawFields, rng: &mut ChaCha8Rng) -> RawFields {
         let seen = self.seen.entry(from.to_owned()).or_default();
         if kind != "read" {
             let (answer, changed) = apply_change(&mut self.now, asked);
@@ -124,32 +147,43 @@ impl SequentialStore {
     }
 }
 
-fn key(asked: &Body) -> String {
-    asked.get("key").map(Value::to_string).unwrap_or_default()
+fn to_fields(body: Body) -> RawFields {
+    body.into_iter()
+        .map(|(name, value)| (name, to_raw(&value)))
+        .collect()
 }
 
-fn read(value: Option<&Value>) -> Body {
-    match value {
-        Some(value) => build_body("read_ok", [("value", value.clone())]),
-        None => error_body(codes::KEY_DOES_NOT_EXIST, "key does not exist"),
-    }
+fn key(asked: &RawFields) -> String {
+    asked
+        .get("key")
+        .map(|key| comparable(key).to_string())
+        .unwrap_or_default()
+}
+
+fn read(value: Option<&Stored>) -> RawFields {
+    let Some(value) = value else {
+        return to_fields(error_body(codes::KEY_DOES_NOT_EXIST, "key does not exist"));
+    };
+    let mut response = to_fields(build_body("read_ok", []));
+    response.insert("value".to_owned(), value.clone());
+    response
 }
 
 /// Carries out a write or a compare-and-set, and says whether it changed anything.
-fn apply_change(store: &mut Store, asked: &Body) -> (Body, bool) {
-    let kind = asked.get("type").and_then(Value::as_str).unwrap_or_default();
+fn apply_change(store: &mut Store, asked: &RawFields) -> (RawFields, bool) {
+    let kind = &*kind_of(asked).unwrap_or_default();
     let field = |name: &str| asked.get(name).cloned().unwrap_or_default();
     let key = key(asked);
-    match kind {
+    let (response, changed) = match kind {
         "write" => {
             store.insert(key, field("value"));
             (build_body("write_ok", []), true)
         }
         "cas" => {
-            let create = asked.get("create_if_not_exists") == Some(&Value::Bool(true));
+            let create = field("create_if_not_exists").get() == "true";
             match store.get(&key) {
                 None if !create => (error_body(codes::KEY_DOES_NOT_EXIST, "key does not exist"), false),
-                Some(value) if *value != field("from") => {
+                Some(value) if comparable(value) != comparable(&field("from")) => {
                     let text = format!("expected {}, but had {value}", field("from"));
                     (error_body(codes::PRECONDITION_FAILED, &text), false)
                 }
@@ -160,7 +194,8 @@ fn apply_change(store: &mut Store, asked: &Body) -> (Body, bool) {
             }
         }
         _ => (unsupported_error(kind), false),
-    }
+    };
+    (to_fields(response), changed)
 }
 
 fn unsupported_error(kind: &str) -> Body {
@@ -173,16 +208,33 @@ fn unsupported_error(kind: &str) -> Body {
 #[cfg(test)]
 mod tests {
     use rand_chacha::rand_core::SeedableRng;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
     fn ask(services: &mut Services, service: &str, from: &str, asked: Value) -> Value {
-        let asked = asked.as_object().expect("a body").clone();
-        let mut answer = services.answer_request(service, from, &asked).expect("a service");
+        let asked = to_fields(asked.as_object().expect("a body").clone());
+        let mut answer = services.answer_request(service, from, &asked);
         // Its words are for people.
         answer.remove("text");
-        answer.into()
+        serde_json::to_value(answer).expect("JSON")
+    }
+
+    #[test]
+    fn stores_return_and_compare_numbers_exactly() {
+        const VALUE: &str = "[18446744073709551617, 0.21291890726713458]";
+        for service in ["lin-kv", "seq-kv"] {
+            let mut services = Services::new(ChaCha8Rng::seed_from_u64(1));
+            let mut ask = |fields: String| {
+                let request = serde_json::from_str(&format!(r#"{{"key": 1, {fields}}}"#)).expect("JSON");
+                to_raw(&services.answer_request(service, "n1", &request)).to_string()
+            };
+            ask(format!(r#""type": "write", "value": {VALUE}"#));
+            assert!(ask(r#""type": "read""#.to_owned()).contains(VALUE));
+            let cas = |from: &str| format!(r#""type": "cas", "from": {from}, "to": 0"#);
+            assert!(ask(cas(&VALUE.replace("617", "616"))).contains(r#""code":22"#));
+            assert!(ask(cas(&VALUE.replace(' ', ""))).contains("cas_ok"));
+        }
     }
 
     #[test]
@@ -224,7 +276,27 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_grow_and_unknown_services_are_none() {
+    fn weak_stores_return_the_latest_write_once_they_have_converged() {
+        for service in ["seq-kv", "lww-kv"] {
+            let mut services = Services::new(ChaCha8Rng::seed_from_u64(2));
+            for value in 1..=20 {
+                ask(
+                    &mut services,
+                    service,
+                    "n1",
+                    json!({"type": "write", "key": 0, "value": value}),
+                );
+                services.converge("n2");
+                assert_eq!(
+                    ask(&mut services, service, "n2", json!({"type": "read", "key": 0}))["value"],
+                    value
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn timestamps_grow_and_unknown_services_are_an_error() {
         let mut services = Services::new(ChaCha8Rng::seed_from_u64(3));
         assert_eq!(
             ask(&mut services, "lin-tso", "n1", json!({"type": "ts"}))["ts"],
@@ -234,6 +306,6 @@ mod tests {
             ask(&mut services, "lin-tso", "n2", json!({"type": "ts"}))["ts"],
             2
         );
-        assert_eq!(services.answer_request("n9", "n1", &Body::new()), None);
+        assert_eq!(ask(&mut services, "n9", "n1", json!({}))["code"], 1);
     }
 }

@@ -27,6 +27,25 @@ pub struct Settings {
     pub topology: Topology,
     /// The goals for efficiency.
     pub goals: EfficiencyGoals,
+    /// The number in the first node's name: 0 or 1.
+    pub first_node: u16,
+    /// Whether clients send no requests at all.
+    pub idle: bool,
+    /// Writes to a key before a fresh one replaces it.
+    pub writes_per_key: Option<u64>,
+    /// What is printed while the test runs.
+    pub logs: Logs,
+}
+
+/// What is printed to standard error while a test runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Logs {
+    /// The nodes' standard error.
+    pub stderr: bool,
+    /// Each message when it is sent.
+    pub sent: bool,
+    /// Each message when it arrives.
+    pub received: bool,
 }
 
 /// The most that a cluster may take; what is none is only measured.
@@ -41,17 +60,19 @@ pub struct EfficiencyGoals {
 }
 
 /// The names of the settings that have an effect on a workload.
-fn names(dialect: Dialect) -> Vec<&'static str> {
+pub fn names(dialect: Dialect) -> Vec<&'static str> {
     let own: &[&str] = match dialect {
         Dialect::Broadcast => &["topology", "settle-ms", "median-latency-ms", "max-latency-ms"],
         Dialect::GrowOnlySet => &["settle-ms", "median-latency-ms", "max-latency-ms"],
-        Dialect::Counter | Dialect::Kafka => &["settle-ms"],
-        Dialect::Txn => &["isolation"],
+        Dialect::Counter => &["settle-ms"],
+        Dialect::Kafka => &["settle-ms", "max-writes-per-key"],
+        Dialect::ListAppend | Dialect::RwRegister => &["isolation", "max-writes-per-key"],
         Dialect::Echo | Dialect::UniqueIds | Dialect::LinKv => &[],
     };
     [
         &["latency-ms", "latency-dist", "messages-per-op", "availability"],
         own,
+        &["first-node", "idle", "log-stderr", "log-net-send", "log-net-recv"],
     ]
     .concat()
 }
@@ -75,6 +96,10 @@ impl Settings {
                     .ok_or_else(|| format!("--set {name}={text}: give a number, 0 or more"))
             };
             let millis = || number().map(|number| Duration::from_secs_f64(number / 1e3));
+            let flag = || {
+                text.parse::<bool>()
+                    .map_err(|_| format!("--set {name}={text}: give true or false"))
+            };
             match names
                 .iter()
                 .copied()
@@ -94,6 +119,19 @@ impl Settings {
                     let malformed = || format!("--set {name}={text}: give a number from 0 to 1, or total");
                     settings.availability = Some(share.ok_or_else(malformed)?);
                 }
+                "first-node" => {
+                    let number = ["n0", "n1"].iter().position(|first| first == text);
+                    settings.first_node = number.ok_or(format!("--set {name}={text}: give n0 or n1"))? as u16;
+                }
+                "max-writes-per-key" => {
+                    let count = text.parse().ok().filter(|count| *count > 0);
+                    settings.writes_per_key =
+                        Some(count.ok_or(format!("--set {name}={text}: give a whole number, 1 or more"))?);
+                }
+                "idle" => settings.idle = flag()?,
+                "log-stderr" => settings.logs.stderr = flag()?,
+                "log-net-send" => settings.logs.sent = flag()?,
+                "log-net-recv" => settings.logs.received = flag()?,
                 "topology" => settings.topology = text.parse()?,
                 "messages-per-op" => settings.goals.messages_per_op = Some(number()?),
                 "median-latency-ms" => settings.goals.median_latency = Some(millis()?),

@@ -27,12 +27,12 @@ impl FromStr for Topology {
             "grid" => Topology::Grid,
             "line" => Topology::Line,
             "total" => Topology::Total,
-            "tree2" => Topology::Tree(2),
+            "tree" | "tree2" => Topology::Tree(2),
             "tree3" => Topology::Tree(3),
             "tree4" => Topology::Tree(4),
             _ => {
                 return Err(format!(
-                    "there is no topology {text}; there are: grid, line, total, tree2, tree3, tree4"
+                    "there is no topology {text}; there are: grid, line, total, tree, tree2, tree3, tree4"
                 ));
             }
         })

@@ -1,5 +1,7 @@
 //! Nodes that speak Maelstrom's protocol, right and wrong ones, as their authors would test them.
 
+mod replies;
+
 use std::path::Path;
 use std::process::Command;
 

@@ -48,6 +48,8 @@ def answer(body: dict[str, Any]) -> dict[str, Any] | None:
         case _, "commit_offsets":
             values.setdefault("committed", {}).update(body["offsets"])
             return {"type": "commit_offsets_ok"}
+        case "forgets-commits", "list_committed_offsets":
+            return {"type": "list_committed_offsets_ok", "offsets": {}}
         case _, "list_committed_offsets":
             return {"type": "list_committed_offsets_ok", "offsets": values.get("committed")}
         case "echo", "echo":

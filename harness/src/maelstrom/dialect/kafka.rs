@@ -34,28 +34,31 @@ pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
     match call.f.name() {
         SEND => reply
             .get("offset")
-            .and_then(decode_offset)
+            .and_then(decode_integer)
             .ok_or("an integer `offset`"),
         COMMIT => Ok(Value::Nil),
         COMMITTED => map("offsets")
             .and_then(|offsets| match &offsets[wire_key(&call.key)] {
                 Json::Null => Some(Value::Nil),
-                offset => decode_offset(offset),
+                offset => decode_integer(offset),
             })
             .ok_or("`offsets`, a map from keys to integers"),
         _ => map("msgs")
             .and_then(|logs| decode_logs(call, logs))
-            .ok_or("`msgs`, a map from keys to lists of [offset, message]"),
+            .ok_or("`msgs`, a map from keys to lists of [offset, message], both integers"),
     }
 }
 
-fn decode_offset(offset: &Json) -> Option<Value> {
-    Some(read(offset)).filter(|offset| matches!(offset, Value::Int(_)))
+fn decode_integer(value: &Json) -> Option<Value> {
+    Some(read(value)).filter(|value| matches!(value, Value::Int(_)))
 }
 
 fn decode_logs(call: &Call, logs: &Json) -> Option<Value> {
     let decode_record = |record: &Json| match &record.as_array()?[..] {
-        [offset, message] => Some(Value::from(vec![decode_offset(offset)?, read(message)])),
+        [offset, message] => Some(Value::from(vec![
+            decode_integer(offset)?,
+            decode_integer(message)?,
+        ])),
         _ => None,
     };
     let mut polled = Vec::new();

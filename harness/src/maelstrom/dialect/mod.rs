@@ -9,6 +9,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
 use perjury_runner::{Answer, PROBE_KEY};
 use perjury_workloads::Call;
+use perjury_workloads::maelstrom::kafka::COMMITTED;
 use serde_json::Value as Json;
 
 use super::message::{Body, build_body, codes, definite_error};
@@ -30,8 +31,10 @@ pub enum Dialect {
     LinKv,
     /// `kafka`.
     Kafka,
-    /// `txn-list-append` and `txn-rw-register`.
-    Txn,
+    /// `txn-list-append`.
+    ListAppend,
+    /// `txn-rw-register`.
+    RwRegister,
 }
 
 /// The beginning of the error of an operation whose reply does not follow the protocol.
@@ -51,7 +54,8 @@ impl Dialect {
             "g-counter" | "pn-counter" => Dialect::Counter,
             "lin-kv" => Dialect::LinKv,
             "kafka" => Dialect::Kafka,
-            "txn-list-append" | "txn-rw-register" => Dialect::Txn,
+            "txn-list-append" => Dialect::ListAppend,
+            "txn-rw-register" => Dialect::RwRegister,
             _ => return None,
         })
     }
@@ -65,7 +69,7 @@ impl Dialect {
             (Dialect::Echo, _) => build_body("echo", [("echo", value)]),
             (Dialect::UniqueIds, _) => build_body("generate", []),
             (Dialect::Kafka, _) => kafka::encode(call),
-            (Dialect::Txn, _) => txn::encode(call),
+            (Dialect::ListAppend | Dialect::RwRegister, _) => txn::encode(call),
             (Dialect::LinKv, f) => {
                 let mut asked = build_body(f.name(), [("key", encode_key(call.key.as_ref()).into())]);
                 let mut add = |name: &str, value| drop(asked.insert(name.to_owned(), value));
@@ -95,21 +99,37 @@ impl Dialect {
         let asked = self.build_request(call);
         let asked = asked.get("type").and_then(Json::as_str).unwrap_or_default();
         if kind.strip_suffix("_ok") != Some(asked) {
-            return unknown_answer(&format!("{MALFORMED}{asked} was answered by {kind:?}"));
+            return unknown_answer(&format!(
+                "{MALFORMED}the reply to {asked} must have the type {asked}_ok or error"
+            ));
         }
-        let field = |name: &'static str| said.get(name).map(read).ok_or(name);
+        // Requests carry only integers, so any other value in a reply was encoded wrongly.
+        let field = |name: &str, fits: fn(&Value) -> bool, expected: &'static str| {
+            said.get(name).map(read).filter(fits).ok_or(expected)
+        };
         // Many languages write an empty list as null.
         let or_empty = |set| if set == Value::Nil { Vec::new().into() } else { set };
         let result = match (self, asked) {
             // A probe only asks whether the node serves.
             _ if &*call.key == PROBE_KEY => Ok(Value::Nil),
             (Dialect::Kafka, _) => kafka::decode(call, said),
-            (Dialect::Txn, _) => txn::decode(call, said),
-            (Dialect::Echo, _) => field("echo"),
-            (Dialect::UniqueIds, _) => field("id"),
-            (Dialect::Broadcast, "read") => field("messages").map(or_empty),
-            (Dialect::GrowOnlySet, "read") => field("value").map(or_empty),
-            (_, "read") => field("value"),
+            (Dialect::ListAppend | Dialect::RwRegister, _) => {
+                txn::decode(call, said, self == Dialect::ListAppend)
+            }
+            (Dialect::Echo, _) => field("echo", |_| true, "`echo`"),
+            (Dialect::UniqueIds, _) => field("id", |id| *id != Value::Nil, "`id`"),
+            (Dialect::Broadcast, "read") => {
+                field("messages", is_integer_list, "`messages` as a list of integers").map(or_empty)
+            }
+            (Dialect::GrowOnlySet, "read") => {
+                field("value", is_integer_list, "`value` as a list of integers").map(or_empty)
+            }
+            (Dialect::Counter, "read") => field(
+                "value",
+                |sum| matches!(sum, Value::Int(_)),
+                "`value` as an integer",
+            ),
+            (_, "read") => field("value", is_register_value, "`value` as an integer"),
             _ => Ok(Value::Nil),
         };
         result.map_or_else(
@@ -117,6 +137,17 @@ impl Dialect {
             done,
         )
     }
+}
+
+fn is_integer_list(value: &Value) -> bool {
+    match value {
+        Value::List(items) => items.iter().all(|item| matches!(item, Value::Int(_))),
+        other => *other == Value::Nil,
+    }
+}
+
+fn is_register_value(value: &Value) -> bool {
+    matches!(value, Value::Int(_) | Value::Nil)
 }
 
 /// Keys are numbers for most nodes that others wrote.
@@ -155,7 +186,9 @@ fn unknown_answer(why: &str) -> Answer {
 }
 
 fn conclude_error(dialect: Dialect, call: &Call, said: &Body) -> Answer {
-    let code = said.get("code").and_then(Json::as_i64).unwrap_or_default();
+    let Some(Value::Int(code)) = said.get("code").map(read) else {
+        return unknown_answer(&format!("{MALFORMED}error lacks `code` as an integer"));
+    };
     let text = said.get("text").and_then(Json::as_str).unwrap_or_default();
     let Some(error) = definite_error(code) else {
         return unknown_answer(format!("error {code} {text}").trim_end());
@@ -166,6 +199,7 @@ fn conclude_error(dialect: Dialect, call: &Call, said: &Body) -> Answer {
         {
             done(Value::Nil)
         }
+        (codes::KEY_DOES_NOT_EXIST, f) if f.name() == COMMITTED => done(Value::Nil),
         (codes::TEMPORARILY_UNAVAILABLE | codes::ABORT | codes::TXN_CONFLICT, _) => Answer::Unavailable {
             error: error.into(),
             leader: None,
@@ -228,7 +262,7 @@ mod tests {
             call("poll", "", read(&json!([["k1", 2], ["k2", 0]]))),
         );
         let txn = (
-            Dialect::Txn,
+            Dialect::ListAppend,
             call("txn", "", read(&json!([["r", "k1", null], ["append", "k2", 5]]))),
         );
         for ((dialect, call), payload, expected) in [
@@ -247,6 +281,9 @@ mod tests {
             ),
             (&txn, json!([["append", 2, 5], ["r", 1, [3]]]), json!(null)),
             (&txn, json!([["r", 1, [3]]]), json!(null)),
+            (&txn, json!([["r", 1, 3], ["append", 2, 5]]), json!(null)),
+            (&txn, json!([["r", 1, ["3"]], ["append", 2, 5]]), json!(null)),
+            (&poll, json!({"1": [[2, "7"]]}), json!(null)),
         ] {
             let reply = json!({"type": format!("{}_ok", call.f), "msgs": payload, "txn": payload});
             match said(*dialect, call, reply) {
@@ -255,6 +292,30 @@ mod tests {
                 }
                 answer => assert_eq!(answer, done(read(&expected))),
             }
+        }
+    }
+
+    #[test]
+    fn a_value_of_the_wrong_type_is_malformed() {
+        let read = call("read", "k1", Value::Nil);
+        for (dialect, value) in [
+            (Dialect::Broadcast, json!(["1"])),
+            (Dialect::Broadcast, json!([[1, 2]])),
+            (Dialect::GrowOnlySet, json!({"1": true})),
+            (Dialect::Counter, json!("3")),
+            (Dialect::Counter, json!(null)),
+            (Dialect::LinKv, json!("3")),
+            (Dialect::LinKv, json!({"value": 3})),
+        ] {
+            let answer = said(
+                dialect,
+                &read,
+                json!({"type": "read_ok", "value": value, "messages": value}),
+            );
+            assert!(
+                matches!(&answer, Answer::Unknown { error } if error.starts_with(MALFORMED)),
+                "{value}: {answer:?}"
+            );
         }
     }
 

@@ -4,7 +4,7 @@ use perjury_checker::Value;
 use perjury_workloads::Call;
 use serde_json::{Value as Json, json};
 
-use super::{encode_key, read};
+use super::{encode_key, is_integer_list, is_register_value, read};
 use crate::maelstrom::message::{Body, build_body};
 
 /// Function, key and value of each step. A probe reads the first key.
@@ -31,7 +31,7 @@ pub fn encode(call: &Call) -> Body {
 }
 
 /// Decodes the completed transaction, or says what the reply should have held.
-pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
+pub fn decode(call: &Call, reply: &Body, has_lists: bool) -> Result<Value, &'static str> {
     const EXPECTED: &str = "`txn`, the steps of the request in their order, with the values that were read";
     let steps = parse_steps(call);
     let completed = reply
@@ -47,6 +47,12 @@ pub fn decode(call: &Call, reply: &Body) -> Result<Value, &'static str> {
             _ if *f != "r" => (*written).clone(),
             // Nobody writes 0. Many nodes begin their registers with it, and Maelstrom accepts that.
             Value::Int(0) => Value::Nil,
+            value if has_lists && !is_integer_list(&value) => {
+                return Err("`txn` with a list of integers or null in each read");
+            }
+            value if !has_lists && !is_register_value(&value) => {
+                return Err("`txn` with an integer or null in each read");
+            }
             value => value,
         };
         result.push(vec![(*f).into(), (*key).into(), value].into());
