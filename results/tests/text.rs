@@ -80,7 +80,7 @@ fn a_ci_system_tells_a_violation_from_what_proves_nothing() {
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.outcome = RunOutcome::HarnessFailed;
     verdict.troubles = vec!["a fault could not be healed".to_owned()];
-    assert_eq!(counts(&junit::render(&evidence)), [0, 2, 0]);
+    assert_eq!(counts(&junit::render(&evidence)), [0, 2, 1]);
 
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     verdict.system_failures = vec![SystemFailure {
@@ -364,5 +364,8 @@ fn the_log_of_a_dead_node_stands_below_the_headline_and_is_readable() {
     }];
     let text = console::render_summary(&evidence, None, false);
     assert!(text.starts_with("✗ INVALID  n5 died.\n"), "{text}");
-    assert!(text.contains("its last lines: started; out of memory"), "{text}");
+    assert!(
+        text.contains("      its last lines:\n      started\n      \n      out of memory\n"),
+        "{text}"
+    );
 }
