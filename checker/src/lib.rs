@@ -170,6 +170,7 @@ pub mod linearizability;
 pub mod mentions;
 pub mod models;
 pub mod quorum;
+pub mod replicated;
 pub mod sets;
 pub mod transactions;
 pub mod unique_ids;

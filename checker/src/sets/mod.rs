@@ -275,7 +275,7 @@ impl SetAnomalies {
 }
 
 /// The elements that a read shows; an absent set is empty.
-fn shown_elements(read: &Operation) -> Option<&[Value]> {
+pub(crate) fn shown_elements(read: &Operation) -> Option<&[Value]> {
     match &read.completion.value {
         Value::List(elements) => Some(elements),
         Value::Nil => Some(&[]),
@@ -332,7 +332,12 @@ fn duplicate_witness<'h>(
     (vec![read], story)
 }
 
-fn explain_lost<'h>(element: &Value, proof: &'h Operation, read: &'h Operation, then: &str) -> Explained<'h> {
+pub(crate) fn explain_lost<'h>(
+    element: &Value,
+    proof: &'h Operation,
+    read: &'h Operation,
+    then: &str,
+) -> Explained<'h> {
     let mut story = vec![words::describe_operation(proof), words::describe_operation(read)];
     let why = if proof.f == Function::Add {
         "had been acknowledged"

@@ -1,0 +1,118 @@
+//! Sets and counters on replicas that may lag: a *stale* read is not a *lost* write.
+//!
+//! A read is **final** if it began after the last write and the last fault. A recorder repeats an incomplete final read
+//! at the same node until the replica has had its time to converge. The last final read of each node then decides:
+//!
+//! | an acknowledged write is missing from | it is | a violation of |
+//! |---|---|---|
+//! | an earlier read only | stale | linearizable and regular |
+//! | the last reads of some nodes | not replicated | every guarantee |
+//! | the last reads of all nodes | lost | every guarantee |
+//!
+//! If the history ends before that time has passed, it cannot prove a loss, and the verdict is unknown.
+
+mod set;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::history::{Function, History, Key, Operation, Outcome};
+use crate::verdict::{Finding, Verdict};
+
+pub use set::check_set;
+
+/// Checks counters whose reads may be stale: no read counts more than was added, and the last final reads count every
+/// acknowledged increment. `convergence` is the time that replicas have to catch up.
+pub fn check_eventual_counter(history: &History, convergence: Duration) -> Finding {
+    let keys = final_reads(history, convergence);
+    let last = |only_awaited: bool| {
+        let reads = keys.values().flat_map(|reads| reads.values());
+        let ids = reads
+            .filter(|last| last.awaited || !only_awaited)
+            .map(|last| last.read.id);
+        crate::counter::check(&allow_stale_reads(history, &ids.collect::<Vec<_>>()), 0)
+    };
+    let mut finding = last(false);
+    let unread = history
+        .operations
+        .iter()
+        .find(|operation| is_acknowledged_write(operation) && !keys.contains_key(&operation.key.as_ref()));
+    let undecided = match finding.verdict {
+        Verdict::Invalid => {
+            finding = last(true);
+            (finding.verdict != Verdict::Invalid).then(|| NOT_AWAITED.to_owned())
+        }
+        _ => unread.map(|write| describe_unread(write.key.as_ref())),
+    };
+    if let Some(reason) = undecided {
+        finding.verdict = Verdict::Unknown;
+        finding.sentence = crate::words::describe_undecided(&[reason]);
+    }
+    finding
+}
+
+const NOT_AWAITED: &str =
+    "a replica was still behind when the history ended, before its time to converge was over";
+
+fn describe_unread(key: Option<&Key>) -> String {
+    let of = key.map(|key| format!(" of {key}")).unwrap_or_default();
+    format!("no final read{of} succeeded")
+}
+
+fn is_acknowledged_write(operation: &Operation) -> bool {
+    operation.f != Function::Read && operation.completion.outcome == Outcome::Ok
+}
+
+/// The last successful final read of a key at one node.
+struct LastRead<'h> {
+    read: &'h Operation,
+    /// Whether the replica had had its time to converge, and was not asked in vain afterwards.
+    awaited: bool,
+}
+
+type LastReads<'h> = BTreeMap<Option<&'h str>, LastRead<'h>>;
+
+/// The last final reads, by key and node.
+fn final_reads(history: &History, convergence: Duration) -> BTreeMap<Option<&Key>, LastReads<'_>> {
+    let writes = history
+        .operations
+        .iter()
+        .filter(|operation| is_acknowledged_write(operation));
+    let faults = history.faults.iter().map(|event| event.index);
+    let quiet_from = writes.map(Operation::returned).chain(faults).max().unwrap_or(0);
+    let mut first_times = BTreeMap::new();
+    let mut keys: BTreeMap<_, LastReads<'_>> = BTreeMap::new();
+    for read in &history.operations {
+        if read.f != Function::Read || read.invoked.index <= quiet_from {
+            continue;
+        }
+        let key = read.key.as_ref();
+        let first = *first_times.entry(key).or_insert(read.invoked.time);
+        let asked = read.node.as_deref();
+        if let Some(earlier) = keys.get_mut(&key).and_then(|nodes| nodes.get_mut(&asked)) {
+            earlier.awaited = false;
+        }
+        if read.completion.outcome == Outcome::Ok {
+            let awaited = Duration::from_nanos(read.invoked.time.saturating_sub(first)) >= convergence;
+            let node = read.completion.node.as_deref().or(asked);
+            keys.entry(key)
+                .or_default()
+                .insert(node, LastRead { read, awaited });
+        }
+    }
+    keys
+}
+
+/// The history in which all reads but the `fresh` ones began before everything else, so that they may miss any write.
+fn allow_stale_reads(history: &History, fresh: &[usize]) -> History {
+    let fresh: rustc_hash::FxHashSet<&usize> = fresh.iter().collect();
+    let mut relaxed = history.clone();
+    for read in &mut relaxed.operations {
+        if read.f == Function::Read && !fresh.contains(&read.id) {
+            read.invoked.index = 0;
+        }
+    }
+    relaxed
+}

@@ -1,0 +1,133 @@
+use super::*;
+use crate::history::{HistoryBuilder, Value};
+use crate::quorum::Promise;
+
+const CONVERGENCE: Duration = Duration::from_secs(10);
+
+/// A step at a second: the node, the function, the outcome, and the argument or result.
+type Step = (u64, &'static str, &'static str, Outcome, Value);
+
+fn history(steps: Vec<Step>) -> History {
+    let mut builder = HistoryBuilder::default();
+    for (process, (second, _, f, outcome, value)) in (0..).zip(&steps) {
+        let time = second * 1_000_000_000;
+        let argument = if *f == "read" { Value::Nil } else { value.clone() };
+        builder
+            .invoke(process, time, *f, "k", argument)
+            .expect("a new process");
+        builder
+            .complete(process, time, *outcome, value.clone())
+            .expect("an open operation");
+    }
+    let mut history = builder.finish();
+    for (operation, (_, node, ..)) in history.operations.iter_mut().zip(steps) {
+        operation.node = Some(node.into());
+    }
+    history
+}
+
+fn add(outcome: Outcome) -> Step {
+    (0, "n1", "add", outcome, 7.into())
+}
+
+fn read(second: u64, node: &'static str, elements: &[i64]) -> Step {
+    let elements: Vec<Value> = elements.iter().map(|element| Value::Int(*element)).collect();
+    (second, node, "read", Outcome::Ok, elements.into())
+}
+
+/// The properties that are not valid.
+fn flagged(promise: Promise, steps: &[Step]) -> String {
+    let findings = check_set(&history(steps.to_vec()), promise, CONVERGENCE);
+    let flagged = findings
+        .iter()
+        .filter(|finding| finding.verdict != Verdict::Valid);
+    let flagged: Vec<_> = flagged
+        .map(|one| format!("{} {}", one.property, one.verdict))
+        .collect();
+    flagged.join(", ")
+}
+
+#[test]
+fn the_guarantee_decides_only_about_stale_reads() {
+    let (ok, info) = (add(Outcome::Ok), add(Outcome::Info));
+    let timeout = (12, "n2", "read", Outcome::Info, Value::Nil);
+    let both = |flag| (flag, flag);
+    for (name, steps, (linearizable, eventual)) in [
+        ("fresh", vec![ok.clone(), read(1, "n1", &[7])], both("")),
+        (
+            "stale",
+            vec![ok.clone(), read(1, "n2", &[]), read(9, "n2", &[7])],
+            ("freshness invalid", ""),
+        ),
+        (
+            "lost",
+            vec![
+                ok.clone(),
+                read(1, "n1", &[]),
+                read(1, "n2", &[]),
+                read(11, "n1", &[]),
+            ],
+            both("set invalid"),
+        ),
+        (
+            "not replicated",
+            vec![
+                ok.clone(),
+                read(1, "n1", &[7]),
+                read(1, "n2", &[]),
+                read(11, "n2", &[]),
+            ],
+            both("convergence invalid"),
+        ),
+        (
+            "interrupted",
+            vec![ok.clone(), read(1, "n2", &[]), read(9, "n2", &[])],
+            ("set unknown, freshness invalid", "set unknown"),
+        ),
+        (
+            "no longer readable",
+            vec![ok.clone(), read(1, "n2", &[]), read(11, "n2", &[]), timeout],
+            ("set unknown, freshness invalid", "set unknown"),
+        ),
+        ("never read", vec![ok.clone()], both("set unknown")),
+        (
+            "unacknowledged and rolled back",
+            vec![info, read(1, "n1", &[7]), read(2, "n1", &[]), read(12, "n1", &[])],
+            ("set invalid", ""),
+        ),
+        (
+            "duplicated",
+            vec![ok.clone(), read(1, "n1", &[7, 7])],
+            both("set invalid"),
+        ),
+        ("phantom", vec![ok, read(1, "n1", &[7, 8])], both("set invalid")),
+        (
+            "failed",
+            vec![add(Outcome::Fail), read(1, "n1", &[7])],
+            both("set invalid"),
+        ),
+    ] {
+        assert_eq!(flagged(Promise::Linearizable, &steps), linearizable, "{name}");
+        assert_eq!(flagged(Promise::Eventual, &steps), eventual, "{name}");
+    }
+}
+
+#[test]
+fn an_eventual_counter_may_lag_but_must_catch_up() {
+    for (reads, expected) in [
+        (&[(1, 0), (2, 2), (3, 1), (4, 2)][..], Verdict::Valid),
+        (&[(1, 3), (2, 2)], Verdict::Invalid),
+        (&[(1, 1), (11, 1)], Verdict::Invalid),
+        (&[(1, 1), (9, 1)], Verdict::Unknown),
+        (&[], Verdict::Unknown),
+    ] {
+        let mut steps = vec![(0, "n1", "increment", Outcome::Ok, Value::Int(1)); 2];
+        steps.extend(
+            reads
+                .iter()
+                .map(|(second, sum)| (*second, "n1", "read", Outcome::Ok, Value::Int(*sum))),
+        );
+        let finding = check_eventual_counter(&history(steps), CONVERGENCE);
+        assert_eq!(finding.verdict, expected, "{reads:?}: {}", finding.sentence);
+    }
+}
