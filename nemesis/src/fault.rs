@@ -287,6 +287,26 @@ impl ResolvedFault {
         }
     }
 
+    /// The nodes that it kills, pauses, or leaves without a two-way link to a majority of `nodes`.
+    pub fn isolated_nodes(&self, nodes: u16) -> BTreeSet<Node> {
+        let all = || (1..=nodes).map(Node);
+        match self {
+            ResolvedFault::Kill { nodes, .. } | ResolvedFault::Pause { nodes } => nodes.clone(),
+            ResolvedFault::Cut { links } => {
+                let is_cut = |from, to| links.contains(&Link { from, to });
+                let reached = |node| {
+                    all()
+                        .filter(|other| !is_cut(node, *other) && !is_cut(*other, node))
+                        .count()
+                };
+                all()
+                    .filter(|node| reached(*node) <= usize::from(nodes / 2))
+                    .collect()
+            }
+            _ => BTreeSet::new(),
+        }
+    }
+
     /// The nodes that it hits; none for faults of links.
     pub fn nodes(&self) -> Option<&BTreeSet<Node>> {
         match self {

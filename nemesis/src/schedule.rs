@@ -65,6 +65,17 @@ impl Options {
     }
 }
 
+impl<'a> FaultGenerator<'a> {
+    pub(crate) fn new(options: &'a Options, rng: &'a mut ChaCha8Rng) -> Self {
+        FaultGenerator {
+            rng,
+            nodes: options.nodes,
+            classes: &options.targets,
+            drift_limit_ppm: options.drift_limit_ppm.max(1),
+        }
+    }
+}
+
 /// Makes a plan. The same options and the same state of `rng` make the same plan.
 ///
 /// # Errors
@@ -87,23 +98,19 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
         pace.interval_ms = pace.interval_ms * rng.random_range(40..=160) / 100;
         pace.duration_ms = (pace.interval_ms * rng.random_range(25..=75) / 100).max(100);
     }
-    let rounds = Rounds {
-        deck: Deck::new(&parts),
-        parts: &parts,
-        pace,
-        draw: FaultGenerator {
-            rng,
-            nodes: options.nodes,
-            classes: &options.targets,
-            drift_limit_ppm: options.drift_limit_ppm.max(1),
-        },
-        spans: Vec::new(),
-    };
-    Ok(rounds.plan())
+    Ok(Rounds::new(&parts, pace, options, rng).plan())
+}
+
+/// Rounds of these parts, for the time limit of the options.
+pub(crate) fn plan_rounds(parts: &BTreeSet<FaultSort>, options: &Options, rng: &mut ChaCha8Rng) -> Plan {
+    Rounds::new(parts, FaultTiming::new(options, parts), options, rng).plan()
 }
 
 /// The parts that were asked for and can be had.
-fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<FaultSort>, NemesisError> {
+pub(crate) fn supported_parts(
+    nemesis: &Nemesis,
+    options: &Options,
+) -> Result<BTreeSet<FaultSort>, NemesisError> {
     if options.nodes == 0 {
         return Err(NemesisError("a cluster needs at least one node".to_owned()));
     }
@@ -136,7 +143,7 @@ fn supported_parts(nemesis: &Nemesis, options: &Options) -> Result<BTreeSet<Faul
 }
 
 /// About half of the kinds, and about two thirds of the parts of each; at least one.
-fn draw_subset(parts: &BTreeSet<FaultSort>, rng: &mut ChaCha8Rng) -> BTreeSet<FaultSort> {
+pub(crate) fn draw_subset(parts: &BTreeSet<FaultSort>, rng: &mut ChaCha8Rng) -> BTreeSet<FaultSort> {
     let present: BTreeSet<&str> = parts.iter().map(|part| part.kind()).collect();
     let mut kept: Vec<&str> = present.into_iter().collect();
     kept.shuffle(rng);
@@ -259,7 +266,22 @@ struct Rounds<'a> {
     spans: Vec<TimedFault>,
 }
 
-impl Rounds<'_> {
+impl<'a> Rounds<'a> {
+    fn new(
+        parts: &'a BTreeSet<FaultSort>,
+        pace: FaultTiming,
+        options: &'a Options,
+        rng: &'a mut ChaCha8Rng,
+    ) -> Self {
+        Rounds {
+            deck: Deck::new(parts),
+            parts,
+            pace,
+            draw: FaultGenerator::new(options, rng),
+            spans: Vec::new(),
+        }
+    }
+
     fn plan(mut self) -> Plan {
         let end_ms = self.pace.end_ms();
         // The first fault comes early: a short run is to see some.
