@@ -51,7 +51,7 @@ const explain = () => {
     ...line("took", ops.d[i] < 0 ? "–" : `${(ops.d[i] / 1000).toFixed(2)} ms`));
   const active = data.faults.filter((fault) => fault.from <= ops.t[i] + Math.max(0, ops.d[i]) && (fault.to ?? end) >= ops.t[i]);
   const seen = data.views.filter((one) => one.t <= ops.t[i]).pop();
-  if (led) list.append(...line("leader", seen?.leader ? `${seen.leader}, term ${seen.term}` : "–"));
+  if (led) list.append(...line("leader", seen?.term ? `${seen.leader}, term ${seen.term}` : seen?.leader ?? "–"));
   list.append(
     ...line("faults", active.length ? active.map((fault) => fault.text).join("; ") : "none"));
   panel.append(make("h3", { textContent: `#${ops.id[i]} ${data.strings[ops.a[i]]} ${data.strings[ops.r[i]]}` }), list);

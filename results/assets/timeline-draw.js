@@ -53,6 +53,7 @@ const drawLeaders = (pen) => {
     pen.fillStyle = seen.leader ? colours.ink : colours.soft;
     const room = to - from;
     const text = !seen.leader ? (room > 70 ? "no leader" : "–")
+      : !seen.term ? (room > 70 ? `${seen.leader} leads` : room > 24 ? seen.leader : "")
       : room > 110 ? `${seen.leader} leads, term ${seen.term}` : room > 50 ? `${seen.leader}, t${seen.term}` : room > 24 ? seen.leader : "";
     clipText(pen, text, from + 5, to - 2, top + 11);
   });

@@ -101,7 +101,7 @@ fn write_summary(
                 paint,
             )?;
         }
-        write_system(out, verdict, paint)?;
+        write_system(out, evidence, verdict, paint)?;
         write_coverage(out, verdict, paint)?;
     }
     if let Some(problem) = &evidence.history_problem {
@@ -149,6 +149,9 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     let coverage = evidence.verdict.as_ref().map(|verdict| &verdict.coverage);
     if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
         writeln!(out, "  {} {sides}", paint.dim("coverage "))?;
+    }
+    if let Some(failovers) = coverage.and_then(words::failovers) {
+        writeln!(out, "  {} {failovers}", paint.dim("failover "))?;
     }
     let [ok, fail, info] = evidence.count_outcomes();
     let injected = evidence
@@ -249,7 +252,12 @@ fn write_quoted_log(out: &mut String, message: &str) -> std::fmt::Result {
     words::quoted_lines(message).try_for_each(|line| writeln!(out, "      {line}"))
 }
 
-fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
+fn write_system(
+    out: &mut String,
+    evidence: &Evidence,
+    verdict: &VerdictRecord,
+    paint: Styler,
+) -> std::fmt::Result {
     let quotes_log = verdict
         .system_failures
         .first()
@@ -266,16 +274,9 @@ fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std
             None => writeln!(out, "  {label} {problem}")?,
         }
     }
-    if let Some(recovery) = verdict.recovery.as_ref().filter(|recovery| recovery.complete())
-        && let Some(slowest) = recovery.slowest_ns()
-    {
-        writeln!(
-            out,
-            "  {} every node served again within {} of the last heal (limit {})",
-            paint.dim("recovery "),
-            words::duration(slowest),
-            words::duration(recovery.limit_ns)
-        )?;
+    if let Some((sentence, recovery)) = words::recovery(evidence).zip(verdict.recovery.as_ref()) {
+        let limit = words::duration(recovery.limit_ns);
+        writeln!(out, "  {} {sentence} (limit {limit})", paint.dim("recovery "))?;
     }
     if let Some(mutant) = &verdict.mutant {
         writeln!(

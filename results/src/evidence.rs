@@ -121,6 +121,20 @@ impl Evidence {
             .and_then(|(_, view)| view.leader)
     }
 
+    /// Since when the leader at `time` has led: in its term, or without interruption if terms are unknown.
+    pub(crate) fn leader_since(&self, time: u64) -> u64 {
+        let leader = self.leader_at(time);
+        let views: Vec<_> = self.views().take_while(|(at, _)| *at <= time).collect();
+        let has_term = leader.is_some_and(|(_, term)| term > 0);
+        let led = views
+            .iter()
+            .rev()
+            .take_while(|(_, view)| has_term || view.leader == leader);
+        led.filter(|(_, view)| view.leader == leader)
+            .last()
+            .map_or(time, |(at, _)| *at)
+    }
+
     /// Whether anybody led at any time: some systems have no leaders.
     pub fn was_led(&self) -> bool {
         self.views().any(|(_, view)| view.leader.is_some())

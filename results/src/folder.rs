@@ -168,6 +168,9 @@ impl RunFolder {
         if let Some(verdict) = &verdict {
             crate::elections::backdate_leaders(&mut notices, &verdict.elections);
         }
+        if test.description.is_some() {
+            crate::migration::forget_terms(&mut notices);
+        }
         let faults = match read_json(&self.path.join(FAULTS)) {
             Ok(faults) => faults,
             Err(error) if error.is_not_found() => told,

@@ -247,15 +247,12 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
         None => format!("Answered at {}", words::format_moment(at)),
     };
     if let Some((leader, term)) = evidence.leader_at(at) {
-        let led = evidence
-            .views()
-            .filter(|(from, view)| *from <= at && view.leader == Some((leader, term)));
-        let since = led.map(|(from, _)| from).min().unwrap_or(at);
+        let (since, term) = (evidence.leader_since(at), words::term_suffix(" of term", term));
         if node.is_some_and(|node| **node == leader.to_string()) {
-            sentence.push_str(&format!(", as leader of term {term}"));
+            sentence.push_str(&format!(", as leader{term}"));
         } else {
             let after = words::duration(at - since);
-            sentence.push_str(&format!(", {after} after {leader} became leader of term {term}"));
+            sentence.push_str(&format!(", {after} after {leader} became leader{term}"));
         }
     }
     if let Some(broken) = describe_active_faults(evidence, operation.invoked.time, at) {
@@ -276,7 +273,10 @@ fn with_full_stop(mut sentence: String) -> String {
 fn describe_surroundings(evidence: &Evidence, witness: &Witness) -> Option<String> {
     let at = breach_of(witness, evidence.verdict.as_ref())?.at;
     let led = match evidence.leader_at(at) {
-        Some((leader, term)) => format!("{leader} was the leader of term {term} at that time"),
+        Some((leader, term)) => format!(
+            "{leader} was the leader{} at that time",
+            words::term_suffix(" of term", term)
+        ),
         None => "No node was known to lead at that time".to_owned(),
     };
     Some(match describe_active_faults(evidence, at, at) {

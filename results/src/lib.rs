@@ -52,7 +52,8 @@ pub use messages::StoredMessages;
 pub use prune::{PrunePolicy, PrunedRun};
 pub use record::{
     DescriptionRecord, MachineRecord, MutantSeen, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
-    TestRecord, VerdictRecord, run_id,
+    TestRecord, VerdictRecord, implied_promise, run_id,
 };
 pub use run::RunWriter;
 pub use store::{LATEST, ListedRun, RunStore};
+pub use words::describe_leader;

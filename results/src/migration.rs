@@ -38,6 +38,15 @@ fn parse_seconds(text: &str) -> Option<u64> {
         .then_some((seconds * 1e9).round() as u64)
 }
 
+/// Earlier versions numbered the leaders of external systems, and stored the numbers as terms.
+pub(crate) fn forget_terms(notices: &mut [perjury_runner::Notice]) {
+    for notice in notices {
+        if let perjury_runner::Notice::View { view, .. } = notice {
+            view.leader = view.leader.map(|(node, _)| (node, 0));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

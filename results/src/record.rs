@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use perjury_checker::quorum::{Promise, Visibility};
+use perjury_checker::transactions::{Level, Order};
 use perjury_checker::{Finding, Verdict};
+use perjury_nemesis::paced::Wait;
 use perjury_nemesis::{Node, Plan};
 use perjury_workloads::Coverage;
 use serde::{Deserialize, Serialize};
@@ -67,6 +69,9 @@ pub struct TestRecord {
     /// What registers are judged by, where it was asked for and is not what the system promises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<Promise>,
+    /// The isolation level that `--isolation` or `--expect` asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<String>,
     /// How a system is started and asked that does not come with the program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<DescriptionRecord>,
@@ -75,6 +80,12 @@ pub struct TestRecord {
     pub maelstrom: bool,
     /// The plan of faults.
     pub plan: Plan,
+    /// Where the plan waits for the system. After the run, `plan` and `time_limit_ms` have the real times instead.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits: Vec<Wait>,
+    /// How the control node was overloaded at the end of the run, if it was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overload: Option<String>,
     /// The nodes that lie, and how: `alter`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traitors: BTreeMap<Node, String>,
@@ -100,6 +111,9 @@ pub struct DescriptionRecord {
     /// The promise that the file states, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,
+    /// The isolation level that the file states, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<String>,
     /// What was asked for to link its nodes: `namespaces`, `proxies`, `loopback`; none for what suits the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
@@ -114,6 +128,26 @@ impl TestRecord {
         self.environment == Self::RECORDED
     }
 
+    /// The isolation level that was asked for or that the system file states, if any.
+    pub fn isolation_level(&self) -> Option<Level> {
+        let stated = self.description.as_ref().filter(|_| self.expected.is_none());
+        self.isolation
+            .as_ref()
+            .or(stated.and_then(|file| file.isolation.as_ref()))?
+            .parse()
+            .ok()
+    }
+
+    /// What an external system's operations on single keys are checked against.
+    pub fn external_promise(&self) -> Option<Promise> {
+        let stated = self.description.as_ref()?.promise;
+        Some(
+            self.expected
+                .or(stated)
+                .unwrap_or_else(|| implied_promise(self.isolation_level())),
+        )
+    }
+
     /// The SQL isolation level that transactions asked for: the setting `isolation`, or else the level in the description's SQL.
     pub(crate) fn sql_isolation(&self) -> Option<String> {
         const LEVELS: [&str; 4] = [
@@ -125,7 +159,7 @@ impl TestRecord {
         let text = self
             .description
             .as_ref()
-            .filter(|_| self.judges_isolation())?
+            .filter(|_| self.judges_isolation() && self.isolation_level().is_none())?
             .text
             .to_uppercase();
         if let Some(level) = self.settings.get("isolation") {
@@ -150,35 +184,41 @@ impl TestRecord {
                 .as_ref()
                 .map(|_| "no money is lost or made, which is expected of every system".to_owned());
         }
+        if let Some(level) = self.isolation_level().filter(|_| self.judges_isolation()) {
+            return Some(match (&self.isolation, &self.description) {
+                (None, Some(description)) => format!(
+                    "transactions satisfy {level}, which {} promises",
+                    description.file
+                ),
+                _ => format!("transactions satisfy {level}, which the command line asked for"),
+            });
+        }
         if self.judges_isolation() {
             return self.description.as_ref().map(|_| match self.sql_isolation() {
                 Some(level) => format!("transactions at {level} are strictly serializable"),
-                None => {
-                    "transactions are strictly serializable, which is expected of every system".to_owned()
-                }
+                None => "transactions are strictly serializable, the default of `promises` and --isolation"
+                    .to_owned(),
             });
         }
         let (promise, who) = match (self.expected, &self.description) {
             (Some(promise), _) => (promise, "--expect asked for".to_owned()),
-            (None, Some(description)) => match description.promise {
-                Some(promise) => (promise, format!("{} promises", description.file)),
-                None => (
-                    Promise::Linearizable,
-                    format!(
-                        "is expected of {}, as its file promises nothing else",
-                        description.name()
-                    ),
+            (None, Some(file)) if file.promise.is_some() || file.isolation.is_some() => {
+                (self.external_promise()?, format!("{} promises", file.file))
+            }
+            (None, Some(file)) => (
+                Promise::Linearizable,
+                format!(
+                    "is expected of {}, as its file promises nothing else",
+                    file.name()
                 ),
-            },
+            ),
             (None, None) => return None,
         };
         let what = match (&*self.workload, promise) {
-            ("set", _) => {
-                return Some("nothing acknowledged is lost, which is expected of every system".to_owned());
+            ("set" | "counter", Promise::Linearizable | Promise::Regular) => {
+                "reads see every acknowledged write"
             }
-            ("counter", _) => {
-                return Some("every increment counts once, which is expected of every system".to_owned());
-            }
+            ("set" | "counter", _) => "every replica receives every acknowledged write",
             ("append", _) => "lists are linearizable",
             (_, Promise::Linearizable) => "registers are linearizable",
             (_, Promise::Sequential) => "registers are sequentially consistent",
@@ -186,6 +226,15 @@ impl TestRecord {
             (_, Promise::Eventual) => "only what was written is read",
         };
         Some(format!("{what}, which {who}"))
+    }
+}
+
+/// The guarantee for single keys of a system that states only this isolation level. A level that does not respect real
+/// time allows stale reads.
+pub fn implied_promise(isolation: Option<Level>) -> Promise {
+    match isolation {
+        Some(level) if level.order != Order::Realtime => Promise::Eventual,
+        _ => Promise::Linearizable,
     }
 }
 

@@ -129,6 +129,53 @@ pub(crate) fn sides_of_partitions(coverage: &perjury_workloads::Coverage) -> Opt
     })
 }
 
+/// `n1 leads in term 3`. A term of 0 is unknown, and left out.
+pub fn describe_leader(node: perjury_nemesis::Node, term: u64) -> String {
+    format!("{node} leads{}", term_suffix(" in term", term))
+}
+
+/// The words and the term, or nothing if the term is unknown.
+pub(crate) fn term_suffix(words: &str, term: u64) -> String {
+    if term == 0 {
+        String::new()
+    } else {
+        format!("{words} {term}")
+    }
+}
+
+/// `3 failovers observed; the longest fault lasted 16.2 s`, for an external cluster.
+pub(crate) fn failovers(coverage: &perjury_workloads::Coverage) -> Option<String> {
+    let seen = coverage.failovers?;
+    let observed = match seen.observed {
+        0 if !seen.leader_known => "failovers cannot be observed without `leader` under [node]".to_owned(),
+        count => format!("{} observed", plural(count, "failover")),
+    };
+    Some(format!(
+        "{observed}; a minority was isolated or stopped for up to {}",
+        duration(seen.longest_fault_ns)
+    ))
+}
+
+/// `every node served within 2 s of the last heal`; followers that reject requests do not serve.
+pub(crate) fn recovery(evidence: &crate::Evidence) -> Option<String> {
+    let recovery = evidence
+        .verdict
+        .as_ref()?
+        .recovery
+        .as_ref()
+        .filter(|recovery| recovery.complete())?;
+    let nodes: Vec<String> = recovery.nodes.keys().map(ToString::to_string).collect();
+    let who = match nodes.len() < usize::from(evidence.test.nodes) {
+        true => join_with_and(&nodes),
+        false => "every node".to_owned(),
+    };
+    let slowest = duration(recovery.slowest_ns()?);
+    Some(match evidence.faults.is_empty() {
+        true => format!("{who} served within {slowest} of the end of the main phase"),
+        false => format!("{who} served again within {slowest} of the last heal"),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

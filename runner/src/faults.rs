@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::EventKind;
-use perjury_nemesis::{Fault, Link, Node, Plan, ResolvedFault, Situation, StepKind, describe, kinds};
+use perjury_nemesis::{
+    Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe, kinds,
+};
 
 use crate::coverage::CoverageCounter;
 use crate::record::HistoryRecorder;
@@ -84,6 +86,27 @@ impl FaultSchedule {
     /// When the next step is due, in milliseconds since the main phase began.
     pub(crate) fn next_ms(&self) -> Option<u64> {
         self.plan.steps.get(self.next).map(|step| step.at_ms)
+    }
+
+    pub(crate) fn next_step(&self) -> Option<&PlanStep> {
+        self.plan.steps.get(self.next)
+    }
+
+    /// The fault with this id, once it was due.
+    pub(crate) fn resolved(&self, id: u32) -> Option<&ResolvedFault> {
+        Some(&self.records[self.courses.get(&id)?.record].fault)
+    }
+
+    /// Whether the fault with this id was skipped or could not be injected.
+    pub(crate) fn has_failed(&self, id: u32) -> bool {
+        self.courses
+            .get(&id)
+            .is_some_and(|course| self.records[course.record].error.is_some())
+    }
+
+    /// Whether no fault is active or being healed.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.situation.active().is_empty()
     }
 
     /// The kinds of the faults whose time had come.

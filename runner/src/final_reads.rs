@@ -1,11 +1,13 @@
 //! The reads that end a test: which node is asked what, and when a failed one is tried again.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
+use perjury_checker::Key;
 use perjury_nemesis::Node;
 use perjury_workloads::{Call, Workload};
 
-use crate::options::MS;
+use crate::clients::OpenOperation;
+use crate::options::{External, MS};
 use crate::summary::Failure;
 use crate::timers::{Timer, Timers};
 
@@ -18,20 +20,37 @@ const MAX_READS: usize = 20_000;
 /// Pause after a read that failed.
 const RETRY_PAUSE_NS: u64 = 50 * MS;
 
+/// Pause before a replica that was behind is read again.
+const LAG_PAUSE_NS: u64 = 500 * MS;
+
+/// How far a replica is behind on one key.
+#[derive(Clone, Copy)]
+struct Lag {
+    writes: u64,
+    /// When it last came closer.
+    since_ns: u64,
+}
+
 /// The final reads that are still to be sent.
 #[derive(Default)]
 pub(crate) struct FinalReads {
     waiting: VecDeque<(Node, Call)>,
     last_error: Option<String>,
     paused_until_ns: u64,
+    /// Reads of replicas that are behind, each with the time when it is due.
+    repeats: VecDeque<(u64, Node, Call)>,
+    lags: BTreeMap<(Node, Key), Lag>,
+    convergence_ns: u64,
+    last_success_ns: u64,
 }
 
 impl FinalReads {
     /// The workload's final calls, the newest of them at every node: where nodes came to differ, some answer shows it.
-    /// The others go round. Where clients stay at their nodes, all calls are for every node, unless the cluster is huge.
-    pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node]) -> Self {
+    /// The others go round. Where clients stay at their nodes, and in an external system, all calls are for every node, unless
+    /// there are too many.
+    pub(crate) fn plan(workload: &mut dyn Workload, alive: &[Node], external: Option<&External>) -> Self {
         let calls = workload.final_calls();
-        let everywhere = match workload.pins_clients() {
+        let everywhere = match workload.pins_clients() || external.is_some() {
             true => (MAX_READS / alive.len().max(1)).max(READ_EVERYWHERE),
             false => READ_EVERYWHERE,
         };
@@ -46,12 +65,53 @@ impl FinalReads {
         }
         FinalReads {
             waiting,
+            convergence_ns: external.map_or(0, |external| external.convergence_ms.saturating_mul(MS)),
             ..FinalReads::default()
         }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.waiting.is_empty() && self.repeats.is_empty()
+    }
+
+    pub(crate) fn last_success_ns(&self) -> u64 {
+        self.last_success_ns
+    }
+
+    /// Takes a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
+    pub(crate) fn on_success(&mut self, read: &OpenOperation, lag: u64, now_ns: u64, timers: &mut Timers) {
+        self.last_success_ns = now_ns;
+        let replica = |node| (node, read.call.key.clone());
+        let current = Lag {
+            writes: lag,
+            since_ns: now_ns,
+        };
+        if lag == 0 {
+            self.lags.remove(&replica(read.node));
+        } else {
+            let known = self.lags.entry(replica(read.node)).or_insert(current);
+            if lag < known.writes {
+                *known = current;
+            }
+        }
+        // Another node may have responded in place of the one that is behind.
+        let nodes = [
+            Some(read.node),
+            Some(read.first_node).filter(|first| *first != read.node),
+        ];
+        for node in nodes.into_iter().flatten() {
+            let has_time = |lag: &Lag| read.began_ns < lag.since_ns.saturating_add(self.convergence_ns);
+            let is_queued = || {
+                self.repeats
+                    .iter()
+                    .any(|(_, other, call)| *other == node && *call == read.call)
+            };
+            if self.lags.get(&replica(node)).is_some_and(has_time) && !is_queued() {
+                self.repeats
+                    .push_back((now_ns + LAG_PAUSE_NS, node, read.call.clone()));
+                timers.set(now_ns + LAG_PAUSE_NS, Timer::Final);
+            }
+        }
     }
 
     pub(crate) fn pause_until(&mut self, at_ns: u64, timers: &mut Timers) {
@@ -60,6 +120,10 @@ impl FinalReads {
     }
 
     pub(crate) fn pop_due(&mut self, now_ns: u64) -> Option<(Node, Call)> {
+        while self.repeats.front().is_some_and(|(due_ns, ..)| *due_ns <= now_ns) {
+            self.waiting
+                .extend(self.repeats.pop_front().map(|(_, node, call)| (node, call)));
+        }
         (now_ns >= self.paused_until_ns).then(|| self.waiting.pop_front())?
     }
 
@@ -78,7 +142,7 @@ impl FinalReads {
     /// The failure of a system that did not answer these and `open` more in time.
     pub(crate) fn to_failure(&self, open: usize, limit_ms: u64) -> Failure {
         Failure::FinalReadsFailed {
-            reads: (self.waiting.len() + open) as u64,
+            reads: (self.waiting.len() + self.repeats.len() + open) as u64,
             limit_ms,
             error: self.last_error.as_deref().unwrap_or("no answer").to_owned(),
         }

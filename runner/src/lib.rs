@@ -19,11 +19,13 @@
 mod clients;
 mod coverage;
 pub mod exit;
+mod failover;
 mod faults;
 mod final_reads;
 mod messages;
 mod operations;
 pub mod options;
+mod pacing;
 mod phase;
 mod probes;
 mod rate_limiter;
@@ -35,7 +37,7 @@ pub mod summary;
 mod timers;
 
 pub use messages::{Fate, Message, Messages};
-pub use options::{Options, OptionsError};
+pub use options::{External, Failover, Options, OptionsError};
 pub use probes::PROBE_KEY;
 pub use runner::Runner;
 pub use script::ScriptedOperation;

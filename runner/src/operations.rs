@@ -34,7 +34,7 @@ impl Runner {
         let state = &mut self.clients[client];
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = self.recorder.invoke(self.now_ns, state.process, node, &call, out);
-        state.begin_operation(operation, call, node, deadline_ns, last);
+        state.begin_operation(operation, call, node, self.now_ns..deadline_ns, last);
         self.send(client, out);
     }
 
@@ -110,13 +110,24 @@ impl Runner {
             state.retire_client(self.options.concurrency);
         }
         if open.last && outcome != Outcome::Ok {
-            let (read, error) = ((open.node, open.call), end.error.as_deref());
-            self.final_reads
-                .retry_later(read, error, self.now_ns, &mut self.timers);
+            // The leader may have changed.
+            let next = Node(open.node.0 % self.options.nodes + 1);
+            let node = if self.followers_reject() { next } else { open.node };
+            self.final_reads.retry_later(
+                (node, open.call.clone()),
+                end.error.as_deref(),
+                self.now_ns,
+                &mut self.timers,
+            );
         }
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
         self.workload.on_completed(operation);
+        if open.last && outcome == Outcome::Ok {
+            let lag = self.workload.lag_of(operation);
+            self.final_reads
+                .on_success(&open, lag, self.now_ns, &mut self.timers);
+        }
         self.idle.push_back(client);
     }
 

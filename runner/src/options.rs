@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use perjury_nemesis::paced::{DWELL_MS, Wait};
 use perjury_nemesis::{Plan, PlanError};
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,60 @@ pub struct Options {
     pub has_traitors: bool,
     /// The seed of all random streams of the test.
     pub seed: u64,
+    /// Set if a system file describes the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external: Option<External>,
+}
+
+/// What is known of an external system. Its followers may reject requests, and its replicas may lag.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct External {
+    /// Whether the environment reports the leader.
+    pub reports_leader: bool,
+    /// How long it takes to fail over.
+    pub failover: Failover,
+    /// Whether it may serve every request on both sides of a partition.
+    pub always_available: bool,
+    /// Whether its guarantee holds per session, so that each client has to stay at one node.
+    pub pins_clients: bool,
+    /// How long a final read is repeated while a replica is behind and makes no progress, in milliseconds.
+    pub convergence_ms: u64,
+    /// Where the plan's clock stops.
+    pub waits: Vec<Wait>,
+}
+
+/// How long a system takes to replace its leader, according to its file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Failover {
+    /// The file does not say.
+    #[default]
+    Unknown,
+    /// About this many milliseconds.
+    WithinMs(u64),
+    /// It has no leader, or a fixed one.
+    Never,
+}
+
+impl Failover {
+    /// The time after which a system is assumed to have noticed a fault. Stock timeouts reach 30 s.
+    pub fn assumed_ms(self) -> u64 {
+        match self {
+            Failover::Unknown => 40_000,
+            Failover::WithinMs(ms) => ms,
+            Failover::Never => 0,
+        }
+    }
+
+    /// The longest that the plan waits for a reaction or a recovery. A reported leader ends the wait early, so that it
+    /// can be more generous.
+    pub fn wait_limit_ms(self, reports_leader: bool) -> u64 {
+        match self {
+            Failover::Unknown if reports_leader => 60_000,
+            Failover::Unknown => self.assumed_ms() + DWELL_MS,
+            _ => self.assumed_ms().saturating_mul(2).saturating_add(DWELL_MS),
+        }
+    }
 }
 
 impl Default for Options {
@@ -60,6 +115,7 @@ impl Default for Options {
             once: false,
             has_traitors: false,
             seed: 0,
+            external: None,
         }
     }
 }

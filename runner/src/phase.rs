@@ -8,6 +8,8 @@
 //!   └─too late───────▶ heal                 done                 final, or done           done
 //! ```
 
+use std::collections::BTreeSet;
+
 use perjury_nemesis::Node;
 
 use crate::final_reads::FinalReads;
@@ -24,6 +26,9 @@ const RECOVER_PAUSE: u64 = 20;
 
 /// The errors of a node that runs and does not serve.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
+
+/// How long the other nodes of an external system get to serve as well, once one does.
+const FOLLOWER_GRACE_MS: u64 = 1_000;
 
 /// How long an environment may take to report an attempt beyond its time-out.
 const GRACE_MS: u64 = 2_000;
@@ -61,9 +66,15 @@ impl Runner {
             Phase::Start => options.start_limit_ms,
             Phase::Main => options.time_limit_ms,
             Phase::Heal => options.recovery_limit_ms,
+            // An external system fails only if its final reads stop succeeding.
+            Phase::Final if options.external.is_some() => {
+                let since_ns = self.phase_began_ns().max(self.final_reads.last_success_ns());
+                return since_ns
+                    .saturating_add(options.recovery_limit_ms.saturating_add(self.workload.rests_ms()) * MS);
+            }
             Phase::Final => options.recovery_limit_ms.saturating_add(self.workload.rests_ms()),
             // Once probing is over, clients' last operations are waited for.
-            Phase::Recover if self.probes.all_serve(self.faults.dead_nodes()) => self.straggler_ms(),
+            Phase::Recover if self.has_recovered() => self.straggler_ms(),
             Phase::Recover => options.recovery_limit_ms,
             Phase::Done => return u64::MAX,
         };
@@ -128,12 +139,46 @@ impl Runner {
         self.now_ns >= self.phase_ends_ns()
     }
 
+    /// Whether the followers of this system reject requests, as far as the run has shown.
+    pub(crate) fn followers_reject(&self) -> bool {
+        self.watch.as_ref().is_some_and(|watch| watch.followers_reject)
+    }
+
+    /// The nodes that are not expected to serve: the dead, and followers that reject requests while another node serves.
+    fn excused_nodes(&self) -> BTreeSet<Node> {
+        let mut nodes = self.faults.dead_nodes().clone();
+        if self.followers_reject() {
+            nodes.extend(self.probes.rejecting());
+        }
+        nodes
+    }
+
+    fn has_recovered(&self) -> bool {
+        self.probes.all_serve(&self.excused_nodes())
+    }
+
+    /// Whether an external system can be tested though not all nodes serve: the others have had their time, and reject.
+    fn serves_at_leader_only(&mut self) -> bool {
+        let Some(watch) = &mut self.watch else {
+            return false;
+        };
+        let Some(since_ns) = self.probes.first_served_ns() else {
+            return false;
+        };
+        watch.followers_reject = self.now_ns >= since_ns + FOLLOWER_GRACE_MS * MS
+            && self.probes.all_serve(&self.probes.rejecting());
+        watch.followers_reject
+    }
+
     fn start(&mut self, out: &mut Vec<Action>) {
         if self.stopping {
             self.finish_test(out);
         } else if !self.started {
             // Nothing to go by yet.
-        } else if self.scripted.is_some() || self.probes.all_serve(self.faults.dead_nodes()) {
+        } else if self.scripted.is_some()
+            || self.probes.all_serve(self.faults.dead_nodes())
+            || self.serves_at_leader_only()
+        {
             self.enter_phase(Phase::Main, out);
             self.pace.start_at(self.now_ns);
         } else if self.is_due() {
@@ -141,7 +186,7 @@ impl Runner {
             let limit_ms = self.options.start_limit_ms;
             // Whoever does not answer may not have been started; whoever says that nobody leads was.
             let told = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
-            if !waiting.is_empty() && waiting.iter().all(told) {
+            if self.options.external.is_none() && !waiting.is_empty() && waiting.iter().all(told) {
                 self.failures.push(Failure::NeverServed {
                     nodes: waiting,
                     limit_ms,
@@ -164,12 +209,9 @@ impl Runner {
     }
 
     fn main(&mut self, out: &mut Vec<Action>) {
-        let elapsed_ms = (self.now_ns - self.phase_began_ns()) / MS;
         self.stopping |= self.recorder.proves_a_violation();
-        while !self.stopping && self.faults.next_ms().is_some_and(|at_ms| at_ms <= elapsed_ms) {
-            self.with_faults(out, |faults, out| faults.step(out));
-        }
-        if self.stopping || self.is_due() {
+        let plan_is_over = !self.stopping && self.follow_plan(out);
+        if self.stopping || plan_is_over || self.is_due() {
             self.enter_phase(Phase::Heal, out);
         } else {
             self.start_due_operations(out);
@@ -219,7 +261,7 @@ impl Runner {
             self.finish_test(out);
             return;
         }
-        let recovered = self.probes.all_serve(self.faults.dead_nodes());
+        let recovered = self.has_recovered();
         if (recovered && !self.is_busy()) || self.is_due() {
             if !recovered {
                 self.did_not_recover();
@@ -231,8 +273,9 @@ impl Runner {
             // A final read is one that begins after the last acknowledgement.
             self.end_all("unanswered", out);
             self.enter_phase(Phase::Final, out);
-            let alive = self.live_nodes();
-            self.final_reads = FinalReads::plan(&mut *self.workload, &alive);
+            let (mut nodes, excused) = (self.live_nodes(), self.excused_nodes());
+            nodes.retain(|node| !excused.contains(node));
+            self.final_reads = FinalReads::plan(&mut *self.workload, &nodes, self.options.external.as_ref());
             let rests_ms = self.workload.rests_ms();
             if rests_ms > 0 {
                 let until_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
@@ -242,7 +285,7 @@ impl Runner {
     }
 
     fn did_not_recover(&mut self) {
-        let nodes = self.probes.not_serving(self.faults.dead_nodes());
+        let nodes = self.probes.not_serving(&self.excused_nodes());
         self.recovery.extend(nodes.iter().map(|(node, _)| Recovery {
             node: *node,
             after: None,
@@ -296,7 +339,7 @@ impl Runner {
         answer: Answer,
         _out: &mut Vec<Action>,
     ) {
-        if self.probes.on_answered(place, attempt, answer) && self.probes.needs_probe(place) {
+        if self.probes.on_answered(self.now_ns, place, attempt, answer) && self.probes.needs_probe(place) {
             let pause = if self.phase == Phase::Start {
                 START_PAUSE
             } else {

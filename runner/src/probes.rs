@@ -12,6 +12,22 @@ use crate::step::Answer;
 /// The key that probes read. No workload uses it, and probes are not part of the history.
 pub const PROBE_KEY: &str = "probe";
 
+/// Whether an error comes from a node that responded. Drivers word their errors freely, so this looks for the usual words
+/// of a connection that failed.
+pub(crate) fn is_response(error: &str) -> bool {
+    let error = error.to_lowercase().replace([' ', '-', '_'], "");
+    let silence = [
+        "timeout",
+        "timedout",
+        "connectionrefused",
+        "econnrefused",
+        "connectionreset",
+        "noanswer",
+        "intime",
+    ];
+    !silence.iter().any(|word| error.contains(word))
+}
+
 /// The state of one node's probe.
 #[derive(Clone, Debug, Default)]
 struct Probe {
@@ -27,6 +43,7 @@ struct Probe {
 pub(crate) struct Probes {
     probes: Vec<Probe>,
     call: Call,
+    first_served_ns: Option<u64>,
 }
 
 impl Probes {
@@ -38,6 +55,7 @@ impl Probes {
                 key: Key::from(PROBE_KEY),
                 value: Value::Nil,
             },
+            first_served_ns: None,
         }
     }
 
@@ -48,6 +66,20 @@ impl Probes {
     /// Starts over.
     pub(crate) fn reset(&mut self) {
         self.probes.fill(Probe::default());
+        self.first_served_ns = None;
+    }
+
+    pub(crate) fn first_served_ns(&self) -> Option<u64> {
+        self.first_served_ns
+    }
+
+    /// The nodes whose last response was a rejection, provided that another node serves.
+    pub(crate) fn rejecting(&self) -> BTreeSet<Node> {
+        let rejects = |probe: &Probe| !probe.answered && probe.error.as_deref().is_some_and(is_response);
+        let nodes = (1..)
+            .zip(&self.probes)
+            .filter(|(_, probe)| self.first_served_ns.is_some() && rejects(probe));
+        nodes.map(|(node, _)| Node(node)).collect()
     }
 
     pub(crate) fn mark_sent(&mut self, place: usize, attempt: u64) {
@@ -57,7 +89,7 @@ impl Probes {
     }
 
     /// Takes an answer; says whether it was waited for.
-    pub(crate) fn on_answered(&mut self, place: usize, attempt: u64, answer: Answer) -> bool {
+    pub(crate) fn on_answered(&mut self, now_ns: u64, place: usize, attempt: u64, answer: Answer) -> bool {
         let Some(probe) = self.probes.get_mut(place) else {
             return false;
         };
@@ -66,7 +98,10 @@ impl Probes {
         }
         probe.attempt = None;
         match answer {
-            Answer::Ok { .. } => probe.answered = true,
+            Answer::Ok { .. } => {
+                probe.answered = true;
+                self.first_served_ns.get_or_insert(now_ns);
+            }
             Answer::Unavailable { error, leader } => {
                 probe.hint = leader;
                 probe.error = Some(error);

@@ -8,9 +8,11 @@ use perjury_workloads::Workload;
 
 use crate::clients::Client;
 use crate::coverage::CoverageCounter;
+use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
 use crate::options::{MS, Options, OptionsError};
+use crate::pacing::Pacing;
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
@@ -51,6 +53,9 @@ pub struct Runner {
     pub(crate) timers: Timers,
     pub(crate) final_reads: FinalReads,
     pub(crate) pace: RateLimiter,
+    pub(crate) pacing: Pacing,
+    /// Only for external systems.
+    pub(crate) watch: Option<FailoverWatch>,
     next_attempt: u64,
     view: ClusterView,
     leader: Option<(Node, u64)>,
@@ -74,7 +79,8 @@ impl Runner {
     /// Options or a plan that cannot be.
     pub fn new(options: Options, workload: Box<dyn Workload>, plan: Plan) -> Result<Self, OptionsError> {
         options.validate(&plan)?;
-        let stays = workload.pins_clients();
+        let external = options.external.as_ref();
+        let stays = workload.pins_clients() || external.is_some_and(|external| external.pins_clients);
         let client = |number| Client::new(number, &options, stays);
         let watch = if options.stop_on_violation {
             workload.online_checker()
@@ -104,6 +110,8 @@ impl Runner {
             timers: Timers::default(),
             final_reads: FinalReads::default(),
             pace: RateLimiter::new(&options),
+            pacing: Pacing::new(external),
+            watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
             next_attempt: 0,
             view: ClusterView::default(),
             leader: None,
@@ -137,13 +145,29 @@ impl Runner {
     fn handle_input(&mut self, input: Input, out: &mut Vec<Action>) {
         match input {
             Input::Started => self.on_started(out),
-            Input::Answer { attempt, answer } => self.handle_answer(attempt, answer, out),
+            Input::Answer { attempt, answer } => self.handle_answer(attempt, None, answer, out),
+            Input::Redirected {
+                attempt,
+                node,
+                answer,
+            } => {
+                let responder = Some(node).filter(|node| (1..=self.options.nodes).contains(&node.0));
+                self.handle_answer(attempt, responder, answer, out);
+            }
             Input::Woke => self.wake_ns = None,
             Input::View(view) => self.update_view(view, out),
             Input::Injected { id, result } => {
+                if let (Some(watch), Some(fault), Ok(_)) =
+                    (&mut self.watch, self.faults.resolved(id), &result)
+                {
+                    watch.on_injected(self.now_ns, id, fault);
+                }
                 self.with_faults(out, |faults, out| faults.on_injected(id, result, out))
             }
             Input::Healed { id, result } => {
+                if let Some(watch) = &mut self.watch {
+                    watch.on_healed(self.now_ns, id);
+                }
                 match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
                     HealResult::Fine => {}
                     HealResult::Again => self.timers.set(self.now_ns + HEAL_PAUSE_NS, Timer::Heal { id }),
@@ -187,6 +211,9 @@ impl Runner {
             return;
         }
         self.counter.on_view(&view, self.phase == Phase::Main);
+        if let Some(watch) = &mut self.watch {
+            watch.on_leader(view.leader.map(|(node, _)| node), self.phase == Phase::Main);
+        }
         match view.leader {
             Some((node, term)) if self.leader.is_none_or(|(_, known)| term >= known) => {
                 self.leader = Some((node, term));
@@ -255,7 +282,13 @@ impl Runner {
         self.next_attempt * self.slots() + slot as u64
     }
 
-    fn handle_answer(&mut self, attempt: u64, answer: Answer, out: &mut Vec<Action>) {
+    fn handle_answer(
+        &mut self,
+        attempt: u64,
+        responder: Option<Node>,
+        answer: Answer,
+        out: &mut Vec<Action>,
+    ) {
         let slot = (attempt % self.slots()) as usize;
         if slot >= self.clients.len() {
             self.on_probe_answer(slot - self.clients.len(), attempt, answer, out);
@@ -263,11 +296,15 @@ impl Runner {
         }
         let Some(open) = self.clients[slot]
             .open
-            .as_ref()
+            .as_mut()
             .filter(|open| open.attempt == Some(attempt))
         else {
             return;
         };
+        open.node = responder.unwrap_or(open.node);
+        if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
+            watch.on_answer(self.now_ns, open, &answer);
+        }
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)
         {
@@ -302,7 +339,7 @@ impl Runner {
         }
         let mut next_ns = self.timers.next().unwrap_or(u64::MAX).min(self.phase_ends_ns());
         if self.phase == Phase::Main {
-            if let Some(at_ms) = self.faults.next_ms() {
+            if let Some(at_ms) = self.pacing.next_ms(self.faults.next_ms()) {
                 next_ns = next_ns.min(self.phase_began_ns().saturating_add(at_ms.saturating_mul(MS)));
             }
             if self.scripted.is_some() {
@@ -326,10 +363,23 @@ impl Runner {
         if self.options.has_traitors {
             minimum.during_each_fault = 0;
         }
-        let coverage = self
+        let mut coverage = self
             .counter
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
+        if let Some(watch) = self.watch {
+            watch.report(&mut coverage);
+        }
+        let began_ns = |wanted| {
+            self.phases
+                .iter()
+                .find(|(phase, _)| *phase == wanted)
+                .map(|(_, at)| *at)
+        };
+        let main_ns = began_ns(Phase::Heal)
+            .zip(began_ns(Phase::Main))
+            .map(|(end, begin)| end - begin);
         FinishedTest {
+            realized: main_ns.and_then(|main_ns| self.pacing.into_realized(main_ns.div_ceil(MS))),
             history: self.recorder.into_history(),
             faults: self.faults.into_records(),
             coverage,

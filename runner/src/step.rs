@@ -67,7 +67,7 @@ pub enum Answer {
 /// The cluster as the environment sees it from outside; sent when it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// The leader of the highest term that a node claims to lead, with the term.
+    /// The leader of the highest term that a node claims to lead, with the term. The term is 0 if it is unknown.
     pub leader: Option<(Node, u64)>,
     /// The nodes whose processes run.
     pub up: Vec<Node>,
@@ -105,6 +105,12 @@ pub enum Input {
     Answer {
         attempt: u64,
         /// The answer.
+        answer: Answer,
+    },
+    /// An attempt came to its end at another node than the one that it was sent to.
+    Redirected {
+        attempt: u64,
+        node: Node,
         answer: Answer,
     },
     /// The time of the last [`Action::Wake`] has come.

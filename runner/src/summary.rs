@@ -3,7 +3,7 @@
 use std::fmt;
 
 use perjury_checker::{Finding, History, Verdict};
-use perjury_nemesis::Node;
+use perjury_nemesis::{Node, Plan};
 use perjury_workloads::{Coverage, Workload};
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +72,7 @@ impl fmt::Display for Failure {
             ),
             Failure::DidNotRecover { nodes, limit_ms } => write!(
                 f,
-                "not serving {limit_ms} ms after everything was healed: {}",
+                "not serving after {limit_ms} ms without any active fault: {}",
                 list_obstacles(nodes)
             ),
             Failure::DidNotRejoin { nodes, limit_ms } => {
@@ -90,7 +90,7 @@ impl fmt::Display for Failure {
             } => {
                 write!(
                     f,
-                    "{reads} final reads did not succeed within {limit_ms} ms of a healed cluster: {error}"
+                    "{reads} final reads did not succeed within {limit_ms} ms without any active fault: {error}"
                 )
             }
         }
@@ -130,6 +130,8 @@ pub struct FinishedTest {
     pub recovery: Vec<Recovery>,
     /// When each phase began, in nanoseconds since the start.
     pub phases: Vec<(Phase, u64)>,
+    /// If the plan had waits: its steps at the times when they happened, and the length of the main phase in milliseconds.
+    pub realized: Option<(Plan, u64)>,
     pub(crate) workload: Box<dyn Workload>,
 }
 

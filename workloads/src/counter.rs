@@ -7,7 +7,11 @@
 //! An increment whose outcome is unknown is sent again in the same session: a store that applies it twice, or
 //! not at all, shows in a read outside the bounds of what was acknowledged and what may have happened.
 
-use perjury_checker::{Finding, Function, History, Value};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, chance_percent};
@@ -23,6 +27,23 @@ const READS_PERCENT: u32 = 40;
 #[derive(Clone, Debug)]
 pub struct CounterWorkload {
     keys: RotatingKeys,
+    /// The time that replicas have to converge, if reads may be stale.
+    convergence: Option<Duration>,
+    /// The least that final reads have to return; kept only if reads may be stale.
+    expected: BTreeMap<Option<Key>, Expected>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Expected {
+    acknowledged: i64,
+    highest_read: i64,
+}
+
+fn sum_of(read: &Operation) -> i64 {
+    match read.completion.value {
+        Value::Int(sum) => sum,
+        _ => 0,
+    }
 }
 
 impl CounterWorkload {
@@ -33,6 +54,10 @@ impl CounterWorkload {
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
+            convergence: options
+                .convergence
+                .filter(|_| matches!(options.promise, Promise::Sequential | Promise::Eventual)),
+            expected: BTreeMap::new(),
         }
     }
 }
@@ -54,6 +79,24 @@ impl Workload for CounterWorkload {
         }
     }
 
+    fn on_completed(&mut self, operation: &Operation) {
+        if self.convergence.is_some() && operation.completion.outcome == Outcome::Ok {
+            let expected = self.expected.entry(operation.key.clone()).or_default();
+            match operation.f {
+                Function::Read => expected.highest_read = expected.highest_read.max(sum_of(operation)),
+                _ => expected.acknowledged += 1,
+            }
+        }
+    }
+
+    fn lag_of(&self, read: &Operation) -> u64 {
+        let least = self
+            .expected
+            .get(&read.key)
+            .map_or(0, |one| one.acknowledged.max(one.highest_read));
+        u64::try_from(least.saturating_sub(sum_of(read))).unwrap_or(0)
+    }
+
     /// Every key: only the read at rest has bounds that meet.
     fn final_calls(&mut self) -> Vec<Call> {
         common::read_calls(self.keys.used_keys(usize::MAX))
@@ -64,7 +107,10 @@ impl Workload for CounterWorkload {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![perjury_checker::counter::check(history, 0)]
+        vec![match self.convergence {
+            Some(convergence) => replicated::check_eventual_counter(history, convergence),
+            None => perjury_checker::counter::check(history, 0),
+        }]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

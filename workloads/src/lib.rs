@@ -34,4 +34,4 @@ pub mod workload;
 
 pub use catalogue::{CATALOGUE, NamedWorkload, UnknownWorkload, build, can_judge};
 pub use options::Options;
-pub use workload::{Call, Coverage, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};
+pub use workload::{Call, Coverage, Failovers, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

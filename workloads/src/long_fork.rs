@@ -38,6 +38,7 @@ pub struct LongFork {
     made: usize,
     size: usize,
     reads: u32,
+    isolation: Level,
 }
 
 impl LongFork {
@@ -53,6 +54,7 @@ impl LongFork {
             made: 0,
             size,
             reads: options.reads.unwrap_or(READS_PERCENT).min(95),
+            isolation: options.isolation,
         };
         for _ in 0..groups {
             let group = workload.build_group();
@@ -109,12 +111,12 @@ impl Workload for LongFork {
         let judged = [TransactionModel::LongFork, TransactionModel::RwRegister];
         judged
             .into_iter()
-            .map(|model| model.check(history, Level::STRICT_SERIALIZABLE))
+            .map(|model| model.check(history, self.isolation))
             .collect()
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(Level::STRICT_SERIALIZABLE)))
+        Some(Box::new(Online::new(self.isolation)))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -1,5 +1,7 @@
 //! The shape of a workload.
 
+use std::time::Duration;
+
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Level;
 
@@ -20,6 +22,8 @@ pub struct Options {
     pub promise: Promise,
     /// For `view`, `probe` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
     pub agrees_within_ms: u64,
-    /// For Maelstrom's transactions: the isolation level that is judged.
+    /// For transactions: the isolation level that is checked.
     pub isolation: Level,
+    /// For an external system: how long its replicas may take to converge after the last write.
+    pub convergence: Option<Duration>,
 }

@@ -5,9 +5,13 @@
 //! ```
 //!
 //! Once everything is healed, every set is read: nothing that was acknowledged is lost, nothing that failed is
-//! there, nothing is there twice.
+//! there, nothing is there twice. An external system gets time to converge first ([`replicated`]).
 
-use perjury_checker::{Finding, Function, History, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, ValueGenerator, chance_percent};
@@ -24,6 +28,10 @@ const READS_PERCENT: u32 = 10;
 pub struct SetWorkload {
     keys: RotatingKeys,
     elements: ValueGenerator,
+    promise: Promise,
+    convergence: Option<Duration>,
+    /// The elements that final reads have to return; kept only if they may be repeated.
+    expected: BTreeMap<Option<Key>, BTreeSet<Value>>,
 }
 
 impl SetWorkload {
@@ -35,7 +43,17 @@ impl SetWorkload {
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
             ),
             elements: ValueGenerator::new(None),
+            promise: options.promise,
+            convergence: options.convergence,
+            expected: BTreeMap::new(),
         }
+    }
+}
+
+fn elements_of(read: &Operation) -> &[Value] {
+    match &read.completion.value {
+        Value::List(elements) => elements,
+        _ => &[],
     }
 }
 
@@ -56,6 +74,24 @@ impl Workload for SetWorkload {
         }
     }
 
+    fn on_completed(&mut self, operation: &Operation) {
+        if self.convergence.is_none() || operation.completion.outcome != Outcome::Ok {
+            return;
+        }
+        let expected = self.expected.entry(operation.key.clone()).or_default();
+        if operation.f == Function::Add {
+            expected.insert(operation.argument.clone());
+        } else if self.promise == Promise::Linearizable {
+            expected.extend(elements_of(operation).iter().cloned());
+        }
+    }
+
+    fn lag_of(&self, read: &Operation) -> u64 {
+        let shown: BTreeSet<&Value> = elements_of(read).iter().collect();
+        let expected = self.expected.get(&read.key).into_iter().flatten();
+        expected.filter(|element| !shown.contains(element)).count() as u64
+    }
+
     /// Every key: what is not read at the end cannot be said to be lost.
     fn final_calls(&mut self) -> Vec<Call> {
         common::read_calls(self.keys.used_keys(usize::MAX))
@@ -66,7 +102,10 @@ impl Workload for SetWorkload {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![perjury_checker::sets::check_every_read(history)]
+        match self.convergence {
+            Some(convergence) => replicated::check_set(history, self.promise, convergence),
+            None => vec![perjury_checker::sets::check_every_read(history)],
+        }
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

@@ -37,6 +37,8 @@ pub struct TransactionsWorkload {
     values: ValueGenerator,
     length: u32,
     reads: u32,
+    isolation: Level,
+    final_keys: usize,
 }
 
 impl TransactionsWorkload {
@@ -51,6 +53,13 @@ impl TransactionsWorkload {
             values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),
+            isolation: options.isolation,
+            // Keys rotate during a long outage too, so only a final read shows what it lost.
+            final_keys: if options.convergence.is_some() {
+                usize::MAX
+            } else {
+                FINAL_KEYS
+            },
         }
     }
 
@@ -111,7 +120,7 @@ impl Workload for TransactionsWorkload {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        read_all_keys(self.keys.used_keys(FINAL_KEYS))
+        read_all_keys(self.keys.used_keys(self.final_keys))
     }
 
     fn retries_unknown(&self) -> bool {
@@ -119,11 +128,11 @@ impl Workload for TransactionsWorkload {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![self.model.check(history, Level::STRICT_SERIALIZABLE)]
+        vec![self.model.check(history, self.isolation)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(Level::STRICT_SERIALIZABLE)))
+        Some(Box::new(Online::new(self.isolation)))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

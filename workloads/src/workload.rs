@@ -19,9 +19,18 @@ pub struct Call {
 }
 
 impl Call {
+    /// Whether it changes anything; a transaction may only read.
+    pub fn writes(&self) -> bool {
+        match (&self.f, &self.value) {
+            (Function::Txn, Value::List(steps)) => steps
+                .iter()
+                .any(|step| matches!(step, Value::List(words) if !words.first().is_some_and(is_read))),
+            (f, _) => *f != Function::Read,
+        }
+    }
+
     /// The value of the completion, given the store's result: what was read, or a transaction with its reads filled in.
     pub fn completion_value(&self, result: Value) -> Value {
-        let is_read = |word: &Value| matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"));
         match (&self.f, &self.value, result) {
             (Function::Read, _, value) => value,
             (Function::Txn, Value::List(parts), Value::List(results)) => {
@@ -38,6 +47,10 @@ impl Call {
     }
 }
 
+fn is_read(word: &Value) -> bool {
+    matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
+}
+
 /// A generator of operations with its judges. Deterministic: the same seed and the same completions in the same
 /// order give the same calls.
 pub trait Workload: Send {
@@ -52,6 +65,11 @@ pub trait Workload: Send {
 
     /// The reads to make once everything is healed. Each is retried until it succeeds, within the limit.
     fn final_calls(&mut self) -> Vec<Call>;
+
+    /// How many writes a successful final read lacks, if the replica may still receive them. Such a read is repeated.
+    fn lag_of(&self, _read: &Operation) -> u64 {
+        0
+    }
 
     /// Whether a call whose outcome is unknown is sent again under the same client and sequence number.
     fn retries_unknown(&self) -> bool;
@@ -111,8 +129,22 @@ pub struct Coverage {
     /// Requests during partitions to nodes that were not.
     #[serde(default)]
     pub requests_to_minority: u64,
+    /// For an external cluster whose nodes were isolated or stopped: whether it failed over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failovers: Option<Failovers>,
     /// The gaps, a sentence each; empty when the coverage is sufficient.
     pub missing: Vec<String>,
+}
+
+/// The failovers of an external cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failovers {
+    /// How often another node became the leader, or the only node that accepted writes.
+    pub observed: u64,
+    /// Whether the run could tell which node leads.
+    pub leader_known: bool,
+    /// The longest time that a minority was isolated or stopped, in nanoseconds.
+    pub longest_fault_ns: u64,
 }
 
 /// Outcomes, counted.

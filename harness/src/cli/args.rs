@@ -6,16 +6,17 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use perjury_checker::transactions::Level;
 use perjury_simulator::Scheduler;
 use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
-use super::expect::ExpectArg;
 use super::feasible::NetworkArg;
 use super::parse::{duration, permille, setting};
 use super::quorums::QuorumArgs;
 use super::shards::ShardArg;
 use super::store::StoreArg;
+use crate::foreign::description::Guarantee;
 
 /// What stands for every bundled system.
 pub const ALL_SYSTEMS: &str = "all";
@@ -47,9 +48,14 @@ pub struct TestArgs {
     /// given: `cas` for raft.
     #[arg(long, short, env = "PERJURY_WORKLOAD")]
     pub workload: Option<String>,
-    /// Consistency model that registers are checked against, instead of the one that the system promises.
-    #[arg(long, env = "PERJURY_EXPECT", value_enum)]
-    pub expect: Option<ExpectArg>,
+    /// Guarantee to check instead of the one that the system declares: linearizable, sequential, regular, eventual, or an
+    /// isolation level.
+    #[arg(long, env = "PERJURY_EXPECT", value_name = "GUARANTEE")]
+    pub expect: Option<Guarantee>,
+    /// Isolation level to check transactions against, such as read-committed, snapshot-isolation or serializable. Default:
+    /// the one that the system declares, or strict-serializable.
+    #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
+    pub isolation: Option<Level>,
     /// Faults to inject while clients run, comma-separated; `perjury list nemeses` names them.
     #[arg(
         long,
@@ -77,21 +83,23 @@ pub struct TestArgs {
     pub values: Option<u32>,
     #[command(flatten)]
     pub txn: TransactionArgs,
-    /// Duration of the main phase, in which clients work while faults are injected.
-    #[arg(long, short, env = "PERJURY_TIME_LIMIT", default_value = "30s", value_parser = duration)]
-    pub time_limit: Duration,
+    /// Duration of the main phase, in which clients work while faults are injected. Default: 30s; for an external cluster
+    /// with faults, as long as it takes to fail over several times.
+    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_parser = duration)]
+    pub time_limit: Option<Duration>,
     /// Time that a client waits for an answer; after it, the outcome of the request is unknown.
     #[arg(long, env = "PERJURY_REQUEST_TIMEOUT", default_value = "1s", value_parser = duration)]
     pub request_timeout: Duration,
-    /// Time within which every node must serve requests again after all faults are healed.
-    #[arg(long, env = "PERJURY_RECOVERY_LIMIT", default_value = "20s", value_parser = duration)]
-    pub recovery_limit: Duration,
+    /// Time within which every node must serve requests again after all faults are healed, and within which replicas must
+    /// converge. Default: 20s; for an external cluster 60s, or as its `failover` requires.
+    #[arg(long, env = "PERJURY_RECOVERY_LIMIT", value_parser = duration)]
+    pub recovery_limit: Option<Duration>,
     /// Stop the main phase at the first linearizability violation, which is looked for while the history grows. Healing,
     /// final reads and the verdict over the whole history follow as usual.
     #[arg(long, env = "PERJURY_STOP_ON_VIOLATION")]
     pub stop_on_violation: bool,
-    /// Mean time from the start of one fault to the start of the next; if not given, short enough for every kind of fault
-    /// to occur.
+    /// Mean time from the start of one fault to the start of the next. Default: short enough for every kind of fault to
+    /// occur; an external cluster also gets faults that last until it has failed over.
     #[arg(long, env = "PERJURY_INTERVAL", value_parser = duration)]
     pub interval: Option<Duration>,
     /// Nodes that faults hit; drawn for each fault if not given.

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use perjury_checker::quorum::{self, Promise};
-use perjury_checker::{Finding, History, Options as CheckOptions, Verdict, Witness};
+use perjury_checker::{Finding, Verdict, Witness};
 use perjury_results::{BreachRecord, INVARIANTS, MutantSeen, RunWriter, StoreError, TestRecord, Timestamp};
-use perjury_runner::{FinishedTest, Notice, Runner};
+use perjury_runner::{FinishedTest, Notice, Phase, Runner};
 use perjury_simulator::{Comparison, ExpectedOutcome, Lockstep, ReplayCase, RunOptions, Setup, Violation};
 use perjury_systems::invariants::Breach;
 use perjury_systems::replica::ConfigError;
-use perjury_workloads::Workload;
 
+use super::checks::workload_of;
 use super::executed::{ExecutedTest, INTERRUPTED, drive_to_end};
 use super::interrupt::InterruptGuard;
+use super::overload::{self, LoadMonitor};
 use super::test_record::to_setup;
-use super::{CommandError, foreign, maelstrom, quorums, run_file};
+use super::{CommandError, foreign, maelstrom, quorums, run_file, timing};
 use crate::bundled::environment::{ClusterConfig, LockstepResult};
 use crate::bundled::process::ProcessEnvironment;
 use crate::bundled::traces;
@@ -50,6 +50,9 @@ impl PreparedTest {
                 .map_err(|error| usage(&error))
         };
         if let Some(description) = foreign::recorded_description(record)? {
+            setup.options.external = Some(timing::external(record, &description));
+            let patience_ms = description.start_timeout.unwrap_or_default().as_millis() as u64;
+            setup.options.start_limit_ms = setup.options.start_limit_ms.max(patience_ms);
             let config = foreign::build_config(description, record);
             return Ok(PreparedTest::Foreign(Box::new((runner(&setup)?, config))));
         }
@@ -104,7 +107,7 @@ impl PreparedTest {
     /// What the run is judged by, if that is not simply linearizability.
     pub fn describe_promise(&self, record: &TestRecord) -> Option<String> {
         match self {
-            _ if record.expected.is_some() => foreign::describe_promise(record),
+            _ if record.expected.is_some() || record.isolation.is_some() => foreign::describe_promise(record),
             PreparedTest::Processes(parts) => quorums::describe_promise(record, &parts.1.setup.cluster()),
             PreparedTest::Simulation(case) => {
                 quorums::describe_promise(record, &case.setup.effective_cluster())
@@ -117,17 +120,28 @@ impl PreparedTest {
         }
     }
 
-    /// Runs it. What goes wrong with the harness itself is in what comes back.
+    /// Runs it, and adds to the record what only the run could tell. Harness errors are part of the result.
     pub fn run(
         self,
-        record: &TestRecord,
+        record: &mut TestRecord,
         writer: &mut RunWriter,
         quiet: bool,
     ) -> Result<ExecutedTest, CommandError> {
         let folder = writer.folder().path().join("nodes");
         let mut recorder = NoticeWriter::new(writer);
         let mut progress = ProgressDisplay::new(Duration::from_millis(record.time_limit_ms), quiet);
+        let monitor = (record.environment != "sim").then(LoadMonitor::start);
+        let mut deadlines_since = Instant::now();
         let mut listener = |notice: &Notice| {
+            if matches!(
+                notice,
+                Notice::Phase {
+                    phase: Phase::Heal,
+                    ..
+                }
+            ) {
+                deadlines_since = Instant::now();
+            }
             recorder.write_notice(notice);
             progress.on_notice(notice);
         };
@@ -144,59 +158,22 @@ impl PreparedTest {
             }
         };
         progress.finish();
-        if record.environment != "sim" {
-            recorder.rewrite_start_time(record);
+        if let Some(monitor) = monitor {
+            record.overload = monitor.finish(deadlines_since);
+            if let Some((plan, main_ms)) = ran.finished.realized.take() {
+                (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
+                record.waits.clear();
+            }
+            recorder.rewrite_record(record);
+        }
+        if let Some(overload) = &record.overload {
+            overload::excuse_timeouts(overload, &mut ran.finished, &mut ran.environment_findings);
         }
         ran.finished
             .trouble
             .extend(recorder.failed.map(|error| error.to_string()));
         Ok(ran)
     }
-}
-
-/// What its system promises of registers.
-fn system_promise(record: &TestRecord) -> Promise {
-    match &record.description {
-        Some(description) => description.promise.unwrap_or_default(),
-        None => perjury_simulator::promise_for(&record.system, &to_setup(record).cluster()),
-    }
-}
-
-/// Judges a run's history by what was promised to its clients, or by what is expected instead.
-pub fn judge(
-    record: &TestRecord,
-    history: &History,
-    options: &CheckOptions,
-) -> Result<Vec<Finding>, CommandError> {
-    let workload = workload_of(record)?;
-    if record.expected.is_none() {
-        return Ok(workload.judge(history, options));
-    }
-    // What answers tell of replicas is held against what the system promises: no other rule makes it take more of them.
-    let mut seen = history.clone();
-    for operation in &mut seen.operations {
-        operation.completion.quorum = None;
-    }
-    let mut findings = workload.judge(&seen, options);
-    findings.extend(quorum::evidence(history, system_promise(record)));
-    Ok(findings)
-}
-
-/// What its system promises of its registers, or what is expected of it.
-pub fn promise_of(record: &TestRecord) -> Promise {
-    record.expected.unwrap_or_else(|| system_promise(record))
-}
-
-/// What its clients do, which judges what its system promises them.
-pub fn workload_of(record: &TestRecord) -> Result<Box<dyn Workload>, CommandError> {
-    let setup = to_setup(record);
-    let agrees_within_ms = perjury_simulator::agrees_within_ms(&record.system, &setup.cluster());
-    let mut options = setup.workload.to_options(promise_of(record), agrees_within_ms);
-    if record.maelstrom {
-        maelstrom::apply_settings(record, &mut options)?;
-    }
-    perjury_workloads::build(&record.workload, &options)
-        .map_err(|error| CommandError::Usage(error.to_string()))
 }
 
 fn on_processes(
@@ -424,16 +401,11 @@ impl<'a> NoticeWriter<'a> {
         }
     }
 
-    /// Records time zero as the start of the run: the nodes' logs are put beside the operations by it.
-    fn rewrite_start_time(&mut self, record: &TestRecord) {
-        if let (Some(started_at), None) = (self.time_zero, &self.failed) {
-            self.failed = self
-                .writer
-                .write_test(&TestRecord {
-                    started_at,
-                    ..record.clone()
-                })
-                .err();
+    /// Stores the record again, with time zero as its start: the nodes' logs are aligned with the history by it.
+    fn rewrite_record(&mut self, record: &mut TestRecord) {
+        record.started_at = self.time_zero.unwrap_or(record.started_at);
+        if self.failed.is_none() {
+            self.failed = self.writer.write_test(record).err();
         }
     }
 

@@ -1,45 +1,80 @@
-//! Expectations of a system that differ from its promise.
+//! `--expect` and `--isolation`: checking another guarantee than the one that the system declares.
 
-use clap::ValueEnum;
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::{Isolation, Level};
 
 use super::CommandError;
+use crate::foreign::description::Guarantee;
 
-/// The property that registers are judged by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ExpectArg {
-    /// Each operation takes effect at one instant between its beginning and its end.
-    Linearizable,
-    /// One order explains what all clients saw, and agrees with that of each client.
-    Sequential,
-    /// A read returns the last write that ended before it, or one that overlaps it.
-    Regular,
-    /// What is read was written.
-    Eventual,
+/// The guarantees that the command line asks for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Expectation {
+    pub registers: Option<Promise>,
+    pub isolation: Option<Level>,
 }
 
-impl From<ExpectArg> for Promise {
-    fn from(expect: ExpectArg) -> Self {
-        match expect {
-            ExpectArg::Linearizable => Promise::Linearizable,
-            ExpectArg::Sequential => Promise::Sequential,
-            ExpectArg::Regular => Promise::Regular,
-            ExpectArg::Eventual => Promise::Eventual,
+impl Expectation {
+    pub fn new(expect: Option<Guarantee>, isolation: Option<Level>) -> Result<Self, CommandError> {
+        match (expect, isolation) {
+            (Some(expect), Some(level)) if expect != Guarantee::Isolation(level) => {
+                Err(CommandError::Usage(format!(
+                    "--expect {expect} and --isolation {level} name different guarantees; give only one of them"
+                )))
+            }
+            (Some(Guarantee::Isolation(level)), _) | (_, Some(level)) => Ok(Expectation {
+                registers: None,
+                isolation: Some(level),
+            }),
+            (Some(Guarantee::Registers(promise)), None) => Ok(Expectation {
+                registers: Some(promise),
+                isolation: None,
+            }),
+            (None, None) => Ok(Expectation::default()),
         }
+    }
+
+    /// Rejects a guarantee that the workload does not check.
+    pub fn validate(self, workload: &str, external: bool) -> Result<(), CommandError> {
+        if let Some(level) = self.isolation {
+            return validate_isolation(workload, level);
+        }
+        let is_checked = match (workload, self.registers) {
+            (_, None) | ("register" | "probe", _) => true,
+            ("delete", Some(promise)) => promise != Promise::Sequential,
+            ("set" | "counter", _) => external,
+            (_, Some(promise)) => promise == Promise::Linearizable,
+        };
+        if is_checked {
+            return Ok(());
+        }
+        Err(CommandError::Usage(format!(
+            "the workload {workload} does not check the guarantee that --expect names: add --workload register"
+        )))
     }
 }
 
-/// Refuses to expect what a workload does not judge.
-pub fn is_judged(workload: &str, expected: Option<Promise>) -> Result<(), CommandError> {
-    let judged = match workload {
-        "register" | "probe" => true,
-        "delete" => expected != Some(Promise::Sequential),
-        _ => expected == Some(Promise::Linearizable) && !matches!(workload, "set" | "counter"),
+/// Whether a workload's operations are transactions that an isolation level applies to.
+pub fn has_transactions(workload: &str) -> bool {
+    workload.starts_with("txn-") || matches!(workload, "bank" | "long-fork")
+}
+
+/// Rejects a level under which the workload checks nothing, or fails a correct system.
+pub fn validate_isolation(workload: &str, level: Level) -> Result<(), CommandError> {
+    let least = match workload {
+        "bank" => Isolation::ConsistentView,
+        "long-fork" => Isolation::RepeatableRead,
+        _ if has_transactions(workload) => return Ok(()),
+        _ => {
+            return Err(CommandError::Usage(format!(
+                "{level} is an isolation level, and the workload {workload} does not check one: use --workload txn-append"
+            )));
+        }
     };
-    if expected.is_none() || judged {
+    if level.isolation >= least {
         return Ok(());
     }
     Err(CommandError::Usage(format!(
-        "--expect is about registers, and the workload {workload} judges something else: add --workload register"
+        "{level} allows the anomaly that the workload {workload} looks for, so a correct system would fail: use --workload \
+         txn-append"
     )))
 }

@@ -5,18 +5,19 @@ use std::io::Write;
 use std::path::Path;
 
 use perjury_checker::quorum::Promise;
-use perjury_results::{DescriptionRecord, TestRecord};
+use perjury_checker::transactions::Level;
+use perjury_results::{DescriptionRecord, TestRecord, implied_promise};
 use perjury_runner::{Action, Input, Notice, Runner, exit};
 use perjury_systems::registry;
 use perjury_workloads::CATALOGUE;
 
 use super::args::{ALL_SYSTEMS, EnvironmentArg, TargetArg, TestArgs};
 use super::executed::{ExecutedTest, drive_to_end};
+use super::expect::{Expectation, has_transactions, validate_isolation};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::InterruptGuard;
 use super::{CommandError, Outcome};
-use crate::foreign::description::{Description, OPERATIONS, PROMISES, required_keys};
-use crate::foreign::doubt::doubt_failures;
+use crate::foreign::description::{Description, Guarantee, OPERATIONS, required_keys};
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
 use crate::foreign::systems;
 use crate::remote::LEASE;
@@ -96,10 +97,14 @@ fn serves_workload(description: &Description, workload: &str) -> bool {
         && (description.clients.driver.is_some() || asked.iter().all(|key| operations.contains_key(*key)))
 }
 
-/// Whether a workload judges no more than is promised: some know nothing less than linearizability.
-fn is_fair(workload: &str, promise: Promise) -> bool {
-    let strict = ["txn-append", "cas", "append"].contains(&workload);
-    perjury_workloads::can_judge(workload, promise) && (promise == Promise::Linearizable || !strict)
+/// Whether a workload checks no more than is guaranteed: some know nothing weaker than linearizability.
+fn is_fair(workload: &str, promise: Promise, isolation: Option<Level>) -> bool {
+    match workload {
+        _ if isolation.is_some() && has_transactions(workload) => true,
+        "set" | "counter" => true,
+        "txn-append" | "cas" | "append" => promise == Promise::Linearizable,
+        _ => perjury_workloads::can_judge(workload, promise),
+    }
 }
 
 /// The workload that is asked for, or the strictest one that the description gives the operations of.
@@ -109,9 +114,18 @@ fn is_fair(workload: &str, promise: Promise) -> bool {
 pub fn choose_workload<'a>(
     description: &Description,
     given: Option<&'a str>,
-    promise: Promise,
+    expected: Expectation,
 ) -> Result<&'a str, CommandError> {
-    let Some(name) = given else {
+    let stated = description.isolation.filter(|_| expected.registers.is_none());
+    let isolation = expected.isolation.or(stated);
+    let promise = expected
+        .registers
+        .or(description.promise)
+        .unwrap_or_else(|| implied_promise(isolation));
+    let is_fair = |name: &str| is_fair(name, promise, isolation);
+    let implied = isolation.map(|_| "txn-append");
+    let implied = implied.filter(|name| expected.isolation.is_some() || serves_workload(description, name));
+    let Some(name) = given.or(implied) else {
         if description.clients.driver.is_some() {
             // A driver tells its operations only once it runs.
             return Ok("register");
@@ -127,7 +141,7 @@ pub fn choose_workload<'a>(
         ];
         let fit = usual
             .into_iter()
-            .find(|name| serves_workload(description, name) && is_fair(name, promise));
+            .find(|name| serves_workload(description, name) && is_fair(name));
         return fit.ok_or_else(|| {
             CommandError::Usage(format!(
                 "{} gives the operations of no workload: the simplest one, register, needs read and write",
@@ -135,7 +149,10 @@ pub fn choose_workload<'a>(
             ))
         });
     };
-    if serves_workload(description, name) && !is_fair(name, promise) {
+    if let Some(level) = isolation.filter(|_| has_transactions(name)) {
+        validate_isolation(name, level)?;
+    }
+    if serves_workload(description, name) && !is_fair(name) {
         return Err(CommandError::Usage(format!(
             "the workload {name} checks more than was promised or expected of {}, so a correct system would fail: use \
              --workload register, or --expect linearizable",
@@ -184,8 +201,10 @@ pub fn run(
     listener: &mut dyn FnMut(&Notice),
 ) -> Result<ExecutedTest, CommandError> {
     folder.clone_into(&mut config.folder);
-    let claims = config.description.clients.fail.is_some() || config.description.clients.driver.is_some();
-    let (file, system) = (config.description.file.clone(), config.description.name.clone());
+    if let Some(timing) = super::timing::describe(record, &config.description) {
+        say!("{timing}");
+    }
+    let system = &config.description.name;
     let plural = if config.nodes == 1 { "" } else { "s" };
     say!("starting {system}, {} node{plural}", config.nodes);
     let (net, why) = match feasible::choose_network(record, &config.description) {
@@ -220,33 +239,24 @@ pub fn run(
         Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
     };
     let interrupter = cluster.interrupter();
-    let (mut finished, _) = drive_to_end(
+    let (finished, _) = drive_to_end(
         runner,
         move || interrupter.interrupt(),
         |step| cluster.run(step, listener),
     )?;
-    let wrong = if claims {
-        doubt_failures(&mut finished.history)
-    } else {
-        0
-    };
-    if wrong > 0 {
-        let were = if wrong == 1 { "change was" } else { "changes were" };
-        finished.trouble.push(format!(
-            "{wrong} {were} read later that surely had not been done, as {file} says (`fail`, or its driver). So all such count as \
-             unknown. Say of an error that nothing was done only if the system promises it"
-        ));
-    }
     Ok(ExecutedTest::of(finished))
 }
 
 /// What its registers are judged by, if somebody said so.
 pub fn describe_promise(record: &TestRecord) -> Option<String> {
-    let description = record.description.as_ref();
-    let said = record
-        .expected
-        .or(description.and_then(|description| description.promise));
-    said.and_then(|_| record.claim())
+    let stated = record
+        .description
+        .as_ref()
+        .and_then(|description| description.promise);
+    let is_named = record.expected.or(stated).is_some() || record.isolation_level().is_some();
+    record
+        .claim()
+        .filter(|_| is_named)
         .map(|claim| format!("tested: {claim}"))
 }
 
@@ -267,6 +277,7 @@ pub fn describe(record: &mut TestRecord, description: &Description, network: Net
         folder: description.folder.display().to_string(),
         text: description.text.clone(),
         promise: description.promise,
+        isolation: description.isolation.map(|level| level.to_string()),
         network: network.name().map(str::to_owned),
     });
     record.recovery_limit_ms = description
@@ -349,11 +360,14 @@ pub fn described_systems() -> Vec<DescribedSystem> {
             .map(|entry| entry.name)
             .filter(|workload| serves_workload(&description, workload))
             .collect();
-        let promised = |(_, promise): &&(&str, Promise)| *promise == description.promise.unwrap_or_default();
+        let registers = Guarantee::Registers(description.promise.unwrap_or_default());
         let install = description.install.clone().unwrap_or_default();
         Some(DescribedSystem {
             name,
-            promise: PROMISES.iter().find(promised)?.0,
+            promise: description
+                .isolation
+                .map_or(registers, Guarantee::Isolation)
+                .name(),
             workloads: workloads.join(","),
             about: format!("{} ({install})", description.about),
             install_hint: (!description.missing_programs().is_empty()).then_some(install),

@@ -2,6 +2,7 @@
 
 mod args;
 mod check;
+mod checks;
 mod ci;
 mod cluster;
 mod command;
@@ -24,6 +25,7 @@ mod list;
 mod maelstrom;
 mod matrix;
 mod merge;
+mod overload;
 mod parse;
 mod play;
 mod probe;
@@ -42,6 +44,7 @@ mod store;
 mod table;
 mod test;
 mod test_record;
+mod timing;
 mod traitors;
 mod verdict;
 

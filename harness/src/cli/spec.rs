@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
+use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
-use perjury_nemesis::{Nemesis, Plan, TargetClass, stream};
+use perjury_nemesis::{Nemesis, Plan, TargetClass};
 use perjury_results::TestRecord;
 use perjury_runner::Options;
 use perjury_simulator::{ReplayCase, Setup, WorkloadSpec};
@@ -13,9 +14,11 @@ use perjury_systems::registry::{self, SYSTEMS, System};
 use perjury_systems::replica::Cluster;
 
 use super::args::{ALL_SYSTEMS, EnvironmentArg, TargetArg, TestArgs};
+use super::expect::Expectation;
 use super::feasible::NetworkArg;
 use super::repeat::{self, program_invocation, shell_quote};
-use super::{CommandError, expect, feasible, foreign, maelstrom, quorums, run_file, test_record};
+use super::timing::{self, Timing};
+use super::{CommandError, feasible, foreign, maelstrom, quorums, run_file, test_record};
 use crate::foreign::description::Description;
 
 /// The bundled systems that a name on the command line means.
@@ -67,23 +70,25 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
         )));
     }
     let (mutant, settings) = resolve_mutant(system, args.mutant.as_deref(), &args.settings)?;
-    let expected = args.expect.map(Promise::from);
+    let expectation = Expectation::new(args.expect, args.isolation)?;
+    let expected = expectation.registers;
+    let given = args.workload.as_deref();
     let workload = match &description {
-        Some(description) => {
-            let promise = expected.or(description.promise).unwrap_or_default();
-            foreign::choose_workload(description, args.workload.as_deref(), promise)?
-        }
+        Some(description) => foreign::choose_workload(description, given, expectation)?,
         None if program.is_some() => maelstrom::check(args, &settings)?,
-        None => choose_workload(system, args.workload.as_deref(), &settings, expected)?,
+        None => {
+            let implied = expectation.isolation.map(|_| "txn-append");
+            choose_workload(system, given.or(implied), &settings, expected)?
+        }
     };
-    expect::is_judged(workload, expected)?;
+    expectation.validate(workload, description.is_some())?;
     quorums::refuse_unsound_sets(system, workload, &settings)?;
     let own = description.as_ref().map_or(DEFAULT_NODES, Description::nodes);
     let nodes = args.nodes.unwrap_or(own);
-    let plan = match &args.plan {
-        Some(file) => read_plan(file, nodes)?,
+    let Timing { paced, time_limit_ms } = match &args.plan {
+        Some(file) => Timing::of_file(read_plan(file, nodes)?, args, description.is_some()),
         None => {
-            let mut options = perjury_nemesis::Options::new(nodes, args.time_limit.as_millis() as u64);
+            let mut options = perjury_nemesis::Options::new(nodes, timing::time_limit_ms(args));
             if let Some(description) = &description {
                 options.unsupported_parts =
                     feasible::unsupported_faults(&nemesis, args.network, description, nodes)?;
@@ -98,7 +103,7 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
                 .map(to_target_class)
                 .into_iter()
                 .collect::<BTreeSet<_>>();
-            perjury_nemesis::plan(&nemesis, &options, &mut stream(seed, "nemesis"))
+            Timing::generate(&nemesis, &options, args, description.as_ref(), seed)
                 .map_err(|error| usage(error.to_string()))?
         }
     };
@@ -106,7 +111,7 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
     let nemesis: Vec<String> = match nemesis.to_string().as_str() {
         "none" => Vec::new(),
         // The file says which faults come.
-        _ if args.plan.is_some() => plan.kinds().into_iter().map(str::to_owned).collect(),
+        _ if args.plan.is_some() => paced.plan.kinds().into_iter().map(str::to_owned).collect(),
         names => names.split(',').map(str::to_owned).collect(),
     };
     let name = match &args.name {
@@ -129,9 +134,9 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
         nodes,
         concurrency: args.concurrency as usize,
         rate: f64::from(args.rate),
-        time_limit_ms: args.time_limit.as_millis() as u64,
+        time_limit_ms,
         request_timeout_ms: args.request_timeout.as_millis() as u64,
-        recovery_limit_ms: args.recovery_limit.as_millis() as u64,
+        recovery_limit_ms: timing::recovery_limit_ms(args, description.as_ref(), nodes),
         stop_on_violation: args.stop_on_violation,
         seed,
         ..Options::default()
@@ -145,15 +150,17 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
             ..WorkloadSpec::named(workload)
         },
         settings,
-        plan,
+        plan: paced.plan,
         ..Setup::new(system, workload, options)
     };
-    let command = rerun_command(args, nodes, workload, seed);
+    let command = rerun_command(args, &setup.options, workload, description.is_some());
     let mut record = TestRecord {
         nemesis,
         mutant,
         traitors,
         expected,
+        isolation: expectation.isolation.map(|level| level.to_string()),
+        waits: paced.waits,
         maelstrom: program.is_some(),
         ..test_record::from_setup(&setup, &name, environment_name(args.env), command)
     };
@@ -384,7 +391,7 @@ fn read_plan(file: &Path, nodes: u16) -> Result<Plan, CommandError> {
 }
 
 /// The command that runs the test again, for a shell. Options with their usual values are left out.
-fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> String {
+fn rerun_command(args: &TestArgs, options: &Options, workload: &str, external: bool) -> String {
     let mut line = program_invocation("test");
     let mut add = |name: &str, value: &dyn std::fmt::Display| {
         // Writing to a string does not fail.
@@ -399,7 +406,7 @@ fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> Stri
     for traitor in &args.traitors {
         add("traitor", traitor);
     }
-    add("nodes", &nodes);
+    add("nodes", &options.nodes);
     add("concurrency", &args.concurrency);
     add("rate", &args.rate);
     if let Some(keys) = args.keys {
@@ -414,9 +421,18 @@ fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> Stri
     if let Some(reads) = args.txn.reads {
         add("reads", &format!("{}%", reads / 10));
     }
-    add("time-limit", &repeat::duration_arg(args.time_limit));
+    // For an external system, a time limit changes the plan.
+    if let Some(limit) = args
+        .time_limit
+        .or((!external).then_some(timing::DEFAULT_TIME_LIMIT))
+    {
+        add("time-limit", &repeat::duration_arg(limit));
+    }
     add("request-timeout", &repeat::duration_arg(args.request_timeout));
-    add("recovery-limit", &repeat::duration_arg(args.recovery_limit));
+    add(
+        "recovery-limit",
+        &repeat::duration_arg(Duration::from_millis(options.recovery_limit_ms)),
+    );
     if let Some(interval) = args.interval {
         add("interval", &repeat::duration_arg(interval));
     }
@@ -443,9 +459,12 @@ fn rerun_command(args: &TestArgs, nodes: u16, workload: &str, seed: u64) -> Stri
         add("plan", &plan.display());
     }
     if let Some(expect) = args.expect {
-        add("expect", &format!("{expect:?}").to_lowercase());
+        add("expect", &expect);
     }
-    add("seed", &seed);
+    if let Some(level) = args.isolation {
+        add("isolation", &level);
+    }
+    add("seed", &options.seed);
     if args.stop_on_violation {
         line.push_str(" --stop-on-violation");
     }

@@ -11,7 +11,7 @@ use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
 use super::execute::PreparedTest;
 use super::runs::print_verdict;
 use super::store::StoreArg;
-use super::{CommandError, Outcome, check, execute, full_disk, generals, repeat, run_file, spec, verdict};
+use super::{CommandError, Outcome, check, checks, full_disk, generals, repeat, run_file, spec, verdict};
 
 /// The options for judging and storing a run.
 pub struct RunContext<'a> {
@@ -174,9 +174,12 @@ pub fn record_run(
             never.join(", ")
         );
     }
+    let record = &mut record.clone();
     let mut ran = ready.run(record, &mut writer, quiet)?;
-    let missing = never
-        .iter()
+    // The time limit may have ended the run while its plan waited.
+    let missing = spec::never_planned(record)
+        .into_iter()
+        .filter(|kind| never.contains(kind) || !(ran.finished.interrupted || record.stop_on_violation))
         .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
     ran.finished.coverage.missing.extend(missing);
     full_disk::blame_harness(&mut ran.finished, &mut ran.environment_findings);
@@ -188,8 +191,9 @@ pub fn record_run(
         levels: true,
         ..CheckOptions::default()
     };
-    let summary = if record.expected.is_some() {
-        let mut findings = execute::judge(record, &ran.finished.history, &options)?;
+    // A simulated run may have a workload that its record does not describe in full.
+    let summary = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
+        let mut findings = checks::judge(record, &ran.finished.history, &options)?;
         findings.extend(ran.environment_findings);
         ran.finished.sum_up(findings)
     } else {

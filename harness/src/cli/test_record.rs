@@ -42,9 +42,12 @@ pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String)
         mutant: setup.mutant.as_ref().map(|mutant| format!("{system}/{mutant}")),
         settings: setup.asked_settings(),
         expected: None,
+        isolation: None,
         description: None,
         maelstrom: false,
         plan: setup.plan.clone(),
+        waits: Vec::new(),
+        overload: None,
         traitors: traitors
             .map(|(node, lie)| (Node(node.0), lie.to_string()))
             .collect(),

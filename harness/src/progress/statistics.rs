@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use perjury_checker::{Event, EventKind, Process};
+use perjury_results::describe_leader;
 use perjury_runner::{ClusterView, Notice, Phase};
 
 /// The figures of a test so far: fed with notices, asked for lines.
@@ -89,17 +90,16 @@ impl LiveStatistics {
                 self.view = view.clone();
                 match view.leader {
                     Some((node, term)) if led != view.leader => {
-                        Some(self.with_timestamp(&format!("{node} leads in term {term}")))
+                        Some(self.with_timestamp(&describe_leader(node, term)))
                     }
                     _ => None,
                 }
             }
             // A simulated cluster may have thousands; the summary covers them all.
             Notice::Recovered { node, .. } if node.0 > crate::bundled::environment::MAX_NODES => None,
-            Notice::Recovered { node, after } => Some(self.with_timestamp(&format!(
-                "{node} serves requests again, {:.1} s after healing",
-                seconds(*after)
-            ))),
+            Notice::Recovered { node, after } => {
+                Some(self.with_timestamp(&format!("{node} serves requests after {:.1} s", seconds(*after))))
+            }
             Notice::NodeDied { node, reason, at } => {
                 self.now = self.now.max(*at);
                 Some(self.with_timestamp(&format!("{node} crashed: {reason}")))
@@ -183,9 +183,10 @@ impl LiveStatistics {
             self.ok, self.fail, self.info
         );
         let up: Vec<_> = self.view.up.iter().map(ToString::to_string).collect();
-        let leads = self.view.leader.map_or("no leader".into(), |(node, term)| {
-            format!("{node} leads in term {term}")
-        });
+        let leads = self
+            .view
+            .leader
+            .map_or("no leader".into(), |(node, term)| describe_leader(node, term));
         let faults = if self.active.is_empty() {
             "no active fault".into()
         } else {
@@ -203,8 +204,8 @@ fn phase_sentence(phase: Phase) -> Option<&'static str> {
     match phase {
         Phase::Start => None,
         Phase::Main => Some("cluster ready, clients start"),
-        Phase::Heal => Some("clients stop, all faults are healed"),
-        Phase::Recover => Some("waiting until every node serves requests again"),
+        Phase::Heal => Some("clients stop, active faults are healed"),
+        Phase::Recover => Some("waiting until the cluster serves requests"),
         Phase::Final => Some("final reads"),
         Phase::Done => Some("stopped"),
     }

@@ -3,6 +3,7 @@
 mod containers;
 mod routing;
 mod store;
+mod verdicts;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -39,6 +40,7 @@ fn main() -> ExitCode {
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
     trials.extend(routing::trials());
+    trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("examined: {}", mistake.name);
         Trial::test(name, || named(mistake))

@@ -78,9 +78,15 @@ fn leadership_spans(evidence: &Evidence, node: Node, end: u64) -> Vec<StripSegme
         })
         .into_iter()
         .map(|(from, to, term)| {
-            let mut span = span(from, to, end, format!("leads, term {term}"), "led");
+            let mut span = span(
+                from,
+                to,
+                end,
+                format!("leads{}", crate::words::term_suffix(", term", term)),
+                "led",
+            );
             if span.width < 90.0 {
-                span.label = if span.width > 26.0 {
+                span.label = if span.width > 26.0 && term > 0 {
                     format!("t{term}")
                 } else {
                     String::new()

@@ -299,16 +299,16 @@ fn context_sentences(
 
 /// Who leads, with a link to what the node itself wrote about it when it took the lead, if that is on the page.
 fn describe_leader(evidence: &Evidence, logs: &Logs, node: Node, term: u64, at: u64) -> Vec<Piece> {
-    let led = evidence
-        .views()
-        .find(|(_, view)| view.leader == Some((node, term)));
-    let since = led.map_or(at, |(since, _)| since);
+    let since = evidence.leader_since(at);
     let name = node.to_string();
     let subject = match logs.find_election_line(&name, since) {
         Some(line) => Piece::link(name, log_line(line)),
         None => Piece::plain(name),
     };
-    vec![subject, Piece::plain(format!(" leads in term {term}."))]
+    vec![
+        subject,
+        Piece::plain(format!(" leads{}.", words::term_suffix(" in term", term))),
+    ]
 }
 
 /// Where a line of the logs stands on the page.

@@ -56,7 +56,7 @@ pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
         return rows;
     }
     rows.push(coverage_row(evidence, verdict));
-    rows.push(system(verdict));
+    rows.push(system(evidence, verdict));
     if !troubled {
         rows.push(self::harness_row(verdict));
     }
@@ -162,7 +162,9 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         if let Some(sides) = words::sides_of_partitions(coverage) {
             sentence.push_str(&format!("; {sides}"));
         }
-        if evidence.was_led() {
+        if let Some(failovers) = words::failovers(coverage) {
+            sentence.push_str(&format!("; {failovers}"));
+        } else if evidence.was_led() {
             let changes = words::plural(coverage.leader_changes, "new leader");
             sentence.push_str(&format!("; {changes}"));
         }
@@ -187,21 +189,10 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     }
 }
 
-fn system(verdict: &VerdictRecord) -> VerdictRow {
+fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     let problems = headline::system_problems(verdict);
-    let slowest = verdict
-        .recovery
-        .as_ref()
-        .and_then(crate::record::RecoveryRecord::slowest_ns);
-    let recovered = match slowest {
-        Some(slowest) => {
-            format!(
-                "every node served again within {} of the last heal",
-                words::duration(slowest)
-            )
-        }
-        None => "whether every node serves again was not observed".to_owned(),
-    };
+    let recovered = words::recovery(evidence)
+        .unwrap_or_else(|| "whether every node serves again was not observed".to_owned());
     let (class, mark, word, sentence) =
         if problems.is_empty() && verdict.outcome == crate::RunOutcome::HarnessFailed {
             (

@@ -19,7 +19,7 @@ use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 
-use super::{CommandError, Outcome, ci, execute, generals, verdict};
+use super::{CommandError, Outcome, checks, ci, generals, verdict};
 use args::CheckArgs;
 use memory::MemoryMonitor;
 use source::{HistorySource, ReadError};
@@ -278,7 +278,7 @@ impl<'a> CheckSettings<'a> {
             // Generals have no clients and no history.
             return Ok(Vec::new());
         }
-        execute::judge(record, &reading.history, options)
+        checks::judge(record, &reading.history, options)
     }
 }
 

@@ -15,14 +15,15 @@ use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
 use super::args::{ALL_SYSTEMS, EnvironmentArg, TestArgs};
-use super::execute::{PreparedTest, promise_of};
-use super::expect::ExpectArg;
+use super::checks::promise_of;
+use super::execute::PreparedTest;
 use super::feasible::NetworkArg;
 use super::interrupt::is_interrupted;
 use super::parse::{duration, setting};
 use super::store::StoreArg;
 use super::test::{StoredRun, record_run};
 use super::{CommandError, Outcome, check, foreign, repeat, spec};
+use crate::foreign::description::Guarantee;
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
@@ -44,9 +45,9 @@ pub struct ProbeArgs {
     /// Call the system broken if a read misses a write that was acknowledged longer ago than this.
     #[arg(long, env = "PERJURY_MAX_STALENESS", value_parser = duration)]
     pub max_staleness: Option<Duration>,
-    /// Consistency model that the system is held to, instead of the one that it promises.
-    #[arg(long, env = "PERJURY_EXPECT", value_enum)]
-    pub expect: Option<ExpectArg>,
+    /// Consistency model that the system is held to, instead of the one that it promises: linearizable, sequential, regular or eventual.
+    #[arg(long, env = "PERJURY_EXPECT", value_name = "MODEL")]
+    pub expect: Option<Guarantee>,
     /// Network between the nodes of a system that does not come with the program.
     #[arg(long, env = "PERJURY_NETWORK", value_enum, default_value = "auto")]
     pub network: NetworkArg,
@@ -279,7 +280,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, CommandError> {
         rate: args.rate,
         keys: None,
         values: None,
-        time_limit: 3 * args.phase,
+        time_limit: Some(3 * args.phase),
         mutant: args.mutant.clone(),
         settings: args.settings.clone(),
         env,
@@ -291,6 +292,7 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, CommandError> {
     };
     let mut record = spec::record(&test, seed)?;
     record.plan = plan(args, nodes);
+    record.waits.clear();
     record.command = rerun_command(args, nodes, seed);
     Ok(record)
 }
@@ -334,10 +336,7 @@ fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
         args.max_staleness
             .map(|bound| format!("--max-staleness {}", time(bound))),
     );
-    words.extend(
-        args.expect
-            .map(|expect| format!("--expect {expect:?}").to_lowercase()),
-    );
+    words.extend(args.expect.map(|expect| format!("--expect {expect}")));
     words.extend(args.network.name().map(|network| format!("--network {network}")));
     words.extend(args.mutant.iter().map(|mutant| format!("--mutant {mutant}")));
     let settings = args.settings.iter();

@@ -12,6 +12,7 @@
 //! before anything is started.
 
 mod check;
+mod guarantee;
 mod operations;
 mod placement;
 mod read;
@@ -23,11 +24,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Level;
+use perjury_runner::Failover;
 
+pub use guarantee::Guarantee;
 pub(crate) use operations::key_of;
 pub use operations::{DescribedOperation, OPERATIONS, required_keys};
 pub use placement::Placement;
-pub(crate) use read::PROMISES;
 pub use template::{Expression, Template, is_true, text_of};
 
 /// A mistake in a description, with its place.
@@ -157,6 +160,10 @@ pub struct Description {
     pub install: Option<String>,
     /// The promise that the file states, if any.
     pub promise: Option<Promise>,
+    /// The isolation level that the file states, if any.
+    pub isolation: Option<Level>,
+    /// How long it takes to replace its leader.
+    pub failover: Failover,
     /// How long it may take to start, and to serve again.
     pub start_timeout: Option<Duration>,
     /// The kinds of processes, in the order in which they are started.

@@ -4,22 +4,25 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Level;
+use perjury_runner::Failover;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::operations::OPERATIONS;
 use super::placement::{self, Placement};
 use super::{
-    ClientDescription, DescribedRequest, Description, Expression, LocatedTemplate, Problem, Problems,
-    ProcessGroup, Template,
+    ClientDescription, DescribedRequest, Description, Expression, Guarantee, LocatedTemplate, Problem,
+    Problems, ProcessGroup, Template,
 };
 
 type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
+type Promises = (Option<Promise>, Option<Level>);
 type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
 
 const TOP: &[&str] = &["about", "install", "node", "client"];
 const NODE: &[&str] = &[
-    "count", "start", "file", "init", "setup", "ready", "leader", "patience",
+    "count", "start", "file", "init", "setup", "ready", "leader", "patience", "failover",
 ];
 const CLIENT: &[&str] = &[
     "url",
@@ -33,20 +36,13 @@ const CLIENT: &[&str] = &[
     "promises",
 ];
 
-/// What a system may promise, as a description says it, and what is judged then.
-pub(crate) const PROMISES: &[(&str, Promise)] = &[
-    ("linearizable", Promise::Linearizable),
-    ("sequential", Promise::Sequential),
-    ("regular", Promise::Regular),
-    ("eventual", Promise::Eventual),
-];
-
 /// Reads a description; what belongs together is checked later.
 pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Problems> {
     let mut reader = DescriptionReader {
         file,
         text,
         problems: Vec::new(),
+        failover: Failover::Unknown,
     };
     let table = match DeTable::parse(text) {
         Ok(table) => table,
@@ -73,6 +69,7 @@ struct DescriptionReader<'t> {
     file: &'t str,
     text: &'t str,
     problems: Vec<Problem>,
+    failover: Failover,
 }
 
 impl DescriptionReader<'_> {
@@ -130,7 +127,7 @@ impl DescriptionReader<'_> {
             self.add_problem(None, what.to_owned());
         }
         let (groups, patience) = groups??;
-        let (clients, promise) = clients??;
+        let (clients, (promise, isolation)) = clients??;
         Some(Description {
             name: Path::new(self.file).file_stem().map_or_else(
                 || self.file.to_owned(),
@@ -142,6 +139,8 @@ impl DescriptionReader<'_> {
             about,
             install,
             promise,
+            isolation,
+            failover: self.failover,
             start_timeout: patience,
             groups,
             clients,
@@ -170,6 +169,8 @@ impl DescriptionReader<'_> {
                     groups.push((key.span().start, group));
                 } else if &**key.get_ref() == "patience" {
                     patience = self.read_duration(key, item);
+                } else if &**key.get_ref() == "failover" {
+                    self.read_failover(key, item);
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
@@ -212,6 +213,7 @@ impl DescriptionReader<'_> {
                 "setup" => setup = self.read_template(key, item),
                 "ready" => ready = self.read_action(key, item),
                 "leader" => leader = self.read_action(key, item),
+                "failover" => self.read_failover(key, item),
                 "patience" => {
                     let long = self.read_duration(key, item);
                     *patience = (*patience).max(long);
@@ -244,13 +246,9 @@ impl DescriptionReader<'_> {
         })
     }
 
-    fn clients(
-        &mut self,
-        key: Key<'_, '_>,
-        item: Item<'_, '_>,
-    ) -> Option<(ClientDescription, Option<Promise>)> {
+    fn clients(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<(ClientDescription, Promises)> {
         let mut clients = ClientDescription::default();
-        let mut promise = None;
+        let mut promise = (None, None);
         for (key, item) in self.read_table(key, item)? {
             let name = &**key.get_ref();
             match name {
@@ -261,7 +259,7 @@ impl DescriptionReader<'_> {
                 "fail" => clients.fail = self.read_expression(key, item),
                 "version" => clients.version = self.read_expression(key, item),
                 "certificate" => clients.certificate = self.read_word(key, item),
-                "promises" => promise = self.promise(key, item),
+                "promises" => promise = self.read_promises(key, item),
                 "headers" => {
                     for (header, text) in self.read_table(key, item)? {
                         let text = self.read_template(key, text);
@@ -365,15 +363,43 @@ impl DescriptionReader<'_> {
         duration
     }
 
-    fn promise(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Promise> {
-        let word = self.read_word(key, item)?;
-        let known = PROMISES.iter().find(|(name, _)| *name == word);
-        if known.is_none() {
-            let names: Vec<&str> = PROMISES.iter().map(|(name, _)| *name).collect();
-            let what = format!("no promise is called {word:?}; there are: {}", names.join(", "));
-            self.add_problem(Some(self.line_at(item.span().start)), what);
+    fn read_failover(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) {
+        const LONGEST: Duration = Duration::from_secs(3_600);
+        let Some(word) = self.read_word(key, item) else {
+            return;
+        };
+        match humantime::parse_duration(&word) {
+            _ if word == "never" => self.failover = Failover::Never,
+            Ok(time) if time <= LONGEST => self.failover = Failover::WithinMs(time.as_millis() as u64),
+            _ => {
+                let what = format!(
+                    "`failover` is a duration of at most an hour, such as \"10s\", or \"never\"; found {word:?}"
+                );
+                self.add_problem(Some(self.line_at(item.span().start)), what);
+            }
         }
-        known.map(|(_, promise)| *promise)
+    }
+
+    /// A guarantee, or a list with one for single keys and one for transactions.
+    fn read_promises(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Promises {
+        let items = item
+            .get_ref()
+            .as_array()
+            .map_or(vec![item], |items| items.iter().collect());
+        let (mut promise, mut isolation) = (None, None);
+        for item in items {
+            let problem = match self.read_word(key, item).map(|word| word.parse()) {
+                Some(Ok(Guarantee::Registers(one))) if promise.replace(one).is_none() => continue,
+                Some(Ok(Guarantee::Isolation(level))) if isolation.replace(level).is_none() => continue,
+                Some(Ok(_)) => {
+                    "`promises` takes at most one consistency model and one isolation level".to_owned()
+                }
+                Some(Err(problem)) => problem,
+                None => continue,
+            };
+            self.add_problem(Some(self.line_at(item.span().start)), problem);
+        }
+        (promise, isolation)
     }
 
     fn read_template(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<LocatedTemplate> {

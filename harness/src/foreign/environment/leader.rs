@@ -1,6 +1,6 @@
 //! Finds the leader by asking the nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,35 +18,43 @@ use crate::foreign::protocol::Exchange;
 /// How often each node is asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The leader that each node named.
+/// What the nodes say about the leader.
 #[derive(Debug, Default)]
 pub(super) struct Leaders {
-    /// Who said of themselves, or of whom others said, that they lead.
-    claims: BTreeSet<Node>,
-    /// The last one to begin, and how many there were until then: nobody outside knows terms.
-    current: Option<(Node, u64)>,
-    begun: u64,
+    /// For each program whose last query succeeded, the leader that it named.
+    votes: BTreeMap<usize, Node>,
+    /// The named nodes, oldest claim first. A node that does not respond keeps its position, so that a deposed leader
+    /// that resumes after a pause does not look like a new one.
+    seniority: Vec<Node>,
     next: Option<Instant>,
 }
 
 impl Leaders {
-    fn claim(&mut self, node: Node) {
-        if self.claims.insert(node) {
-            self.begun += 1;
-            self.current = Some((node, self.begun));
+    /// Records the leader that a program on `node` named.
+    fn record(&mut self, place: usize, node: Node, named: Option<Node>) {
+        self.votes.remove(&place);
+        self.votes.extend(named.map(|leader| (place, leader)));
+        if named != Some(node) && !self.claims().contains(&node) {
+            self.seniority.retain(|other| *other != node);
         }
+        self.seniority
+            .extend(named.filter(|leader| !self.seniority.contains(leader)));
     }
 
-    fn renounce(&mut self, node: Node) {
-        self.claims.remove(&node);
-        if self.current.is_some_and(|(leader, _)| leader == node) {
-            self.current = self.claims.first().map(|other| (*other, self.begun));
-        }
+    /// The node that most programs name; of several, the one with the newest claim.
+    fn current(&self) -> Option<Node> {
+        let votes = |node: &Node| self.votes.values().filter(|named| *named == node).count();
+        self.seniority
+            .iter()
+            .copied()
+            .filter(|node| votes(node) > 0)
+            .max_by_key(votes)
     }
 
-    /// All who are said to lead.
+    /// All nodes that are named as a leader.
     pub fn claims(&self) -> Vec<Node> {
-        self.claims.iter().copied().collect()
+        let named: BTreeSet<Node> = self.votes.values().copied().collect();
+        named.into_iter().collect()
     }
 
     /// When the nodes are to be asked again.
@@ -68,8 +76,7 @@ impl ForeignCluster {
             for place in self.programs.indexes_of_group(group) {
                 let purpose = QueryPurpose::Leader { place };
                 if !self.programs.is_well(place) {
-                    let node = self.programs.get(place).process.node;
-                    self.leaders.renounce(node);
+                    self.leaders.votes.remove(&place);
                 } else if !self.open_queries.values().any(|asked| *asked == purpose) {
                     // What cannot be asked now was checked when the cluster came up.
                     let _ = self.ask_action(place, leader, POLL_INTERVAL * 5, purpose);
@@ -83,7 +90,7 @@ impl ForeignCluster {
         let process = &self.programs.get(place).process;
         let (node, group) = (process.node, process.group);
         let Exchange::Answered(reply) = run_exchange(response) else {
-            self.leaders.renounce(node);
+            self.leaders.votes.remove(&place);
             return;
         };
         let meaning = self.description.groups[group]
@@ -97,17 +104,9 @@ impl ForeignCluster {
             None if reply.text.trim().is_empty() => Value::from(true),
             None => Value::from(reply.text.trim()),
         };
-        match self.node_named(&text_of(&value)) {
-            Some(other) if other != node => {
-                self.leaders.renounce(node);
-                self.leaders.claim(other);
-            }
-            Some(_) => self.leaders.claim(node),
-            None if is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1") => {
-                self.leaders.claim(node);
-            }
-            None => self.leaders.renounce(node),
-        }
+        let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");
+        let named = self.node_named(&text_of(&value)).or(leads_itself.then_some(node));
+        self.leaders.record(place, node, named);
     }
 
     /// The node that a name or an address means.
@@ -126,9 +125,42 @@ impl ForeignCluster {
 
     /// How the cluster looks from outside.
     pub(super) fn view(&self) -> ClusterView {
+        let up = self.programs.running_nodes();
+        // The others go on naming a leader that was killed. Terms are unknown from outside.
+        let leader = self.leaders.current().filter(|node| up.contains(node));
         ClusterView {
-            leader: self.leaders.current,
-            up: self.programs.running_nodes(),
+            leader: leader.map(|node| (node, 0)),
+            up,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deposed_leader_that_still_claims_to_lead_is_not_a_new_leader() {
+        let (n1, n2, n3) = (Node(1), Node(2), Node(3));
+        let mut leaders = Leaders::default();
+        leaders.record(0, n1, Some(n1));
+        leaders.record(1, n2, Some(n2));
+        assert_eq!(leaders.current(), Some(n2));
+        leaders.votes.remove(&0);
+        leaders.record(0, n1, Some(n1));
+        assert_eq!(leaders.current(), Some(n2));
+        leaders.record(2, n3, Some(n1));
+        assert_eq!(leaders.current(), Some(n1), "two of three name it");
+    }
+
+    #[test]
+    fn a_node_that_stepped_down_can_lead_again() {
+        let (n1, n2) = (Node(1), Node(2));
+        let mut leaders = Leaders::default();
+        leaders.record(0, n1, Some(n1));
+        leaders.record(1, n2, Some(n2));
+        leaders.record(0, n1, None);
+        leaders.record(0, n1, Some(n1));
+        assert_eq!(leaders.current(), Some(n1));
     }
 }

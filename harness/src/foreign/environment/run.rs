@@ -13,7 +13,7 @@ use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, LoopEvent};
 use crate::bundled::environment::Summary;
 use crate::event_loop::{self, Environment, Inbox, Step};
-use crate::foreign::description::key_of;
+use crate::foreign::description::{key_of, required_keys};
 use crate::foreign::driver::message::{NO_LEADER, PRECONDITION, Request, Response};
 
 /// How long a driver may take to report an operation beyond its time-out.
@@ -25,6 +25,23 @@ impl ForeignCluster {
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Summary {
         event_loop::run(&mut self, step, listener);
         self.stop()
+    }
+
+    /// The runner's probes are reads. A system that offers transactions only gets one that reads.
+    fn probe_as_transaction(&self, call: &Call) -> Option<Call> {
+        let offered = &self.clients.as_ref().unwrap_or(&self.asker).operations;
+        if call.f != Function::Read
+            || required_keys(&self.workload) != ["txn"]
+            || offered.iter().any(|f| f == "read")
+        {
+            return None;
+        }
+        let step = Value::from(vec!["r".into(), Value::Text(call.key.clone()), Value::Nil]);
+        Some(Call {
+            f: Function::Txn,
+            key: "".into(),
+            value: vec![step].into(),
+        })
     }
 }
 
@@ -38,6 +55,7 @@ impl Environment for ForeignCluster {
             timeout_ms,
             ..
         } = attempt;
+        let call = self.probe_as_transaction(&call).unwrap_or(call);
         let own = self.clients.is_some();
         let f = if own {
             Some(call.f.name())
@@ -103,7 +121,17 @@ impl Environment for ForeignCluster {
             }
             LoopEvent::Answered(response) => {
                 if let Some(call) = inbox.take_pending(response.id) {
-                    inbox.answer(response.id, conclude_answer(&call, response));
+                    let attempt = response.id;
+                    let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+                    let answer = conclude_answer(&call, response);
+                    inbox.push(match responder {
+                        Some(node) => Input::Redirected {
+                            attempt,
+                            node,
+                            answer,
+                        },
+                        None => Input::Answer { attempt, answer },
+                    });
                 }
             }
             LoopEvent::Silent { what, why } => {

@@ -13,6 +13,7 @@
 //! the same one: a store that refuses and applies all the same cannot hide behind its own deduplication. And when
 //! the node that was believed to lead refuses, some clients leave it at that: their `fail` must never be seen.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use perjury_checker::history::PRECONDITION_FAILED;
@@ -37,6 +38,14 @@ const MAX_REDIRECTS: u8 = 2;
 /// One in so many changes that the believed leader refuses is not tried again.
 const GIVE_UP_ONE_IN: u32 = 3;
 
+/// The same for the followers of an external system. What its leader rejects is never sent again: if the system file
+/// is wrong about the rejection, a retry would hide that behind a write that was applied twice.
+const GIVE_UP_AT_FOLLOWER_ONE_IN: u32 = 8;
+
+/// After this many definite failures in a row, a client of an external system tries the next node. A follower's rejection
+/// of a transaction looks like any other abort.
+const FAILURES_BEFORE_MOVING: u8 = 3;
+
 #[derive(Debug)]
 pub(crate) struct Client {
     /// Its number in the history; retired after an `info`.
@@ -52,6 +61,9 @@ pub(crate) struct Client {
     last_write_node: Option<Node>,
     /// Whether it stays at home, whatever it is answered there.
     pinned_to_home: bool,
+    external: bool,
+    /// Changes in a row that failed at the presumed leader.
+    failures: u8,
     nodes: u16,
     /// How long it waits for an answer, at least a second.
     patience_ms: u64,
@@ -68,6 +80,10 @@ pub(crate) struct OpenOperation {
     pub(crate) call: Call,
     /// Its session, if it changes anything.
     pub(crate) session: Option<(u64, u64)>,
+    /// When it was invoked.
+    pub(crate) began_ns: u64,
+    /// The node that it was sent to first.
+    pub(crate) first_node: Node,
     /// When the client gives up.
     pub(crate) deadline_ns: u64,
     /// The attempt that is under way.
@@ -113,6 +129,8 @@ impl Client {
             leader: None,
             last_write_node: None,
             pinned_to_home: stays,
+            external: options.external.is_some(),
+            failures: 0,
             nodes,
             patience_ms: request_timeout_ms.max(1_000),
             avoid_until_ns: vec![[0; 2]; usize::from(nodes)],
@@ -160,7 +178,7 @@ impl Client {
         operation: usize,
         call: Call,
         node: Node,
-        deadline_ns: u64,
+        window_ns: Range<u64>,
         last: bool,
     ) {
         let session = changes_state(&call.f).then(|| {
@@ -171,7 +189,9 @@ impl Client {
             operation,
             call,
             session,
-            deadline_ns,
+            began_ns: window_ns.start,
+            first_node: node,
+            deadline_ns: window_ns.end,
             attempt: None,
             node,
             last,
@@ -200,7 +220,9 @@ impl Client {
                 quorum,
                 ..
             } => {
-                if changes_state(&open.call.f) {
+                // Followers of an external system may serve read-only transactions.
+                if changes_state(&open.call.f) && (!self.external || open.call.writes()) {
+                    self.failures = 0;
                     self.leader = Some(node);
                     self.last_write_node = Some(node);
                 }
@@ -224,6 +246,13 @@ impl Client {
                 // carried it. Other refusals say nothing about an attempt before them.
                 let settled =
                     !open.may_have_applied || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
+                if self.external && &*error != PRECONDITION_FAILED && node == self.leader.unwrap_or(self.home)
+                {
+                    self.failures = (self.failures + 1) % FAILURES_BEFORE_MOVING;
+                    if self.failures == 0 {
+                        self.leader = Some(Node(node.0 % self.nodes + 1));
+                    }
+                }
                 let outcome = if settled { Outcome::Fail } else { Outcome::Info };
                 NextAction::End(OperationResult {
                     outcome,
@@ -245,7 +274,14 @@ impl Client {
                 if self.pinned_to_home && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }
-                if deposed && !open.may_have_applied && self.rng.random_range(0..GIVE_UP_ONE_IN) == 0 {
+                let one_in = match (self.external, deposed) {
+                    (true, true) => Some(1),
+                    (true, false) => changes_state(&open.call.f).then_some(GIVE_UP_AT_FOLLOWER_ONE_IN),
+                    (false, _) => deposed.then_some(GIVE_UP_ONE_IN),
+                };
+                if !open.may_have_applied
+                    && one_in.is_some_and(|one_in| self.rng.random_range(0..one_in) == 0)
+                {
                     return Some(NextAction::End(open.given_up(error)));
                 }
                 if !open.may_have_applied
@@ -321,232 +357,4 @@ impl OpenOperation {
 }
 
 #[cfg(test)]
-mod tests {
-    use perjury_checker::Key;
-
-    use super::*;
-
-    const MS: u64 = 1_000_000;
-
-    fn ok() -> Answer {
-        Answer::Ok {
-            value: Value::Nil,
-            version: None,
-            quorum: None,
-            term: 1,
-        }
-    }
-
-    fn differed() -> Answer {
-        Answer::Failed {
-            error: PRECONDITION_FAILED.into(),
-            observed: Some(5.into()),
-            version: None,
-        }
-    }
-
-    fn invalid() -> Answer {
-        Answer::Failed {
-            error: "invalid".into(),
-            observed: None,
-            version: None,
-        }
-    }
-
-    fn away() -> Answer {
-        Answer::Unavailable {
-            error: "no-leader".into(),
-            leader: None,
-        }
-    }
-
-    fn lost() -> Answer {
-        Answer::Unknown {
-            error: "timeout".into(),
-        }
-    }
-
-    fn client(number: usize, nodes: u16, seed: u64) -> Client {
-        let options = Options {
-            nodes,
-            seed,
-            ..Options::default()
-        };
-        Client::new(number, &options, false)
-    }
-
-    fn opened(f: Function) -> Client {
-        let mut client = client(0, 3, 7);
-        client.begin_operation(
-            0,
-            Call {
-                f,
-                key: Key::from("k0"),
-                value: 1.into(),
-            },
-            Node(1),
-            1_000 * MS,
-            false,
-        );
-        client
-    }
-
-    /// How the operation ends if its attempts are answered so, and then no more.
-    fn ending(f: Function, retries: bool, answers: &[Answer]) -> (Outcome, Option<Value>) {
-        let mut client = opened(f);
-        let mut now_ns = 0;
-        for answer in answers {
-            if let Some(open) = client.open.as_mut() {
-                open.attempt = Some(1);
-            }
-            match client.decide_next(now_ns, answer.clone(), retries) {
-                Some(NextAction::End(end)) => return (end.outcome, end.observed),
-                Some(NextAction::Retry(at_ns)) => now_ns = at_ns,
-                None => break,
-            }
-        }
-        let end = client
-            .open
-            .map(|open| open.given_up("late".into()))
-            .expect("open");
-        (end.outcome, end.observed)
-    }
-
-    #[test]
-    fn an_operation_fails_only_if_every_attempt_surely_did_nothing() {
-        use Function::{Cas, Increment, Read, Write};
-        use Outcome::{Fail, Info, Ok};
-        let cases: [(Function, bool, &[Answer], Outcome); 16] = [
-            (Write, false, &[ok()], Ok),
-            (Write, false, &[away(), ok()], Ok),
-            (Write, false, &[away(), away()], Fail),
-            (Write, false, &[invalid()], Fail),
-            (Write, false, &[lost(), ok()], Info),
-            (Write, false, &[away(), lost(), ok()], Info),
-            (Cas, false, &[differed()], Fail),
-            (Cas, false, &[away(), differed()], Fail),
-            (Cas, false, &[lost(), differed()], Info),
-            (Increment, true, &[lost(), ok()], Ok),
-            (Increment, true, &[lost(), away(), away()], Info),
-            (Increment, true, &[lost(), invalid()], Info),
-            (Increment, true, &[away(), lost(), lost()], Info),
-            (Cas, true, &[lost(), differed()], Fail),
-            (Read, true, &[lost(), ok()], Ok),
-            (Read, false, &[lost()], Info),
-        ];
-        for (f, retries, answers, expected) in cases {
-            let (outcome, _) = ending(f.clone(), retries, answers);
-            assert_eq!(outcome, expected, "{f} (retries: {retries}): {answers:?}");
-        }
-    }
-
-    #[test]
-    fn a_doubtful_request_is_retried_until_it_is_settled_or_late() {
-        for seed in 0..50 {
-            let mut client = client(0, 3, seed);
-            client.last_write_node = Some(Node(1));
-            let call = Call {
-                f: Function::Increment,
-                key: Key::from("k0"),
-                value: 1.into(),
-            };
-            client.begin_operation(0, call, Node(1), 1_000 * MS, false);
-            assert!(matches!(
-                client.decide_next(0, lost(), true),
-                Some(NextAction::Retry(_))
-            ));
-            assert!(
-                matches!(client.decide_next(MS, away(), true), Some(NextAction::Retry(_))),
-                "seed {seed}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_refused_request_is_sent_anew_and_a_doubtful_one_is_not() {
-        let mut client = opened(Function::Increment);
-        let session = |client: &Client| client.open.as_ref().and_then(|open| open.session);
-        assert_eq!(session(&client), Some((0, 1)));
-        client.decide_next(0, away(), true);
-        assert_eq!(session(&client), Some((0, 2)));
-        client.decide_next(0, lost(), true);
-        client.decide_next(0, away(), true);
-        assert_eq!(session(&client), Some((0, 2)));
-    }
-
-    #[test]
-    fn what_a_failed_compare_and_set_saw_is_evidence_only_if_it_is_settled() {
-        assert_eq!(ending(Function::Cas, false, &[differed()]).1, Some(5.into()));
-        assert_eq!(ending(Function::Cas, true, &[lost(), invalid()]).1, None);
-    }
-
-    #[test]
-    fn hints_are_followed_at_once_but_not_in_circles() {
-        let mut client = opened(Function::Write);
-        let mut pauses = 0;
-        let mut now_ns = 0;
-        for turn in 0..20 {
-            let asked = client.open.as_ref().map(|open| open.node).expect("open");
-            let hint = if asked == Node(1) { Node(2) } else { Node(1) };
-            let answer = Answer::Unavailable {
-                error: "not-leader".into(),
-                leader: Some(hint),
-            };
-            match client.decide_next(now_ns, answer, false) {
-                Some(NextAction::Retry(at_ns)) => {
-                    assert_eq!(
-                        client.open.as_ref().map(|open| open.node),
-                        Some(hint),
-                        "turn {turn}"
-                    );
-                    pauses += u64::from(at_ns > now_ns);
-                    now_ns = at_ns;
-                }
-                other => panic!("turn {turn}: {other:?}"),
-            }
-        }
-        assert_eq!(pauses, 6);
-    }
-
-    #[test]
-    fn a_client_goes_on_asking_its_home_whoever_leads() {
-        let mut client = client(2, 5, 7);
-        client.leader = Some(Node(1));
-        for f in [Function::Read, Function::Write] {
-            let asked: Vec<Node> = (0..1_000).map(|_| client.choose(0, &f)).collect();
-            let home = asked.iter().filter(|node| **node == Node(3)).count();
-            let leader = asked.iter().filter(|node| **node == Node(1)).count();
-            assert!(
-                home > 120 && leader > 300,
-                "{f}: {home} times home, {leader} times the leader"
-            );
-            assert!((1..=5).all(|node| asked.contains(&Node(node))));
-        }
-    }
-
-    #[test]
-    fn a_client_that_stays_asks_its_node_and_whom_that_one_names() {
-        let mut client = Client::new(2, &Options::default(), true);
-        let mut answered = |leader: Option<Node>| {
-            let node = client.choose(0, &Function::Write);
-            assert_eq!(node, Node(3));
-            let (f, key, value) = (Function::Write, Key::from("k0"), 1.into());
-            client.begin_operation(0, Call { f, key, value }, node, 1_000 * MS, false);
-            let error = "not-leader".into();
-            client.decide_next(0, Answer::Unavailable { error, leader }, false)
-        };
-        assert!(matches!(answered(Some(Node(1))), Some(NextAction::Retry(0))));
-        assert!(matches!(answered(None), Some(NextAction::End(end)) if end.outcome == Outcome::Fail));
-    }
-
-    #[test]
-    fn a_node_that_lets_reads_hang_is_spared_reads_but_not_changes() {
-        let mut client = opened(Function::Read);
-        client.decide_next(0, lost(), false);
-        let asked =
-            |client: &mut Client, now_ns, f| (0..400).filter(|_| client.choose(now_ns, f) == Node(1)).count();
-        assert!(asked(&mut client, 1, &Function::Read) < 40);
-        assert!(asked(&mut client, 1, &Function::Write) > 200);
-        assert!(asked(&mut client, 2_000 * MS, &Function::Read) > 200);
-    }
-}
+mod tests;

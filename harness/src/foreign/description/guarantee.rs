@@ -1,0 +1,60 @@
+//! The guarantees that `promises` and `--expect` can name.
+
+use std::fmt;
+use std::str::FromStr;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Level;
+
+const MODELS: [(&str, Promise); 4] = [
+    ("linearizable", Promise::Linearizable),
+    ("sequential", Promise::Sequential),
+    ("regular", Promise::Regular),
+    ("eventual", Promise::Eventual),
+];
+
+/// A consistency model or an isolation level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guarantee {
+    /// Of operations on one key.
+    Registers(Promise),
+    /// Of transactions.
+    Isolation(Level),
+}
+
+impl Guarantee {
+    /// Its name in a file and on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            Guarantee::Registers(promise) => MODELS
+                .iter()
+                .find(|model| model.1 == promise)
+                .map_or("", |model| model.0),
+            Guarantee::Isolation(level) => level.name(),
+        }
+    }
+}
+
+impl fmt::Display for Guarantee {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Guarantee {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Some((_, promise)) = MODELS.iter().find(|model| model.0 == text) {
+            return Ok(Guarantee::Registers(*promise));
+        }
+        text.parse().map(Guarantee::Isolation).map_err(|_| {
+            let levels: Vec<&str> = Level::all().map(Level::name).collect();
+            format!(
+                "unknown guarantee {text:?}; expected one of: {}; or an isolation level: {}",
+                MODELS.map(|model| model.0).join(", "),
+                levels.join(", ")
+            )
+        })
+    }
+}

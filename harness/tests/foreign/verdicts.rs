@@ -1,0 +1,254 @@
+//! The habits of real clusters are not violations, and a run has one verdict.
+
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use libtest_mimic::{Failed, Trial};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tempfile::TempDir;
+
+use super::{described, expect, perjury, write};
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        Trial::test("verdicts: followers may reject requests", rejecting_followers),
+        Trial::test(
+            "verdicts: a stale set fails only where that is forbidden",
+            stale_set,
+        ),
+        Trial::test(
+            "verdicts: transactions are checked at the declared level",
+            isolation,
+        ),
+        Trial::test(
+            "verdicts: a failed write that is read is a violation",
+            failed_write,
+        ),
+        Trial::test(
+            "verdicts: short faults at a leader that stays are not enough",
+            no_failover,
+        ),
+        Trial::test("verdicts: a stalled control node excuses a timeout", stalled),
+        Trial::test("verdicts: guarantees and failover are validated", validated),
+    ]
+}
+
+const TEST: &[&str] = &["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
+
+/// A folder with the store's file, and more lines under `[client]`.
+fn store(habit: &str, client: &str) -> Result<TempDir, Failed> {
+    let folder = tempfile::tempdir()?;
+    write(folder.path(), &(described(habit)? + client))?;
+    Ok(folder)
+}
+
+/// A folder with a one-node system whose driver is this Python function of `op` and the dictionary `state`.
+fn scripted(ops: &str, function: &str, client: &str) -> Result<TempDir, Failed> {
+    let folder = tempfile::tempdir()?;
+    let driver = format!(
+        "import json, sys, time\nstate = {{}}\ndef respond(op):\n{function}\ninput()\n\
+         print(json.dumps({{'hello': 1, 'ops': {ops}}}), flush=True)\nfor line in sys.stdin:\n    op = json.loads(line)\n    \
+         print(json.dumps({{'id': op['id'], **respond(op)}}), flush=True)\n"
+    );
+    std::fs::write(folder.path().join("driver.py"), driver)?;
+    let file = format!(
+        "[node]\ncount = 1\nstart = \"sleep 600\"\n[client]\ndriver = \"python3 driver.py\"\n{client}"
+    );
+    write(folder.path(), &file)?;
+    Ok(folder)
+}
+
+/// Runs a short test, and expects `check` to agree with it.
+fn test(folder: &TempDir, more: &[&str], code: i32, words: &[&str]) -> Result<String, Failed> {
+    let found = perjury(folder.path(), &[TEST, &["--time-limit", "2s"], more].concat())?;
+    expect(found.clone(), code, words)?;
+    if code != 254 {
+        expect(
+            perjury(folder.path(), &["check", "results/runs/latest"])?,
+            code,
+            &[],
+        )?;
+    }
+    Ok(found.1)
+}
+
+fn rejecting_followers() -> Result<(), Failed> {
+    for rule in ["", "fail = \"'not leader' in text\""] {
+        let output = test(
+            &store("last-leads", rule)?,
+            &[],
+            0,
+            &["n3 leads\n", "n3 served within"],
+        )?;
+        assert!(!output.contains("term"), "{output}");
+    }
+    Ok(())
+}
+
+fn stale_set() -> Result<(), Failed> {
+    let delayed = "    added = state.setdefault(op['key'], [])
+    if op['f'] == 'add':
+        added.append((time.time() + 1, op['value']))
+    return {'ok': True, 'value': [value for at, value in added if at < time.time()]}";
+    let folder = scripted("['read', 'add']", delayed, "promises = \"eventual\"")?;
+    test(&folder, &["-w", "set"], 0, &["Stale reads missed"])?;
+    let output = test(
+        &folder,
+        &["-w", "set", "--expect", "linearizable"],
+        1,
+        &["a stale read"],
+    )?;
+    assert!(!output.contains("lost"), "{output}");
+    let folder = scripted(
+        "['read', 'add']",
+        &delayed.replace("+ 1", "+ op['value'] % 2 * 1e6"),
+        "promises = \"eventual\"",
+    )?;
+    test(
+        &folder,
+        &["-w", "set", "--recovery-limit", "2s"],
+        1,
+        &["are lost"],
+    )
+    .map(drop)
+}
+
+fn isolation() -> Result<(), Failed> {
+    // Serializable, but a read-only transaction sees the initial state.
+    let old_snapshots = "    steps = op['value']
+    lists = state if any(f != 'r' for f, _, _ in steps) else {}
+    for step in steps:
+        elements = lists.setdefault(step[1], [])
+        if step[0] == 'r':
+            step[2] = list(elements)
+        else:
+            elements.append(step[2])
+    return {'ok': True, 'value': steps}";
+    let folder = scripted("['txn']", old_snapshots, "promises = \"snapshot-isolation\"")?;
+    test(&folder, &[], 0, &["no violation of snapshot-isolation"])?;
+    test(
+        &folder,
+        &["--expect", "serializable"],
+        0,
+        &["no violation of serializable"],
+    )?;
+    test(
+        &folder,
+        &["--isolation", "strict-serializable"],
+        1,
+        &["--isolation strict-serializable"],
+    )?;
+    test(
+        &folder,
+        &["-w", "bank", "--isolation", "read-committed"],
+        254,
+        &["allows the anomaly"],
+    )?;
+    test(
+        &folder,
+        &["-w", "register", "--isolation", "serializable"],
+        254,
+        &["does not check one"],
+    )
+    .map(drop)
+}
+
+fn failed_write() -> Result<(), Failed> {
+    let applies_anyway = "    if op['f'] == 'write':
+        state[op['key']] = op['value']
+        return {'fail': 'busy'} if op['value'] % 3 == 0 else {'ok': True}
+    return {'ok': True, 'value': state.get(op['key'])}";
+    let folder = scripted("['read', 'write']", applies_anyway, "")?;
+    test(
+        &folder,
+        &[],
+        1,
+        &[
+            "reported as failed",
+            "Either the system",
+            "`fail` rule of ./mykv.toml",
+        ],
+    )
+    .map(drop)
+}
+
+fn no_failover() -> Result<(), Failed> {
+    let folder = store("last-leads", "fail = \"'not leader' in text\"")?;
+    let faults = [
+        "--nemesis",
+        "pause",
+        "--target",
+        "leader",
+        "--interval",
+        "1s",
+        "--time-limit",
+        "3s",
+    ];
+    let run = || perjury(folder.path(), &[TEST, &faults].concat());
+    expect(
+        run()?,
+        2,
+        &["the leader never changed", "--interval", "0 failovers observed"],
+    )?;
+    let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
+    write(
+        folder.path(),
+        &file.replace("[node]", "[node]\nfailover = \"never\""),
+    )?;
+    expect(run()?, 0, &[])
+}
+
+fn stalled() -> Result<(), Failed> {
+    let dies_down = "    if time.time() > state.setdefault('end', time.time() + 1):
+        return {'info': 'timeout'}
+    return {'ok': True, 'value': None} if op['f'] == 'read' else {'info': 'timeout'}";
+    let folder = scripted("['read', 'write']", dies_down, "")?;
+    let mut control = Command::new(env!("CARGO_BIN_EXE_perjury"))
+        .args([TEST, &["--time-limit", "2s", "--recovery-limit", "3s"]].concat())
+        .current_dir(folder.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let mut progress = BufReader::new(control.stderr.take().ok_or("no stderr")?).lines();
+    progress.find(|line| line.as_ref().is_ok_and(|line| line.contains("waiting until")));
+    let pid = Pid::from_raw(control.id().cast_signed());
+    kill(pid, Signal::SIGSTOP)?;
+    std::thread::sleep(Duration::from_secs(4));
+    kill(pid, Signal::SIGCONT)?;
+    let mut output = String::new();
+    control
+        .stdout
+        .take()
+        .ok_or("no stdout")?
+        .read_to_string(&mut output)?;
+    expect(
+        (control.wait()?.code(), output),
+        2,
+        &["control node was overloaded", "not serving after 3000 ms"],
+    )?;
+    expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 2, &[])
+}
+
+fn validated() -> Result<(), Failed> {
+    test(
+        &store("none", "promises = \"snapshot\"")?,
+        &[],
+        254,
+        &["mykv.toml:9: unknown guarantee", "snapshot-isolation"],
+    )?;
+    test(
+        &store("none", "promises = [\"regular\", \"eventual\"]")?,
+        &[],
+        254,
+        &["at most one"],
+    )?;
+    let folder = store("none", "promises = [\"regular\", \"serializable\"]")?;
+    test(&folder, &[], 0, &["registers are regular"])?;
+    write(
+        folder.path(),
+        &described("none")?.replace("[node]", "[node]\nfailover = \"soon\""),
+    )?;
+    test(&folder, &[], 254, &["mykv.toml:2: `failover` is a duration"]).map(drop)
+}

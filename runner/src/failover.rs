@@ -1,0 +1,321 @@
+//! Observes how an external system reacts to faults: who leads, when it has failed over, and when it has recovered.
+//!
+//! The leader is the node that the environment reports. If the system file names none, it is the only node that accepts
+//! writes while others reject them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_checker::words::duration;
+use perjury_nemesis::paced::{DWELL_MS, QUIET_MS};
+use perjury_nemesis::{Node, ResolvedFault};
+use perjury_workloads::{Coverage, Failovers};
+
+use crate::clients::OpenOperation;
+use crate::options::{External, Failover, MS};
+use crate::probes::is_response;
+use crate::step::Answer;
+
+/// A node is presumed to lead once it has accepted this many writes in a row.
+const STREAK: u32 = 20;
+
+/// How long a fault that isolates nobody lasts while the system's failover time is unknown.
+const UNAIMED_MS: u64 = 10_000;
+
+/// An active fault.
+#[derive(Debug)]
+struct ActiveFault {
+    since_ns: u64,
+    /// The nodes that it isolates or stops.
+    hit: BTreeSet<Node>,
+    /// Whether these are at most half of the cluster, so that the rest can take over.
+    survivable: bool,
+    is_cut: bool,
+    hits_leader: bool,
+    /// Since when the rest of the cluster has accepted writes on its own.
+    served_since_ns: Option<u64>,
+}
+
+/// Consecutive writes that one node accepted.
+#[derive(Clone, Copy, Debug)]
+struct Streak {
+    node: Node,
+    writes: u32,
+    /// Whether a node that no fault hit rejected one meanwhile.
+    contested: bool,
+}
+
+/// What survivable faults have shown so far.
+#[derive(Debug, Default)]
+struct Experience {
+    longest_ns: u64,
+    longest_cut_ns: u64,
+    longest_at_leader_ns: u64,
+    /// Whether a request failed or timed out during one.
+    disturbed: bool,
+    /// Whether writes succeeded while the leader was stopped.
+    served_without_leader: bool,
+    /// The longest time from a fault at the leader to the first write under its successor.
+    slowest_failover_ns: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(crate) struct FailoverWatch {
+    nodes: u16,
+    reports_leader: bool,
+    failover: Failover,
+    always_available: bool,
+    /// Whether some nodes did not serve at the start, and all never served together since.
+    pub(crate) followers_reject: bool,
+    leader: Option<Node>,
+    last_leader: Option<Node>,
+    failovers: u64,
+    streak: Option<Streak>,
+    /// The nodes whose last response was a success.
+    serving: BTreeSet<Node>,
+    active: BTreeMap<u32, ActiveFault>,
+    experience: Experience,
+    healed_ns: u64,
+    /// The nodes that have served a request since then.
+    back: BTreeSet<Node>,
+    /// The writes that were accepted since then.
+    fresh_writes: u32,
+    /// When all was well again after that.
+    recovered_ns: Option<u64>,
+}
+
+impl FailoverWatch {
+    pub(crate) fn new(nodes: u16, external: &External) -> Self {
+        FailoverWatch {
+            nodes,
+            reports_leader: external.reports_leader,
+            failover: external.failover,
+            always_available: external.always_available,
+            followers_reject: false,
+            leader: None,
+            last_leader: None,
+            failovers: 0,
+            streak: None,
+            serving: BTreeSet::new(),
+            active: BTreeMap::new(),
+            experience: Experience::default(),
+            healed_ns: 0,
+            back: BTreeSet::new(),
+            fresh_writes: 0,
+            recovered_ns: None,
+        }
+    }
+
+    pub(crate) fn leader(&self) -> Option<Node> {
+        self.leader
+    }
+
+    /// Takes the leader that the environment reports. Changes count in the main phase only.
+    pub(crate) fn on_leader(&mut self, leader: Option<Node>, counts: bool) {
+        if self.reports_leader {
+            self.set_leader(leader, counts);
+        }
+    }
+
+    fn set_leader(&mut self, leader: Option<Node>, counts: bool) {
+        self.leader = leader;
+        if let Some(new) = leader {
+            let changed = self.last_leader.replace(new).is_some_and(|old| old != new);
+            self.failovers += u64::from(changed && counts);
+        }
+    }
+
+    pub(crate) fn on_injected(&mut self, now_ns: u64, id: u32, fault: &ResolvedFault) {
+        let hit = fault.isolated_nodes(self.nodes);
+        let active = ActiveFault {
+            since_ns: now_ns,
+            survivable: (1..=usize::from(self.nodes / 2)).contains(&hit.len()),
+            is_cut: matches!(fault, ResolvedFault::Cut { .. }),
+            // The report of a kill may overtake the news that the leader is gone, or follow it.
+            hits_leader: self.last_leader.is_some_and(|leader| hit.contains(&leader)),
+            hit,
+            served_since_ns: None,
+        };
+        self.active.insert(id, active);
+    }
+
+    pub(crate) fn on_healed(&mut self, now_ns: u64, id: u32) {
+        self.healed_ns = now_ns;
+        self.back.clear();
+        self.fresh_writes = 0;
+        self.recovered_ns = None;
+        let Some(fault) = self.active.remove(&id).filter(|fault| fault.survivable) else {
+            return;
+        };
+        let seen = &mut self.experience;
+        for (longest_ns, applies) in [
+            (&mut seen.longest_ns, true),
+            (&mut seen.longest_cut_ns, fault.is_cut),
+            (&mut seen.longest_at_leader_ns, fault.hits_leader),
+        ] {
+            if applies {
+                *longest_ns = (*longest_ns).max(now_ns - fault.since_ns);
+            }
+        }
+        if let Some(served_ns) = fault.served_since_ns.filter(|_| fault.hits_leader) {
+            seen.served_without_leader |= !fault.is_cut;
+            seen.slowest_failover_ns = seen.slowest_failover_ns.max(Some(served_ns - fault.since_ns));
+        }
+    }
+
+    /// Takes the response to a client's attempt.
+    pub(crate) fn on_answer(&mut self, now_ns: u64, operation: &OpenOperation, answer: &Answer) {
+        let node = operation.node;
+        let error = match answer {
+            Answer::Ok { .. } => None,
+            Answer::Failed { error, .. } if &**error == PRECONDITION_FAILED => return,
+            Answer::Failed { error, .. } | Answer::Unavailable { error, .. } | Answer::Unknown { error } => {
+                Some(error)
+            }
+        };
+        if let Some(error) = error {
+            self.serving.remove(&node);
+            let is_hit = self.active.values().any(|fault| fault.hit.contains(&node));
+            // Transactions abort in a healthy cluster too.
+            self.experience.disturbed |= is_hit && !matches!(answer, Answer::Failed { .. });
+            if let Some(streak) = self.streak.as_mut().filter(|streak| streak.node != node) {
+                streak.contested |= !is_hit && operation.call.writes() && is_response(error);
+            }
+            return;
+        }
+        self.serving.insert(node);
+        self.followers_reject &= self.serving.len() < usize::from(self.nodes);
+        let is_fresh = operation.began_ns >= self.healed_ns;
+        if is_fresh {
+            self.back.insert(node);
+        }
+        if !operation.call.writes() {
+            return;
+        }
+        if !self.reports_leader {
+            self.extend_streak(node);
+        }
+        self.note_write(now_ns, operation);
+        let all_back = self.followers_reject || self.back.len() == usize::from(self.nodes);
+        self.fresh_writes = self.fresh_writes.saturating_add(u32::from(is_fresh));
+        // The next fault may aim at the leader, which takes some writes to infer.
+        let leader_settled =
+            self.leader.is_some() || (!self.reports_leader && self.fresh_writes > 2 * STREAK);
+        if is_fresh && all_back && leader_settled {
+            self.recovered_ns.get_or_insert(now_ns);
+        }
+    }
+
+    fn extend_streak(&mut self, node: Node) {
+        let mut streak = self
+            .streak
+            .filter(|streak| streak.node == node)
+            .unwrap_or(Streak {
+                node,
+                writes: 0,
+                contested: false,
+            });
+        streak.writes = streak.writes.saturating_add(1);
+        self.streak = Some(streak);
+        self.set_leader(
+            (streak.writes >= STREAK && streak.contested).then_some(node),
+            true,
+        );
+    }
+
+    /// Decides for each active fault whether an accepted write shows that the rest of the cluster serves on its own.
+    fn note_write(&mut self, now_ns: u64, write: &OpenOperation) {
+        for fault in self
+            .active
+            .values_mut()
+            .filter(|fault| write.began_ns >= fault.since_ns)
+        {
+            let led_by_the_rest = self.leader.is_some_and(|leader| !fault.hit.contains(&leader));
+            // Clients reach both sides of a partition, so the write may have been forwarded to an isolated leader. That
+            // is ruled out by a leader on the other side, or by the isolated side accepting nothing.
+            let shows_it = if !fault.is_cut {
+                true
+            } else if self.reports_leader {
+                led_by_the_rest
+            } else {
+                !fault.hit.contains(&write.node)
+            };
+            fault.served_since_ns = shows_it.then(|| fault.served_since_ns.unwrap_or(now_ns));
+        }
+    }
+
+    /// Whether a fault has lasted long enough.
+    pub(crate) fn has_reacted(&self, now_ns: u64, id: u32) -> bool {
+        let Some(fault) = self.active.get(&id) else {
+            return false;
+        };
+        let stated_ns = match self.failover {
+            Failover::WithinMs(ms) => Some(ms * MS),
+            _ => None,
+        };
+        // No client can tell when a follower notices a fault; that takes about as long as a failover.
+        let noticed_ns = self.experience.slowest_failover_ns.or(stated_ns);
+        let reacted_ns = match fault.served_since_ns {
+            _ if !fault.survivable => fault.since_ns + noticed_ns.unwrap_or((UNAIMED_MS - DWELL_MS) * MS),
+            Some(served_ns) if fault.hits_leader => served_ns,
+            Some(served_ns) => served_ns.max(fault.since_ns + noticed_ns.unwrap_or(0)),
+            None => return false,
+        };
+        now_ns >= reacted_ns + DWELL_MS * MS
+    }
+
+    /// Whether the cluster has been well for long enough since the last heal. A node that serves may still be catching up,
+    /// which takes longer in a system that is slow to fail over.
+    pub(crate) fn has_recovered(&self, now_ns: u64) -> bool {
+        let rejoin_ns = self.healed_ns + self.experience.slowest_failover_ns.unwrap_or(0) / 3;
+        self.recovered_ns
+            .is_some_and(|at_ns| now_ns >= (at_ns + QUIET_MS * MS).max(rejoin_ns))
+    }
+
+    /// Adds the failovers to the coverage, and a gap if the system had no time to react.
+    pub(crate) fn report(self, coverage: &mut Coverage) {
+        if self.experience.longest_ns == 0 || self.failover == Failover::Never {
+            return;
+        }
+        coverage.failovers = Some(Failovers {
+            observed: self.failovers,
+            leader_known: self.last_leader.is_some(),
+            longest_fault_ns: self.experience.longest_ns,
+        });
+        coverage.missing.extend(self.gap());
+    }
+
+    fn gap(&self) -> Option<String> {
+        const LONGER: &str = "Leave out --interval, --time-limit and --plan, or raise them";
+        let seen = &self.experience;
+        if self.failovers > 0 || seen.served_without_leader {
+            return None;
+        }
+        let assumed_ns = self.failover.assumed_ms() * MS;
+        if seen.longest_at_leader_ns > 0 {
+            let remedy = match seen.longest_at_leader_ns < assumed_ns {
+                true => LONGER,
+                false if self.reports_leader => "If a failover takes longer, raise `failover` under [node]",
+                false => return None,
+            };
+            return Some(format!(
+                "the leader never changed, though it was isolated or stopped for up to {}. {remedy}; if the leader is fixed, set \
+                 failover = \"never\" under [node]",
+                duration(seen.longest_at_leader_ns)
+            ));
+        }
+        let longest = duration(seen.longest_ns);
+        match self.failover {
+            _ if seen.longest_ns >= assumed_ns => None,
+            Failover::WithinMs(_) => Some(format!(
+                "the longest fault lasted {longest}, and the system takes {} to fail over. {LONGER}",
+                duration(assumed_ns)
+            )),
+            _ if seen.longest_cut_ns == 0 || seen.disturbed || self.always_available => None,
+            _ => Some(format!(
+                "the system did not react to any partition: isolated nodes served every request, and the longest fault lasted \
+                 {longest}. {LONGER}; or state the system's timeout under [node], such as failover = \"1s\""
+            )),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Follows the plan. Its clock stops at each wait, until the system has reacted to a fault or recovered from it.
+
+use std::collections::VecDeque;
+
+use perjury_nemesis::paced::{Until, Wait};
+use perjury_nemesis::{Plan, PlanStep};
+
+use crate::options::{External, MS};
+use crate::runner::Runner;
+use crate::step::Action;
+
+/// The plan's clock. Times are milliseconds since the main phase began.
+#[derive(Debug)]
+pub(crate) struct Pacing {
+    waits: VecDeque<Wait>,
+    wait_limit_ms: u64,
+    /// How far the plan's clock is behind.
+    waited_ms: u64,
+    /// Whether the first of the waits has begun.
+    waiting: bool,
+    /// The steps so far at their real times; none for a plan without waits, which needs no correction.
+    realized: Option<Plan>,
+}
+
+impl Pacing {
+    pub(crate) fn new(external: Option<&External>) -> Self {
+        let waits: VecDeque<Wait> = external
+            .iter()
+            .flat_map(|external| external.waits.clone())
+            .collect();
+        Pacing {
+            realized: (!waits.is_empty()).then(Plan::default),
+            waits,
+            wait_limit_ms: external.map_or(0, |one| one.failover.wait_limit_ms(one.reports_leader)),
+            waited_ms: 0,
+            waiting: false,
+        }
+    }
+
+    /// The wait that comes before the step that is planned for `step_ms`.
+    fn wait_before(&self, step_ms: Option<u64>) -> Option<Wait> {
+        let wait = *self.waits.front()?;
+        step_ms.is_none_or(|step_ms| wait.at_ms < step_ms).then_some(wait)
+    }
+
+    /// When the plan goes on at the latest, if its next step is planned for `step_ms`.
+    pub(crate) fn next_ms(&self, step_ms: Option<u64>) -> Option<u64> {
+        let planned_ms = match self.wait_before(step_ms) {
+            Some(wait) if self.waiting => wait.at_ms + self.wait_limit_ms,
+            Some(wait) => wait.at_ms,
+            None => step_ms?,
+        };
+        Some(planned_ms + self.waited_ms)
+    }
+
+    pub(crate) fn into_realized(self, main_ms: u64) -> Option<(Plan, u64)> {
+        Some((self.realized?, main_ms))
+    }
+}
+
+impl Runner {
+    /// Carries out the steps that are due. Returns whether the last wait has ended.
+    pub(crate) fn follow_plan(&mut self, out: &mut Vec<Action>) -> bool {
+        let elapsed_ms = (self.now_ns - self.phase_began_ns()) / MS;
+        loop {
+            let step_ms = self.faults.next_ms();
+            let is_due = self
+                .pacing
+                .next_ms(step_ms)
+                .is_some_and(|at_ms| at_ms <= elapsed_ms);
+            match self.pacing.wait_before(step_ms) {
+                None if is_due => self.take_step(elapsed_ms, out),
+                Some(_) if is_due && !self.pacing.waiting => self.pacing.waiting = true,
+                Some(wait) if self.pacing.waiting && (is_due || self.has_happened(wait.until)) => {
+                    self.pacing.waiting = false;
+                    self.pacing.waited_ms = elapsed_ms - wait.at_ms;
+                    self.pacing.waits.pop_front();
+                    if self.pacing.waits.is_empty() {
+                        return true;
+                    }
+                }
+                _ => return false,
+            }
+        }
+    }
+
+    fn take_step(&mut self, at_ms: u64, out: &mut Vec<Action>) {
+        if let (Some(realized), Some(step)) = (&mut self.pacing.realized, self.faults.next_step()) {
+            realized.steps.push(PlanStep {
+                at_ms,
+                ..step.clone()
+            });
+        }
+        if let Some(watch) = &self.watch {
+            self.faults.see_leader(watch.leader());
+        }
+        self.with_faults(out, |faults, out| faults.step(out));
+    }
+
+    fn has_happened(&self, until: Until) -> bool {
+        self.watch.as_ref().is_none_or(|watch| match until {
+            Until::Reaction(id) => self.faults.has_failed(id) || watch.has_reacted(self.now_ns, id),
+            Until::Recovery => self.faults.is_quiet() && watch.has_recovered(self.now_ns),
+        })
+    }
+}

@@ -1,0 +1,426 @@
+//! External clusters in virtual time: a primary with two standbys, and timeouts like those of real systems.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::{Function, Key, Value};
+use perjury_nemesis::paced::{PacedPlan, paced_plan};
+use perjury_nemesis::{Node, StepKind, stream};
+use perjury_runner::{
+    Action, Answer, Attempt, ClusterView, External, Failover, FaultEffect, Input, Options, Runner, Summary,
+    exit,
+};
+
+const MS: u64 = 1_000_000;
+const NODES: u16 = 3;
+
+#[derive(Clone, Copy, Debug)]
+struct System {
+    /// How long the primary is unreachable before a standby takes over.
+    timeout_ms: u64,
+    /// Whether an isolated primary acknowledges writes, which a failover then loses.
+    asynchronous: bool,
+    reports_leader: bool,
+    /// Whether standbys pass requests on to the primary instead of rejecting them.
+    forwards: bool,
+    /// If set, standbys serve reads that are this old.
+    lag_ms: Option<u64>,
+    /// A standby that stops responding after the first second.
+    hung: Option<Node>,
+    promise: Promise,
+    failover: Failover,
+}
+
+const SYNCHRONOUS: System = System {
+    timeout_ms: 10_000,
+    asynchronous: false,
+    reports_leader: true,
+    forwards: false,
+    lag_ms: None,
+    hung: None,
+    promise: Promise::Linearizable,
+    failover: Failover::Unknown,
+};
+
+struct Cluster {
+    system: System,
+    primary: Node,
+    /// For each fault, the nodes that it isolates, and since when.
+    faults: BTreeMap<u32, (BTreeSet<Node>, u64)>,
+    /// The elements of each key, with the times of their adds.
+    sets: BTreeMap<Key, Vec<(u64, Value)>>,
+}
+
+impl Cluster {
+    fn isolated_since(&self, node: Node) -> Option<u64> {
+        let hitting = self.faults.values().filter(|(nodes, _)| nodes.contains(&node));
+        hitting.map(|(_, since_ns)| *since_ns).min()
+    }
+
+    fn has_noticed(&self, node: Node, now_ns: u64) -> bool {
+        self.isolated_since(node)
+            .is_some_and(|since_ns| now_ns >= since_ns + self.system.timeout_ms * MS)
+    }
+
+    /// Promotes a standby if it is time. It has nothing that the old primary accepted while it was isolated.
+    fn fail_over(&mut self, now_ns: u64) -> bool {
+        let successor = (1..=NODES)
+            .map(Node)
+            .find(|node| self.isolated_since(*node).is_none());
+        let (Some(since_ns), Some(successor)) = (self.isolated_since(self.primary), successor) else {
+            return false;
+        };
+        if !self.has_noticed(self.primary, now_ns) {
+            return false;
+        }
+        self.primary = successor;
+        for elements in self.sets.values_mut() {
+            elements.retain(|(at_ns, _)| *at_ns <= since_ns);
+        }
+        true
+    }
+
+    fn respond(&mut self, now_ns: u64, Attempt { node, call, .. }: &Attempt) -> Answer {
+        let timeout = Answer::Unknown {
+            error: "timeout".into(),
+        };
+        let is_read = call.f == Function::Read;
+        let lag_ms = self.system.lag_ms.filter(|_| is_read && *node != self.primary);
+        let forwards = self.system.forwards && !self.has_noticed(*node, now_ns);
+        if self.system.hung == Some(*node) && now_ns > 2_000 * MS {
+            return timeout;
+        }
+        if *node != self.primary && lag_ms.is_none() && !forwards {
+            let error = "not the primary".into();
+            return Answer::Unavailable { error, leader: None };
+        }
+        if !is_read && !self.system.asynchronous && self.isolated_since(self.primary).is_some() {
+            return timeout;
+        }
+        let elements = self.sets.entry(call.key.clone()).or_default();
+        let value = if is_read {
+            let visible = elements
+                .iter()
+                .filter(|(at_ns, _)| at_ns + lag_ms.unwrap_or(0) * MS <= now_ns);
+            visible
+                .map(|(_, element)| element.clone())
+                .collect::<Vec<_>>()
+                .into()
+        } else {
+            elements.push((now_ns, call.value.clone()));
+            Value::Nil
+        };
+        Answer::Ok {
+            value,
+            version: None,
+            term: 0,
+            quorum: None,
+        }
+    }
+
+    fn view(&self) -> Input {
+        Input::View(ClusterView {
+            leader: self.system.reports_leader.then_some((self.primary, 0)),
+            up: (1..=NODES).map(Node).collect(),
+        })
+    }
+}
+
+/// Runs the `set` workload. Returns the summary, and the plan as it happened if it had waits.
+fn run(
+    system: System,
+    paced: PacedPlan,
+    time_limit_ms: u64,
+    seed: u64,
+) -> (Summary, Option<(PacedPlan, u64)>) {
+    const CONVERGENCE_MS: u64 = 20_000;
+    let options = Options {
+        nodes: NODES,
+        rate: 50.0,
+        time_limit_ms,
+        seed,
+        once: true,
+        external: Some(External {
+            reports_leader: system.reports_leader,
+            failover: system.failover,
+            convergence_ms: CONVERGENCE_MS,
+            waits: paced.waits,
+            ..External::default()
+        }),
+        ..Options::default()
+    };
+    let shape = perjury_workloads::Options {
+        promise: system.promise,
+        convergence: Some(Duration::from_millis(CONVERGENCE_MS)),
+        ops_per_key: Some(100),
+        ..Default::default()
+    };
+    let workload = perjury_workloads::build("set", &shape).expect("a workload");
+    let mut runner = Runner::new(options, workload, paced.plan).expect("valid options");
+    let mut cluster = Cluster {
+        system,
+        primary: Node(2),
+        faults: BTreeMap::new(),
+        sets: BTreeMap::new(),
+    };
+    let mut inputs = vec![Input::Started, cluster.view()];
+    let mut last_wake = 0;
+    let mut due = BinaryHeap::from([Reverse((0, 0)), Reverse((0, 1))]);
+    while let Some(Reverse((now_ns, index))) = due.pop().filter(|_| !runner.is_done()) {
+        if matches!(inputs[index], Input::Woke) && index != last_wake {
+            continue;
+        }
+        let mut actions = Vec::new();
+        if cluster.fail_over(now_ns) {
+            runner.step(now_ns, cluster.view(), &mut actions);
+        }
+        runner.step(now_ns, inputs[index].clone(), &mut actions);
+        for action in actions {
+            let result = Ok(FaultEffect::new(true, String::new()));
+            let (at_ns, input) = match action {
+                Action::Send(attempt) => {
+                    let answer = cluster.respond(now_ns, &attempt);
+                    let took_ms = if matches!(answer, Answer::Unknown { .. }) {
+                        attempt.timeout_ms
+                    } else {
+                        1
+                    };
+                    let attempt = attempt.id;
+                    (now_ns + took_ms * MS, Input::Answer { attempt, answer })
+                }
+                Action::Inject { id, fault } => {
+                    cluster.faults.insert(id, (fault.isolated_nodes(NODES), now_ns));
+                    (now_ns, Input::Injected { id, result })
+                }
+                Action::Heal { id } => {
+                    cluster.faults.remove(&id);
+                    (now_ns, Input::Healed { id, result })
+                }
+                Action::Wake(at_ns) => {
+                    last_wake = inputs.len();
+                    (at_ns, Input::Woke)
+                }
+                Action::Notice(_) | Action::Finish => continue,
+            };
+            due.push(Reverse((at_ns, inputs.len())));
+            inputs.push(input);
+        }
+    }
+    let finished = runner.finish();
+    let realized = finished.realized.clone().map(|(plan, main_ms)| {
+        (
+            PacedPlan {
+                plan,
+                waits: Vec::new(),
+            },
+            main_ms,
+        )
+    });
+    (finished.judge(&Default::default()), realized)
+}
+
+/// With default timing.
+fn partitioned(system: System, seed: u64) -> (Summary, (PacedPlan, u64)) {
+    let (nemesis, options) = (
+        "partition".parse().expect("known"),
+        perjury_nemesis::Options::new(NODES, 30_000),
+    );
+    let paced = paced_plan(&nemesis, &options, false, &mut stream(seed, "nemesis")).expect("a plan");
+    let limit_ms = paced.longest_ms(system.failover.wait_limit_ms(system.reports_leader));
+    let (summary, realized) = run(system, paced, limit_ms, seed);
+    (summary, realized.expect("the plan has waits"))
+}
+
+/// With the short faults of bundled systems.
+fn briefly_partitioned(system: System) -> Summary {
+    let (nemesis, options) = (
+        "partition".parse().expect("known"),
+        perjury_nemesis::Options::new(NODES, 30_000),
+    );
+    let plan = perjury_nemesis::plan(&nemesis, &options, &mut stream(1, "nemesis")).expect("a plan");
+    run(
+        system,
+        PacedPlan {
+            plan,
+            waits: Vec::new(),
+        },
+        30_000,
+        1,
+    )
+    .0
+}
+
+fn without_faults(system: System) -> Summary {
+    run(system, PacedPlan::default(), 10_000, 1).0
+}
+
+#[test]
+fn default_faults_outlast_every_stock_timeout() {
+    let habits = [(true, false), (true, true), (false, false), (false, true)];
+    for (seed, (reports_leader, forwards)) in (0..).zip(habits) {
+        for (timeout_ms, asynchronous) in [
+            (1_000, true),
+            (10_000, false),
+            (10_000, true),
+            (32_000, true),
+            (32_000, false),
+        ] {
+            let system = System {
+                timeout_ms,
+                asynchronous,
+                reports_leader,
+                forwards,
+                ..SYNCHRONOUS
+            };
+            let (summary, _) = partitioned(system, seed + timeout_ms);
+            let sentence = &summary.findings[0].sentence;
+            assert_eq!(
+                summary.exit_code,
+                u8::from(asynchronous),
+                "{system:?}: {sentence} {:?}",
+                summary.coverage
+            );
+            assert_eq!(
+                sentence.contains(" lost: "),
+                asynchronous,
+                "{system:?}: {sentence}"
+            );
+            let failovers = summary.coverage.failovers.expect("nodes were isolated");
+            if reports_leader || !forwards {
+                assert!(failovers.observed >= 2, "{system:?}: {failovers:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_system_that_fails_over_quickly_gets_a_short_run() {
+    let main_ms = |timeout_ms| {
+        partitioned(
+            System {
+                timeout_ms,
+                ..SYNCHRONOUS
+            },
+            1,
+        )
+        .1
+        .1
+    };
+    assert!(main_ms(1_000) < 90_000 && main_ms(30_000) > 2 * main_ms(1_000));
+}
+
+#[test]
+fn the_recorded_plan_repeats_the_run_without_waits() {
+    let system = System {
+        asynchronous: true,
+        ..SYNCHRONOUS
+    };
+    let (first, (recorded, main_ms)) = partitioned(system, 1);
+    assert_eq!(
+        recorded.plan.steps.last().map(|step| &step.what),
+        Some(&StepKind::Heal)
+    );
+    let (again, realized) = run(system, recorded, main_ms, 1);
+    assert_eq!((again.exit_code, realized), (exit::VIOLATION, None));
+    assert_eq!(again.coverage.leader_changes, first.coverage.leader_changes);
+}
+
+#[test]
+fn a_run_is_not_sufficient_if_the_system_had_no_time_to_react() {
+    let lossy = System {
+        asynchronous: true,
+        ..SYNCHRONOUS
+    };
+    let opaque = System {
+        reports_leader: false,
+        forwards: true,
+        ..lossy
+    };
+    let (stated, never) = (Failover::WithinMs(10_000), Failover::Never);
+    for (system, gap) in [
+        (lossy, Some("the leader never changed")),
+        (
+            System {
+                reports_leader: false,
+                ..lossy
+            },
+            Some("the leader never changed"),
+        ),
+        (opaque, Some("did not react to any partition")),
+        (
+            System {
+                failover: stated,
+                ..opaque
+            },
+            Some("to fail over"),
+        ),
+        (
+            System {
+                failover: never,
+                ..lossy
+            },
+            None,
+        ),
+        (
+            System {
+                timeout_ms: 300,
+                ..SYNCHRONOUS
+            },
+            None,
+        ),
+    ] {
+        let summary = briefly_partitioned(system);
+        let missing = summary.coverage.missing.concat();
+        assert_eq!(
+            summary.exit_code,
+            gap.map_or(exit::VALID, |_| exit::UNKNOWN),
+            "{system:?}: {missing}"
+        );
+        assert!(
+            gap.is_none_or(|gap| missing.contains(gap) && missing.contains("--interval")),
+            "{missing}"
+        );
+    }
+}
+
+#[test]
+fn followers_may_reject_requests_but_not_hang() {
+    let summary = without_faults(SYNCHRONOUS);
+    let adds = summary.coverage.functions["add"];
+    assert_eq!(summary.exit_code, exit::VALID, "{summary:?}");
+    assert!(adds.ok > 10 * adds.fail, "{adds:?}");
+    let summary = without_faults(System {
+        hung: Some(Node(3)),
+        ..SYNCHRONOUS
+    });
+    let failure = summary
+        .failures
+        .first()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    assert!(failure.ends_with(": n3 (timeout)"), "{summary:?}");
+}
+
+#[test]
+fn a_lagging_replica_is_stale_and_one_that_never_catches_up_does_not_converge() {
+    for (lag_ms, promise, violated) in [
+        (15_000, Promise::Eventual, None),
+        (15_000, Promise::Linearizable, Some("freshness")),
+        (1_000_000, Promise::Eventual, Some("convergence")),
+    ] {
+        let summary = without_faults(System {
+            lag_ms: Some(lag_ms),
+            promise,
+            ..SYNCHRONOUS
+        });
+        let not_valid = summary
+            .findings
+            .iter()
+            .filter(|one| one.verdict != perjury_checker::Verdict::Valid);
+        let properties: Vec<&str> = not_valid.map(|finding| &*finding.property).collect();
+        assert_eq!(properties, Vec::from_iter(violated), "{:?}", summary.findings);
+        assert_eq!(summary.exit_code, u8::from(violated.is_some()));
+    }
+}
