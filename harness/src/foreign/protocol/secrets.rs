@@ -80,7 +80,9 @@ impl Secrets {
         let mut secrets = Secrets::default();
         secrets.add(generated.unwrap_or_default());
         for (name, value) in &description.settings {
-            if is_secret_name(name) {
+            // `tokens=256` and `token_ttl=30s` are no credentials.
+            let is_quantity = value.len() < 6 && value.starts_with(|letter: char| letter.is_ascii_digit());
+            if is_secret_name(name) && (!is_quantity || name.contains("pass")) {
                 secrets.add(value);
             }
             secrets.scan(value, description);
@@ -220,6 +222,15 @@ impl Secrets {
     /// Whether a text contains one.
     pub fn occur_in(&self, text: &str) -> bool {
         self.redact(text) != text
+    }
+
+    /// The value of a setting with each credential replaced, however short.
+    pub fn redact_value(&self, value: &str) -> String {
+        if self.0.contains(value.trim()) {
+            REDACTED.to_owned()
+        } else {
+            self.redact(value)
+        }
     }
 
     /// A text with each credential replaced.

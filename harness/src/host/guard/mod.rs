@@ -5,6 +5,8 @@
 //! directories. So the control node holds a pipe to the guard and tells it what there is; when the pipe ends without
 //! a farewell, the guard kills and removes what is left.
 
+mod shared_memory;
+
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
@@ -78,6 +80,7 @@ impl Drop for Guard {
 
 /// Runs a guard: waits for the end of the standard input, then kills and removes.
 pub fn main() -> ExitCode {
+    let shared_memory = shared_memory::Watcher::start(std::os::unix::process::parent_id());
     let mut processes = BTreeSet::new();
     let mut directories = BTreeSet::new();
     for line in io::stdin().lock().lines() {
@@ -103,6 +106,7 @@ pub fn main() -> ExitCode {
         }
         std::thread::sleep(Duration::from_millis(10));
     }
+    shared_memory.remove_leftovers();
     for directory in directories {
         let _ = std::fs::remove_dir_all(directory);
     }
