@@ -67,6 +67,8 @@ pub(crate) struct FailoverWatch {
     always_available: bool,
     /// Whether some nodes did not serve at the start, and all never served together since.
     pub(crate) followers_reject: bool,
+    /// Whether all nodes have passed their readiness checks since the last heal.
+    pub(crate) ready: bool,
     leader: Option<Node>,
     last_leader: Option<Node>,
     failovers: u64,
@@ -92,6 +94,7 @@ impl FailoverWatch {
             failover: external.failover,
             always_available: external.always_available,
             followers_reject: false,
+            ready: true,
             leader: None,
             last_leader: None,
             failovers: 0,
@@ -201,7 +204,7 @@ impl FailoverWatch {
         // The next fault may aim at the leader, which takes some writes to infer.
         let leader_settled =
             self.leader.is_some() || (!self.reports_leader && self.fresh_writes > 2 * STREAK);
-        if is_fresh && all_back && leader_settled {
+        if is_fresh && self.ready && all_back && leader_settled {
             self.recovered_ns.get_or_insert(now_ns);
         }
     }
@@ -268,8 +271,8 @@ impl FailoverWatch {
     /// which takes longer in a system that is slow to fail over.
     pub(crate) fn has_recovered(&self, now_ns: u64) -> bool {
         let rejoin_ns = self.healed_ns + self.experience.slowest_failover_ns.unwrap_or(0) / 3;
-        self.recovered_ns
-            .is_some_and(|at_ns| now_ns >= (at_ns + QUIET_MS * MS).max(rejoin_ns))
+        let has_rested = |at_ns: u64| now_ns >= (at_ns + QUIET_MS * MS).max(rejoin_ns);
+        self.recovered_ns.is_some_and(has_rested) && (self.leader.is_some() || !self.reports_leader)
     }
 
     /// Adds the failovers to the coverage, and a gap if the system had no time to react.

@@ -156,6 +156,7 @@ impl Runner {
             }
             Input::Woke => self.wake_ns = None,
             Input::View(view) => self.update_view(view, out),
+            Input::Ready(ready) => self.watch.iter_mut().for_each(|watch| watch.ready = ready),
             Input::Injected { id, result } => {
                 if let (Some(watch), Some(fault), Ok(_)) =
                     (&mut self.watch, self.faults.resolved(id), &result)

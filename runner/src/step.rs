@@ -117,6 +117,8 @@ pub enum Input {
     Woke,
     /// The cluster looks different.
     View(ClusterView),
+    /// Whether every node has passed its own readiness check since the last heal. Assumed if it is never sent.
+    Ready(bool),
     /// A fault was carried out, or could not be.
     Injected {
         id: u32,

@@ -11,6 +11,7 @@ mod logs;
 mod manual;
 mod programs;
 mod queries;
+mod readiness;
 mod responses;
 mod run;
 mod setup;
@@ -94,6 +95,7 @@ pub struct ForeignCluster {
     next_question: u64,
     faults: ForeignFaults,
     leaders: Leaders,
+    readiness: readiness::Readiness,
     /// The programs of which it was said that they are waited for.
     announced_waits: BTreeSet<usize>,
     /// Kills what is left and removes the data: the last one to hold it is the last to go.
@@ -228,6 +230,7 @@ impl ForeignCluster {
             next_question: 0,
             faults: ForeignFaults::default(),
             leaders: Leaders::default(),
+            readiness: Default::default(),
             announced_waits: BTreeSet::new(),
             guard: Arc::new(Mutex::new(guard)),
         })

@@ -27,6 +27,8 @@ pub(super) enum QueryPurpose {
     Waited,
     /// Whether a program leads.
     Leader { place: usize },
+    /// Whether a program is ready again after a heal.
+    Ready { place: usize },
     /// Whether a program listens again, for the end of a fault.
     Listens { place: usize },
 }

@@ -103,8 +103,17 @@ impl Environment for ForeignCluster {
         let now = Instant::now();
         self.ask_who_leads(now);
         self.look_at_restarted(now);
-        self.faults.take_finished().for_each(|input| inbox.push(input));
-        self.leaders.next().into_iter().chain(self.faults.next()).min()
+        self.poll_readiness(now);
+        for input in self.faults.take_finished().collect::<Vec<_>>() {
+            if matches!(input, Input::Healed { .. }) {
+                self.reset_readiness(now, inbox);
+            }
+            inbox.push(input);
+        }
+        [self.leaders.next(), self.faults.next(), self.readiness.next]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
@@ -115,6 +124,7 @@ impl Environment for ForeignCluster {
             LoopEvent::Answered(response) if response.id >= FIRST_QUERY_ID => {
                 match self.open_queries.remove(&response.id) {
                     Some(QueryPurpose::Leader { place }) => self.record_leader_answer(place, &response),
+                    Some(QueryPurpose::Ready { place }) => self.record_readiness(place, &response, inbox),
                     Some(QueryPurpose::Listens { place }) if response.ok => self.on_listens(place),
                     _ => {}
                 }
