@@ -4,6 +4,7 @@ use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::breach::INVARIANTS;
 use crate::evidence::Evidence;
+use crate::loss::Loss;
 use crate::record::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{breach_of, culprit};
 use crate::words;
@@ -216,6 +217,9 @@ fn open_question(verdict: &VerdictRecord) -> Option<&Finding> {
 /// The circumstances of the lie, in one sentence: who answered, who led, what was broken.
 pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
     let witness = evidence.verdict.as_ref()?.violation()?.witnesses.first()?;
+    if let Some(loss) = describe_loss(evidence) {
+        return Some(loss);
+    }
     if let Some(level) = evidence
         .test
         .sql_isolation()
@@ -259,6 +263,12 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
         sentence.push_str(&format!("; {broken}"));
     }
     Some(with_full_stop(sentence))
+}
+
+/// When a lost element disappeared, and the faults in that interval. A recorded history has no faults to name.
+pub(crate) fn describe_loss(evidence: &Evidence) -> Option<String> {
+    let loss = Loss::of(evidence).filter(|_| !evidence.test.is_recorded())?;
+    Some(loss.describe(evidence))
 }
 
 /// The sentence with a full stop, unless it ends already.

@@ -40,7 +40,10 @@ pub fn render(evidence: &Evidence) -> String {
             true => String::new(),
             false => format!(" (seed {})", test.seed),
         },
-        headline: headline::sentence(evidence),
+        headline: match headline::describe_loss(evidence) {
+            Some(loss) => format!("{}\n{loss}", headline::sentence(evidence)),
+            None => headline::sentence(evidence),
+        },
         repeat_command: format!("Again: {}", words::sanitize(&test.command, 4_000)),
     };
     match &evidence.verdict {

@@ -23,6 +23,7 @@ mod history;
 pub mod junit;
 mod layout;
 mod likelihood;
+mod loss;
 mod messages;
 mod migration;
 mod names;

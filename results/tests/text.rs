@@ -1,5 +1,7 @@
 //! The verdict as text: on a terminal, and for a CI system.
 
+#[path = "text/losses.rs"]
+mod losses;
 mod samples;
 
 use perjury_nemesis::{Crash, Node, ResolvedFault};

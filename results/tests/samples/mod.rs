@@ -62,6 +62,9 @@ pub fn test(sample: &Sample) -> TestRecord {
     let started_at = "2026-11-21T07:01:53.123Z".parse().expect("a time");
     TestRecord {
         schema: SCHEMA,
+        isolation: None,
+        overload: None,
+        waits: Vec::new(),
         id: run_id(sample.seed, started_at),
         name: "raft-cas-partition".to_owned(),
         system: "raft".to_owned(),
