@@ -251,3 +251,19 @@ fn modules_import_each_other_in_no_circle() {
         assert!(imports.is_empty(), "a circle in {folder}: {imports:?}");
     }
 }
+
+#[test]
+fn commands_print_through_the_handle_that_cannot_fail() {
+    let mut files = Vec::new();
+    sources(&root().join("harness/src/cli"), &mut files);
+    for file in files.iter().filter(|file| !file.ends_with("stdout.rs")) {
+        let text = std::fs::read_to_string(file).expect("a source file");
+        for banned in ["stdout().lock()", "println!("] {
+            assert!(
+                !text.contains(banned),
+                "{} uses {banned}; use cli::stdout::lock",
+                file.display()
+            );
+        }
+    }
+}

@@ -13,6 +13,7 @@ pub(crate) struct RotatingKeys {
     active: Vec<ActiveKey>,
     used: Vec<Key>,
     share: u64,
+    counts_reads: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -28,12 +29,26 @@ impl RotatingKeys {
             active: Vec::new(),
             used: Vec::new(),
             share: share.max(1),
+            counts_reads: true,
         };
         for _ in 0..count.max(1) {
             let fresh = keys.fresh_key();
             keys.active.push(fresh);
         }
         keys
+    }
+
+    /// The same, but with a limit on writes instead, if one is given.
+    pub(crate) fn with_write_limit(count: usize, share: u64, writes: Option<u64>) -> Self {
+        RotatingKeys {
+            counts_reads: writes.is_none(),
+            ..RotatingKeys::new(count, writes.unwrap_or(share))
+        }
+    }
+
+    /// Notes that the key just drawn from this place is not written.
+    pub(crate) fn note_read(&mut self, place: usize) {
+        self.active[place].uses_left += u64::from(!self.counts_reads);
     }
 
     fn fresh_key(&mut self) -> ActiveKey {

@@ -14,6 +14,8 @@ pub struct Options {
     pub values: Option<u32>,
     /// Operations on a key before a fresh one takes its place; none for the workload's own choice.
     pub ops_per_key: Option<u64>,
+    /// For transactions and `kafka`: writes to a key before a fresh one replaces it, however often it is read.
+    pub writes_per_key: Option<u64>,
     /// For transactions: how many steps one has at most; none for the workload's own choice.
     pub txn_length: Option<u32>,
     /// For transactions: how many steps, or where they are of one kind how many transactions, of a hundred are reads.

@@ -46,9 +46,10 @@ impl TransactionsWorkload {
     pub fn append(options: &Options) -> Self {
         TransactionsWorkload {
             model: TransactionModel::ListAppend,
-            keys: RotatingKeys::new(
+            keys: RotatingKeys::with_write_limit(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
+                options.writes_per_key,
             ),
             values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
@@ -105,8 +106,9 @@ impl Workload for TransactionsWorkload {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let length = rng.random_range(1..=self.length);
         let steps = (0..length).map(|_| {
-            let (_, key, _) = self.keys.draw(rng);
+            let (slot, key, _) = self.keys.draw(rng);
             if chance_percent(rng, self.reads) {
+                self.keys.note_read(slot);
                 return step("r", &key, Value::Nil);
             }
             let value = Value::Int(self.values.next(rng));

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use perjury_checker::transactions::Level;
 use perjury_simulator::Scheduler;
@@ -12,7 +13,8 @@ use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
 use super::feasible::NetworkArg;
-use super::parse::{duration, permille, setting};
+use super::maelstrom_args::{ConcurrencyArg, MaelstromArgs, NodesArg};
+use super::parse::{duration, permille, rate, seconds_or_duration, setting};
 use super::quorums::QuorumArgs;
 use super::shards::ShardArg;
 use super::store::StoreArg;
@@ -67,16 +69,16 @@ pub struct TestArgs {
     pub nemesis: Vec<String>,
     /// Number of nodes in the cluster; 5 if not given, or as many as a system's file says. At most 15; 50 with --maelstrom;
     /// 2,000 for gossip in simulation.
-    #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=2000))]
-    pub nodes: Option<u16>,
-    /// Number of concurrent clients.
-    #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    pub concurrency: u32,
+    #[arg(long, env = "PERJURY_NODES")]
+    pub nodes: Option<NodesArg>,
+    /// Number of concurrent clients; 2n for two per node.
+    #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value = "10")]
+    pub concurrency: ConcurrencyArg,
     /// Operations per second, of all clients together; 0 for as many as the cluster can take.
-    #[arg(long, env = "PERJURY_RATE", default_value_t = 200)]
-    pub rate: u32,
+    #[arg(long, env = "PERJURY_RATE", default_value = "200", value_parser = rate)]
+    pub rate: f64,
     /// Number of keys in use at a time; the workload's own choice if not given.
-    #[arg(long, env = "PERJURY_KEYS", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, visible_alias = "key-count", env = "PERJURY_KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub keys: Option<u32>,
     /// Written values are drawn from 0..N instead of being unique.
     #[arg(long, env = "PERJURY_VALUES", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -85,10 +87,12 @@ pub struct TestArgs {
     pub txn: TransactionArgs,
     /// Duration of the main phase, in which clients work while faults are injected. Default: 30s; for an external cluster
     /// with faults, as long as it takes to fail over several times.
-    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_parser = duration)]
+    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Time that a client waits for an answer; after it, the outcome of the request is unknown.
     #[arg(long, env = "PERJURY_REQUEST_TIMEOUT", default_value = "1s", value_parser = duration)]
+    // Maelstrom's timeout: with a shorter one, a slow node would miss an availability target that it meets there.
+    #[arg(default_value_if("availability", ArgPredicate::IsPresent, "5s"))]
     pub request_timeout: Duration,
     /// Time within which every node must serve requests again after all faults are healed, and within which replicas must
     /// converge. Default: 20s; for an external cluster 60s, or as its `failover` requires.
@@ -109,7 +113,7 @@ pub struct TestArgs {
     #[arg(long, short, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
     /// Number of runs, with consecutive seeds; stops at the first that is not valid.
-    #[arg(long, env = "PERJURY_RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, visible_alias = "test-count", env = "PERJURY_RUNS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub runs: u32,
     /// Environment that the nodes run in.
     #[arg(long, env = "PERJURY_ENV", value_enum, default_value = "process")]
@@ -153,13 +157,15 @@ pub struct TestArgs {
     /// Print one JSON object per run to standard output, instead of text.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
+    #[command(flatten)]
+    pub maelstrom_options: MaelstromArgs,
 }
 
 /// What transactions of a workload are like.
 #[derive(Clone, Debug, Args)]
 pub struct TransactionArgs {
     /// Maximum number of steps of a transaction; the workload's own choice if not given.
-    #[arg(long, env = "PERJURY_TXN_LENGTH", value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, visible_alias = "max-txn-length", env = "PERJURY_TXN_LENGTH", value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub txn_length: Option<u32>,
     /// Share of reads among the steps of transactions, as 0.5 or 50%; the workload's own choice if not given.
     #[arg(long, env = "PERJURY_READS", value_name = "SHARE", value_parser = permille)]

@@ -131,6 +131,7 @@ fn scalars(value: &toml::Value) -> Option<Vec<String>> {
         }
         toml::Value::String(text) => Some(vec![text.clone()]),
         toml::Value::Integer(number) => Some(vec![number.to_string()]),
+        toml::Value::Float(number) => Some(vec![number.to_string()]),
         toml::Value::Boolean(flag) => Some(vec![flag.to_string()]),
         _ => None,
     }
@@ -155,6 +156,7 @@ mod tests {
 
     use super::*;
     use crate::cli::command::Cli;
+    use crate::cli::maelstrom_args::NodesArg;
 
     fn with(text: &str, check: impl FnOnce(Result<Command, ConfigError>)) {
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -171,7 +173,7 @@ mod tests {
                 let command = command.expect("a good file");
                 let matches = command.clone().get_matches_from(["perjury", "test"]);
                 let test = matches.subcommand_matches("test").expect("test");
-                assert_eq!(test.get_one::<u16>("nodes"), Some(&3));
+                assert_eq!(test.get_one::<NodesArg>("nodes"), Some(&3.into()));
                 assert!(test.get_flag("json"));
                 let nemesis: Vec<_> = test.get_many::<String>("nemesis").expect("nemesis").collect();
                 assert_eq!(nemesis, ["partition", "kill"]);
@@ -180,8 +182,8 @@ mod tests {
                     matches
                         .subcommand_matches("test")
                         .expect("test")
-                        .get_one::<u16>("nodes"),
-                    Some(&7)
+                        .get_one::<NodesArg>("nodes"),
+                    Some(&7.into())
                 );
             },
         );

@@ -113,10 +113,12 @@ impl PreparedTest {
                 quorums::describe_promise(record, &case.setup.effective_cluster())
             }
             PreparedTest::Foreign(_) => foreign::describe_promise(record),
-            PreparedTest::Maelstrom(_) => Some(format!(
-                "n{} is called n0 in messages and logs, as Maelstrom counts from 0",
-                record.nodes
-            )),
+            PreparedTest::Maelstrom(parts) => (parts.1.settings.first_node == 0).then(|| {
+                format!(
+                    "n{} is called n0 in messages and logs, as Maelstrom counts from 0",
+                    record.nodes
+                )
+            }),
         }
     }
 
@@ -129,6 +131,9 @@ impl PreparedTest {
     ) -> Result<ExecutedTest, CommandError> {
         let folder = writer.folder().path().join("nodes");
         let mut recorder = NoticeWriter::new(writer);
+        // A progress bar would draw over the printed logs.
+        let quiet = quiet
+            || matches!(&self, PreparedTest::Maelstrom(parts) if parts.1.settings.logs != <_>::default());
         let mut progress = ProgressDisplay::new(Duration::from_millis(record.time_limit_ms), quiet);
         let monitor = (record.environment != "sim").then(LoadMonitor::start);
         let mut deadlines_since = Instant::now();

@@ -306,7 +306,7 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
     cluster.bring_up().map_err(failed)?;
     let interrupter = cluster.interrupter();
     let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
-    let mut out = std::io::stdout().lock();
+    let mut out = super::stdout::lock();
     for (node, ports) in cluster.client_addresses() {
         let ports: Vec<String> = ports
             .iter()

@@ -23,6 +23,7 @@ mod hunt;
 mod interrupt;
 mod list;
 mod maelstrom;
+mod maelstrom_args;
 mod matrix;
 mod merge;
 mod overload;
@@ -113,6 +114,14 @@ fn dispatch() -> Outcome {
             return Ok(exit::VALID);
         }
         Err(error) => {
+            if let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg)
+                && std::env::args_os().any(|word| word.to_str().is_some_and(|word| word.starts_with("--bin")))
+                && let Some(reason) = maelstrom_args::explain_unsupported(option)
+            {
+                return Err(CommandError::Usage(format!(
+                    "Maelstrom's {option} is not supported: {reason}"
+                )));
+            }
             // A closed standard error must not change the exit code.
             let _ = error.print();
             if let Some(variable) = refused_variable(&error) {

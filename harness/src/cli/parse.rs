@@ -8,6 +8,24 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
 }
 
+/// A duration, or a bare number of seconds as Maelstrom takes it.
+pub(super) fn seconds_or_duration(text: &str) -> Result<Duration, String> {
+    let seconds = text
+        .parse()
+        .ok()
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    seconds.map_or_else(|| duration(text), Ok)
+}
+
+/// Operations per second.
+pub(super) fn rate(text: &str) -> Result<f64, &'static str> {
+    let rate = text
+        .parse()
+        .ok()
+        .filter(|rate| *rate == 0.0 || (0.001..=f64::from(u32::MAX)).contains(rate));
+    rate.ok_or("expected 0, or a number of operations per second from 0.001 up")
+}
+
 pub(super) fn setting(text: &str) -> Result<(String, String), String> {
     text.split_once('=')
         .filter(|(name, _)| !name.is_empty())

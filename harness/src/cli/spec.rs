@@ -84,7 +84,7 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
     expectation.validate(workload, description.is_some())?;
     quorums::refuse_unsound_sets(system, workload, &settings)?;
     let own = description.as_ref().map_or(DEFAULT_NODES, Description::nodes);
-    let nodes = args.nodes.unwrap_or(own);
+    let nodes = args.nodes.map_or(own, |nodes| nodes.count);
     let Timing { paced, time_limit_ms } = match &args.plan {
         Some(file) => Timing::of_file(read_plan(file, nodes)?, args, description.is_some()),
         None => {
@@ -132,8 +132,8 @@ pub fn record(args: &TestArgs, seed: u64) -> Result<TestRecord, CommandError> {
     };
     let options = Options {
         nodes,
-        concurrency: args.concurrency as usize,
-        rate: f64::from(args.rate),
+        concurrency: args.concurrency.total(nodes),
+        rate: args.rate,
         time_limit_ms,
         request_timeout_ms: args.request_timeout.as_millis() as u64,
         recovery_limit_ms: timing::recovery_limit_ms(args, description.as_ref(), nodes),

@@ -11,7 +11,9 @@ use super::args::{ALL_SYSTEMS, MAX_NODES, TestArgs};
 use super::execute::PreparedTest;
 use super::runs::print_verdict;
 use super::store::StoreArg;
-use super::{CommandError, Outcome, check, checks, full_disk, generals, repeat, run_file, spec, verdict};
+use super::{
+    CommandError, Outcome, check, checks, full_disk, generals, maelstrom, repeat, run_file, spec, verdict,
+};
 
 /// The options for judging and storing a run.
 pub struct RunContext<'a> {
@@ -28,17 +30,18 @@ const MAX_MAELSTROM_NODES: u16 = 50;
 
 /// Runs a test as often as it was asked for, of one system or of each.
 pub fn test_command(args: &TestArgs) -> Outcome {
+    let mut args = args.clone();
+    maelstrom::translate_options(&mut args)?;
     let most = match args.maelstrom {
         Some(_) => MAX_MAELSTROM_NODES,
         None if args.system == "gossip" && args.env == super::args::EnvironmentArg::Sim => u16::MAX,
         None => MAX_NODES,
     };
-    if args.nodes > Some(most) {
+    if args.nodes.is_some_and(|nodes| nodes.count > most) {
         return Err(CommandError::Usage(format!(
             "--nodes is at most {MAX_NODES} without --maelstrom and {MAX_MAELSTROM_NODES} with it; --system gossip --env sim takes more"
         )));
     }
-    let mut args = args.clone();
     args.settings = args.quorums.settings().chain(args.settings).collect();
     if let Some(protocol) = generals::find_protocol(&args.system) {
         generals::test_command(&args, protocol)

@@ -9,6 +9,7 @@ pub mod dialect;
 pub mod efficiency;
 pub mod environment;
 mod json;
+mod leader;
 pub mod message;
 mod names;
 mod network;

@@ -1,5 +1,6 @@
 //! Nodes that speak Maelstrom's protocol, right and wrong ones, as their authors would test them.
 
+mod command_line;
 mod replies;
 
 use std::path::Path;

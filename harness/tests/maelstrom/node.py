@@ -33,7 +33,9 @@ def answer(body: dict[str, Any]) -> dict[str, Any] | None:
     key = str(body.get("key"))
     if kind == "leader" and node_id != "n0":
         return None
-    match kind, body["type"]:
+    if kind == "followers-reject" and node_id != "n0":
+        return {"type": "error", "code": 11, "text": "not a leader"}
+    match "alone" if kind == "followers-reject" else kind, body["type"]:
         case "garbles", asked_for:
             return {"type": f"{asked_for}_ok"}
         case _, "txn":

@@ -64,6 +64,11 @@ fn a_log_must_list_its_commits() {
 }
 
 #[test]
+fn followers_may_reject_requests() {
+    verdict("node.py followers-reject", "-w lin-kv --nodes 3", 0);
+}
+
+#[test]
 fn the_verdict_shows_the_whole_traceback() {
     let out = verdict("quirks.py crashes", "-w unique-ids --nodes 1", 1);
     assert!(

@@ -30,7 +30,7 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     let mut test: TestArgs = parse::parse_options("")?;
     test.system = protocol.name.to_owned();
     test.nemesis = vec![nemesis];
-    test.nodes = drawn.nodes;
+    test.nodes = drawn.nodes.map(Into::into);
     test.mutant.clone_from(&drawn.mutant);
     test.settings.clone_from(&drawn.settings);
     if !drawn.settings.iter().any(|(name, _)| name == "agreements") {

@@ -131,6 +131,7 @@ fn campaign(
         .collect();
     let generals = args
         .nodes
+        .map(|nodes| nodes.count)
         .unwrap_or(planted.map_or(spec::DEFAULT_NODES, |planted| planted.generals));
     let bears = match protocol.messages {
         MessageKind::Oral => (usize::from(generals) - 1) / 3,

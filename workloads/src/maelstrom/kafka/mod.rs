@@ -33,6 +33,7 @@ pub const COMMITTED: &str = "committed";
 
 const KEYS: usize = 3;
 const OPS_PER_KEY: u64 = 100;
+const SENDS_PERCENT: i32 = 40;
 const TWO_KEYS_PERCENT: u32 = 25;
 
 /// Logs that are polled in the end, of each kind. Every node is asked, and a slow one must not run out of time.
@@ -57,9 +58,10 @@ pub(super) struct Kafka {
 impl Kafka {
     pub fn new(options: &Options) -> Self {
         Kafka {
-            keys: RotatingKeys::new(
+            keys: RotatingKeys::with_write_limit(
                 options.keys.unwrap_or(KEYS),
                 options.ops_per_key.unwrap_or(OPS_PER_KEY),
+                options.writes_per_key,
             ),
             values: ValueGenerator::new(None),
             settle_ms: options.agrees_within_ms,
@@ -127,11 +129,15 @@ impl Workload for Kafka {
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {
         self.clients.push(client);
-        let (_, key, _) = self.keys.draw(rng);
+        let (slot, key, _) = self.keys.draw(rng);
         let position = self.position(client, &key);
-        let (f, value) = match rng.random_range(0..100) {
-            0..40 => (SEND, Value::Int(self.values.next(rng))),
-            40..55 if position > 0 => (COMMIT, Value::Int(position - 1)),
+        let choice = rng.random_range(0..100);
+        if choice >= SENDS_PERCENT {
+            self.keys.note_read(slot);
+        }
+        let (f, value) = match choice {
+            0..SENDS_PERCENT => (SEND, Value::Int(self.values.next(rng))),
+            SENDS_PERCENT..55 if position > 0 => (COMMIT, Value::Int(position - 1)),
             55..62 => {
                 // A consumer that starts anew reads the log again, which shows whether it has changed.
                 self.positions.remove(&(client, key.clone()));
@@ -140,7 +146,8 @@ impl Workload for Kafka {
             _ => {
                 let mut offsets = vec![(key, position)];
                 if chance_percent(rng, TWO_KEYS_PERCENT) {
-                    let (_, other, _) = self.keys.draw(rng);
+                    let (slot, other, _) = self.keys.draw(rng);
+                    self.keys.note_read(slot);
                     offsets.push((other.clone(), self.position(client, &other)));
                     offsets.dedup();
                 }

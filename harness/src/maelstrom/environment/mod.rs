@@ -1,6 +1,8 @@
 //! The environment of Maelstrom's nodes: one thread carries their messages, breaks what is to be broken, and tells the
 //! runner what happens.
 
+mod faults;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -9,11 +11,12 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use perjury_checker::Finding;
-use perjury_nemesis::{Crash, Link, Node, ResolvedFault, list_nodes, stream};
-use perjury_runner::{Action, Answer, Attempt, ClusterView, FaultEffect, Input, Notice, Phase};
+use perjury_nemesis::{Link, Node, ResolvedFault, stream};
+use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
 use serde_json::Value as Json;
 
 use super::dialect::{Dialect, MALFORMED};
+use super::leader::LeaderHint;
 use super::message::{Body, Message, build_body};
 use super::names::Names;
 use super::network::Network;
@@ -23,7 +26,6 @@ use super::services::Services;
 use super::settings::Settings;
 use crate::bundled::environment::{StartError, Summary};
 use crate::event_loop::{self, Environment, Inbox, Interrupter, Step};
-use crate::net::LinkFault;
 
 /// Who sends a node its name, and whom it answers then.
 const HARNESS: &str = "c0";
@@ -90,9 +92,10 @@ pub struct MaelstromCluster {
     held: BTreeMap<Node, Vec<Message>>,
     /// The number of messages that were handed to nodes.
     delivered: u64,
-    /// The client of each attempt, and the latest attempt of each client.
-    clients: BTreeMap<u64, String>,
+    /// The client and the node of each attempt, and the latest attempt of each client.
+    clients: BTreeMap<u64, (String, Node)>,
     latest: BTreeMap<String, u64>,
+    leader: LeaderHint,
     /// These two are shared with the wrapper around the runner's step.
     malformed: Rc<RefCell<MalformedReplies>>,
     phase: Rc<Cell<Phase>>,
@@ -127,6 +130,7 @@ impl MaelstromCluster {
             },
             clients: BTreeMap::new(),
             latest: BTreeMap::new(),
+            leader: LeaderHint::default(),
             malformed: Rc::default(),
             phase: Rc::new(Cell::new(Phase::Start)),
             logs_due: config.settings.logs.stderr.then(Instant::now),
@@ -323,11 +327,15 @@ impl MaelstromCluster {
             .record(&self.names.describe(node), reply, &problem);
     }
 
-    fn answer_client(&self, sender: &str, message: &Message, inbox: &mut Inbox) {
+    fn answer_client(&mut self, sender: &str, message: &Message, inbox: &mut Inbox) {
         self.log_received(message);
         let body = message.parse_body();
         let attempt = in_reply_to(&body).and_then(|number| number.checked_sub(FIRST_CLIENT_MESSAGE));
-        let Some(id) = attempt.filter(|id| self.clients.get(id) == Some(&message.dest)) else {
+        let Some(id) = attempt.filter(|id| {
+            self.clients
+                .get(id)
+                .is_some_and(|(client, _)| *client == message.dest)
+        }) else {
             let is_reply = message
                 .kind()
                 .is_some_and(|kind| kind == "error" || kind.ends_with("_ok"));
@@ -340,7 +348,7 @@ impl MaelstromCluster {
         let Some(call) = inbox.take_pending(id) else {
             return;
         };
-        let answer = match self.config.dialect.conclude_answer(&call, &body) {
+        let mut answer = match self.config.dialect.conclude_answer(&call, &body) {
             // Trying another node would hide the refusal.
             Answer::Unavailable { error, .. } if self.config.settings.availability.is_some() => {
                 Answer::Failed {
@@ -356,6 +364,8 @@ impl MaelstromCluster {
         {
             self.malformed.borrow_mut().record(sender, message, problem);
         }
+        self.leader
+            .apply(inbox.now_ns(), self.phase.get(), self.clients[&id].1, &mut answer);
         inbox.answer(id, answer);
     }
 
@@ -425,7 +435,7 @@ impl Environment for MaelstromCluster {
         let client = format!("c{}", client + 1);
         self.send_request(node, &client, &request);
         self.latest.insert(client.clone(), id);
-        self.clients.insert(id, client);
+        self.clients.insert(id, (client, node));
         inbox.await_answer(id, call, Duration::from_millis(timeout_ms));
     }
 
@@ -487,88 +497,4 @@ impl Environment for MaelstromCluster {
 fn is_client(name: &str) -> bool {
     name.strip_prefix('c')
         .is_some_and(|number| number.parse::<u64>().is_ok())
-}
-
-impl MaelstromCluster {
-    fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
-        let impair = |network: &mut Network, links: &BTreeSet<Link>, how| {
-            network.impair_links(id, links.clone(), how);
-            Ok(FaultEffect::new(false, format!("{} links", links.len())))
-        };
-        match fault {
-            ResolvedFault::Kill {
-                nodes,
-                crash: Crash::Kill,
-            } => {
-                let killed = nodes.iter().filter(|node| self.nodes.kill(**node)).count();
-                self.ready.retain(|node| !nodes.contains(node));
-                Ok(FaultEffect::new(
-                    killed > 0,
-                    format!("killed {}", list_nodes(nodes)),
-                ))
-            }
-            ResolvedFault::Pause { nodes } => {
-                let frozen = nodes
-                    .iter()
-                    .filter(|node| self.nodes.freeze_node(**node, true))
-                    .count();
-                Ok(FaultEffect::new(
-                    frozen > 0,
-                    format!("froze {}", list_nodes(nodes)),
-                ))
-            }
-            ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
-            ResolvedFault::Packets { links, packets } => {
-                impair(&mut self.network, links, LinkFault::Packets(*packets))
-            }
-            _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
-        }
-    }
-
-    fn heal(&mut self, id: u32) -> Result<FaultEffect, String> {
-        let Some(fault) = self.faults.remove(&id) else {
-            return Ok(FaultEffect::default());
-        };
-        match fault {
-            ResolvedFault::Kill { nodes, .. } => {
-                for node in &nodes {
-                    if !self.nodes.running_nodes().contains(node) {
-                        self.held.insert(*node, Vec::new());
-                        self.start_node(*node)?;
-                    }
-                }
-                Ok(FaultEffect::new(
-                    true,
-                    format!("started {} again", list_nodes(&nodes)),
-                ))
-            }
-            ResolvedFault::Pause { nodes } => {
-                let thawed = nodes
-                    .iter()
-                    .filter(|node| self.nodes.freeze_node(**node, false))
-                    .count();
-                Ok(FaultEffect::new(
-                    thawed > 0,
-                    format!("froze {}", list_nodes(&nodes)),
-                ))
-            }
-            _ => {
-                let links = self.network.heal(id);
-                if self.network.is_unused() {
-                    // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
-                    return Ok(FaultEffect::new(
-                        true,
-                        "nodes send each other no messages".to_owned(),
-                    ));
-                }
-                let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
-                let on = links.iter().filter(|(_, hits)| *hits > 0).count();
-                Ok(FaultEffect {
-                    bit: hit > 0,
-                    evidence: format!("hit {hit} messages on {on} of {} links", links.len()),
-                    links,
-                })
-            }
-        }
-    }
 }
