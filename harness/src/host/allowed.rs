@@ -35,3 +35,17 @@ pub fn clocks() -> Result<(), String> {
 pub fn disks() -> Result<(), String> {
     Err("the disks of other programs can be broken on Linux only".to_owned())
 }
+
+/// Whether their system calls can be intercepted, to see `sync` and to keep timed waits right under clock skew.
+///
+/// # Errors
+/// Why not.
+#[cfg(target_os = "linux")]
+pub fn system_calls() -> Result<(), String> {
+    // A filter stays with its thread.
+    let trial = std::thread::spawn(|| super::seccomp::Listener::install(&[]).map(drop));
+    match trial.join() {
+        Ok(result) => result.map_err(|error| format!("seccomp user notification is not available: {error}")),
+        Err(_) => Err("seccomp user notification is not available".to_owned()),
+    }
+}

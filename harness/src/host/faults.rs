@@ -2,15 +2,19 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
+use nix::libc;
 use nix::sys::signal::Signal;
 
 use super::clocks::Clocks;
 use super::disk::Disk;
-use super::keeper::{Order, Report, kill_all};
+use super::keeper::{LostWrites, Order, Report, kill_all};
 use super::processes;
+use super::seccomp::{Condition, Listener, Reply};
+use super::timed_waits::{self, TimedWait};
 
 /// How long fsyncs are held back before a crash, so that there is something to lose.
 const FSYNC_STALL: Duration = Duration::from_millis(100);
@@ -18,12 +22,31 @@ const FSYNC_STALL: Duration = Duration::from_millis(100);
 /// How often it is looked for processes whose clocks are still right.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The calls that make all files durable. FUSE is not told of them.
+const SYNC_CALLS: [libc::c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
+
+/// The wall clock's current offset in milliseconds; none while there is no clock fault.
+#[derive(Clone, Debug, Default)]
+struct SharedOffset(Arc<Mutex<Option<i64>>>);
+
+impl SharedOffset {
+    fn get(&self) -> Option<i64> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set(&self, offset_ms: Option<i64>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = offset_ms;
+    }
+}
+
 /// The faults of one program.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     clocks: Option<Clocks>,
     bend: Option<ClockOffset>,
+    offset: SharedOffset,
     disk: Option<Arc<Disk>>,
+    intercepting: bool,
 }
 
 #[derive(Debug)]
@@ -53,9 +76,32 @@ impl Faults {
         Ok(())
     }
 
-    /// Carries an order out, and says what came of it.
-    pub fn obey(&mut self, order: Order) -> Report {
+    /// Intercepts the system calls that the faults concern in the program that this thread starts next, if the kernel allows it.
+    pub fn intercept_system_calls(&mut self, timed_waits: bool) {
+        let mut rules = if timed_waits {
+            timed_waits::rules()
+        } else {
+            Vec::new()
+        };
+        if self.disk.is_some() {
+            rules.extend(SYNC_CALLS.map(|number| vec![Condition::number(number)]));
+        }
+        if !rules.is_empty()
+            && let Ok(listener) = Listener::install(&rules)
+        {
+            self.intercepting = true;
+            let (disk, offset) = (self.disk.clone(), self.offset.clone());
+            std::thread::spawn(move || serve_system_calls(&Arc::new(listener), disk.as_ref(), &offset));
+        }
+    }
+
+    /// Carries an order out, and returns its report if it has one.
+    pub fn obey(&mut self, order: Order) -> Option<Report> {
         let result = match order {
+            Order::WriteBack => {
+                self.disk.as_ref()?.write_back();
+                return None;
+            }
             Order::Clock {
                 offset_ms,
                 flips_every_ms,
@@ -70,10 +116,13 @@ impl Faults {
                 processes::signal_descendants(std::process::id(), Signal::SIGKILL)?;
                 disk.fail_fsyncs();
                 kill_all();
-                disk.lose_unsynced(tail).map(Report::Crashed)
+                Ok(Report::Crashed(LostWrites {
+                    sync_unseen: !self.intercepting,
+                    ..disk.lose_unsynced(tail)?
+                }))
             }),
         };
-        result.unwrap_or_else(|error| Report::NotDone(error.to_string()))
+        Some(result.unwrap_or_else(|error| Report::NotDone(error.to_string())))
     }
 
     fn disk(&self) -> io::Result<Arc<Disk>> {
@@ -86,7 +135,13 @@ impl Faults {
             Some(clocks) => clocks,
             None => self.clocks.insert(Clocks::new()?),
         };
-        let count = clocks.set(std::process::id(), offset_ms)?;
+        // While the clocks change, no skewed deadline may reach the kernel, and none may expire before the jump.
+        self.offset
+            .set(Some(offset_ms.min(self.offset.get().unwrap_or(0))));
+        let count = clocks.set(std::process::id(), offset_ms);
+        self.offset
+            .set((offset_ms != 0 && count.is_ok()).then_some(offset_ms));
+        let count = count?;
         let now = Instant::now();
         // Right clocks stay right.
         self.bend = (offset_ms != 0).then_some(ClockOffset {
@@ -109,6 +164,7 @@ impl Faults {
         } else {
             0
         };
+        self.offset.set(Some(wanted));
         // What cannot be bent now was told when it was tried first; what ended needs no clock.
         if bend.scanned_at.elapsed() >= POLL_INTERVAL {
             bend.scanned_at = Instant::now();
@@ -131,5 +187,41 @@ impl Faults {
         (every * (bend.flips() + 1))
             .saturating_sub(bend.since.elapsed())
             .min(most)
+    }
+}
+
+/// Answers intercepted calls for as long as the keeper lives.
+fn serve_system_calls(listener: &Arc<Listener>, disk: Option<&Arc<Disk>>, offset: &SharedOffset) {
+    let mut held: Vec<TimedWait> = Vec::new();
+    let mut polled_at = Instant::now();
+    loop {
+        let timeout = timed_waits::POLL_INTERVAL.saturating_sub(polled_at.elapsed());
+        match (listener.receive((!held.is_empty()).then_some(timeout)), disk) {
+            (Some(call), Some(disk)) if SYNC_CALLS.contains(&call.number) => {
+                let listener = Arc::clone(listener);
+                // The kernel still has to execute the call, to pass on the dirty pages of mapped files.
+                disk.sync(move |result| {
+                    listener.reply(
+                        &call,
+                        result.map_or(Reply::Fail(Errno::EIO), |()| Reply::Continue),
+                    );
+                });
+            }
+            (Some(call), _) => match offset.get().and_then(|_| TimedWait::new(call)) {
+                Some(wait) => held.push(wait),
+                None => listener.reply(&call, Reply::Continue),
+            },
+            (None, _) => {}
+        }
+        if polled_at.elapsed() >= timed_waits::POLL_INTERVAL {
+            polled_at = Instant::now();
+            let offset_ms = offset.get();
+            held.retain(|wait| {
+                let reply = wait.poll(offset_ms);
+                reply
+                    .inspect(|reply| listener.reply(&wait.call, *reply))
+                    .is_none()
+            });
+        }
     }
 }

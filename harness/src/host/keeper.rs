@@ -26,6 +26,12 @@ use crate::subprocess;
 /// The argument before the directory whose disk can be broken.
 const DISK: &str = "--disk";
 
+/// The argument before a program whose clock will never be skewed, so that its timed waits need not be intercepted.
+pub const STEADY_CLOCK: &str = "--steady-clock";
+
+/// The number of lost files that are named.
+const MAX_NAMED_FILES: usize = 4;
+
 /// How often a keeper looks whether its program has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -50,6 +56,8 @@ pub enum Order {
     },
     /// The program is to be killed, and its disk to forget what was not fsynced.
     Crash(Tail),
+    /// Everything that was written so far becomes durable. This order has no report.
+    WriteBack,
 }
 
 /// How much of what was not fsynced a crash undoes.
@@ -63,12 +71,63 @@ pub enum Tail {
 }
 
 /// The writes that a crash undid.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct LostWrites {
     /// How many files had changed since they were fsynced.
     pub files: u64,
     /// How many bytes had.
     pub bytes: u64,
+    /// The files that lost the most bytes, by their paths in the data directory.
+    pub largest: Vec<(String, u64)>,
+    /// Whether the program had written to its data directory at all.
+    pub was_written: bool,
+    /// Whether calls of `sync` and `syncfs` could not be seen, so that data they made durable may be among the losses.
+    pub sync_unseen: bool,
+}
+
+impl LostWrites {
+    /// Adds the losses of another file or node. Files with the same path are listed once.
+    pub fn add(&mut self, other: &LostWrites) {
+        self.files += other.files;
+        self.bytes += other.bytes;
+        self.was_written |= other.was_written;
+        self.sync_unseen |= other.sync_unseen;
+        for (path, bytes) in &other.largest {
+            match self.largest.iter_mut().find(|(known, _)| known == path) {
+                Some((_, sum)) => *sum += bytes,
+                None => self.largest.push((path.clone(), *bytes)),
+            }
+        }
+        self.largest
+            .sort_by(|one, other| (other.1, &one.0).cmp(&(one.1, &other.0)));
+        // One more than is named, to know whether the list is complete.
+        self.largest.truncate(MAX_NAMED_FILES + 1);
+    }
+}
+
+impl fmt::Display for LostWrites {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.was_written {
+            return f.write_str("nothing was written to the data directory, so nothing could be lost");
+        }
+        if self.bytes == 0 {
+            return f.write_str("lost 0 bytes, all writes were durable");
+        }
+        let files = if self.files == 1 { "file" } else { "files" };
+        write!(f, "lost {} unsynced bytes in {} {files}", self.bytes, self.files)?;
+        for (index, (path, bytes)) in self.largest.iter().enumerate() {
+            match index {
+                0 => write!(f, ": {} ({bytes})", path.escape_debug())?,
+                1..MAX_NAMED_FILES => write!(f, ", {} ({bytes})", path.escape_debug())?,
+                _ => f.write_str(", …")?,
+            }
+        }
+        if self.sync_unseen {
+            f.write_str("; sync() and syncfs() cannot be observed on this machine and were ignored")?;
+        }
+        Ok(())
+    }
 }
 
 /// A keeper's report: one line of JSON on its standard output.
@@ -107,7 +166,7 @@ impl fmt::Display for Report {
             Report::Ended { .. } => f.write_str("it ended"),
             Report::Bent(processes) => write!(f, "set the clocks of {processes} processes"),
             Report::Slowed(fsyncs) => write!(f, "slowed down {fsyncs} fsyncs"),
-            Report::Crashed(LostWrites { files, bytes }) => write!(f, "lost {bytes} bytes in {files} files"),
+            Report::Crashed(lost) => lost.fmt(f),
             Report::NotDone(why) => f.write_str(why),
         }
     }
@@ -219,7 +278,7 @@ impl Drop for KeeperHandle {
     }
 }
 
-/// Runs a keeper: `keeper [--disk DIRECTORY] PROGRAM ARGUMENTS…`.
+/// Runs a keeper: `keeper [--disk DIRECTORY] [--steady-clock] PROGRAM ARGUMENTS…`.
 pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     match run_keeper(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -239,6 +298,11 @@ fn run_keeper(mut arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
         faults.mount(Path::new(&arguments.next().unwrap_or_default()))?;
         program = arguments.next().unwrap_or_default();
     }
+    let steady_clock = program == STEADY_CLOCK;
+    if steady_clock {
+        program = arguments.next().unwrap_or_default();
+    }
+    faults.intercept_system_calls(!steady_clock);
     let output = io::stderr().as_fd().try_clone_to_owned()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(output);
@@ -249,7 +313,7 @@ fn run_keeper(mut arguments: impl Iterator<Item = OsString>) -> io::Result<()> {
     loop {
         match orders.next(faults.wait(POLL_INTERVAL))? {
             Next::Order(order) => {
-                send_report(&faults.obey(order));
+                faults.obey(order).iter().for_each(send_report);
                 if matches!(order, Order::Crash(_)) {
                     return Ok(());
                 }
@@ -360,8 +424,11 @@ impl Faults {
         Err(io::Error::other("disks can be broken on Linux only"))
     }
 
-    fn obey(&mut self, _: Order) -> Report {
-        Report::NotDone("clocks and disks can be broken on Linux only".to_owned())
+    fn intercept_system_calls(&mut self, _: bool) {}
+
+    fn obey(&mut self, order: Order) -> Option<Report> {
+        (order != Order::WriteBack)
+            .then(|| Report::NotDone("clocks and disks can be broken on Linux only".to_owned()))
     }
 
     fn tick(&mut self) {}

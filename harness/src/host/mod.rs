@@ -19,8 +19,12 @@ mod listeners;
 #[cfg(target_os = "linux")]
 pub(crate) mod namespaces;
 pub mod processes;
+#[cfg(target_os = "linux")]
+mod seccomp;
 pub(crate) mod spawn;
 pub(crate) mod sys;
+#[cfg(target_os = "linux")]
+mod timed_waits;
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! System calls that the standard library lacks. With [`interfaces`](super::interfaces), the only unsafe code of the program.
+//! System calls that the standard library lacks.
 #![allow(unsafe_code)]
 
 use std::io;

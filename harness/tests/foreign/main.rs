@@ -1,6 +1,7 @@
 //! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
 
 mod containers;
+mod power;
 mod routing;
 mod store;
 mod verdicts;
@@ -18,6 +19,10 @@ use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 
 fn main() -> ExitCode {
+    // Finding out which faults this machine allows starts this program as a keeper.
+    if let Some(code) = perjury::subprocess::dispatch(std::env::args_os().skip(1)) {
+        return code;
+    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.first().is_some_and(|first| first == store::STORE) {
         return store::main(&arguments[1..]);
@@ -39,6 +44,7 @@ fn main() -> ExitCode {
         ),
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
+    trials.extend(power::trials());
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {

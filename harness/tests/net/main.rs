@@ -1,6 +1,8 @@
 //! Networks around programs that we did not write: small processes of our own talk to each other, and the links
 //! between them are broken.
 
+#[cfg(target_os = "linux")]
+mod host_faults;
 mod peer;
 #[cfg(target_os = "linux")]
 mod scenes;

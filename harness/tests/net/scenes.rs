@@ -6,11 +6,12 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use libtest_mimic::{Completion, Trial};
-use perjury::host::keeper::{self, KeeperHandle, LostWrites, Order, Report, Tail};
+use perjury::host::keeper::{self, KeeperHandle, Order, Report, Tail};
 use perjury::host::{Supervised, allowed};
 use perjury::net::{Address, CLIENTS, LinkFault, Namespaces, Net, Proxies};
 use perjury_nemesis::{Link, Node, Packets};
 
+use super::host_faults;
 use super::peer::PEER;
 
 /// The first argument of a control node that is to be killed.
@@ -375,7 +376,7 @@ fn wall_clocks_are_bent_and_set_right(stage: &mut Stage) {
 
 /// Runs a shell's commands over a disk that can be broken until `done` is there, crashes them, and says what was lost and
 /// what `file` holds then.
-fn crash(commands: &str, tail: Tail) -> (LostWrites, String) {
+fn crash(commands: &str, tail: Tail) -> ((u64, u64), String) {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap_or_default();
     let mut command = keeper::command(None, Some(directory.path())).expect("a command");
@@ -387,20 +388,19 @@ fn crash(commands: &str, tail: Tail) -> (LostWrites, String) {
     let reports = BufReader::new(kept.reports().expect("piped")).lines();
     let last = reports.last().expect("a report").expect("a line");
     match Report::parse(&last) {
-        Some(Report::Crashed(lost)) => (lost, file("file")),
+        Some(Report::Crashed(lost)) => ((lost.files, lost.bytes), file("file")),
         other => panic!("{other:?}"),
     }
 }
 
 fn a_crash_forgets_what_was_not_fsynced() {
-    let lost = |files, bytes| LostWrites { files, bytes };
     let written = "mkdir -p a/b; printf durable > a/b/f; sync a/b/f; mv a/b/f file; ls -la a > list";
     let (nothing, left) = crash(&format!("{written}; sync list"), Tail::Lost);
-    assert_eq!((nothing, &*left), (lost(0, 0), "durable"));
+    assert_eq!((nothing, &*left), ((0, 0), "durable"));
     let (some, left) = crash(&format!("{written}; sync list; printf more >> file"), Tail::Lost);
-    assert_eq!((some, &*left), (lost(1, 4), "durable"));
+    assert_eq!((some, &*left), ((1, 4), "durable"));
     let (some, left) = crash("head -c 8192 /dev/zero | tr '\\0' x > file", Tail::Torn);
-    assert_eq!((some, left.len()), (lost(1, 4096), 4096), "half of it");
+    assert_eq!((some, left.len()), ((1, 4096), 4096), "half of it");
 }
 
 /// Starts three nodes, one with a daemon, one frozen; says their processes' numbers, and waits to be killed.
@@ -526,6 +526,30 @@ pub fn trials() -> Vec<Trial> {
         allowed::disks,
         a_crash_forgets_what_was_not_fsynced,
     ));
+    let disks = || allowed::disks().and_then(|()| host_faults::requirements());
+    let clocks = || allowed::clocks().and_then(|()| host_faults::requirements());
+    trials.extend([
+        where_allowed(
+            "sync_and_syncfs_make_earlier_writes_durable",
+            disks,
+            host_faults::sync_and_syncfs_make_earlier_writes_durable,
+        ),
+        where_allowed(
+            "setup_can_be_made_durable",
+            disks,
+            host_faults::setup_can_be_made_durable,
+        ),
+        where_allowed(
+            "a_crash_tests_a_store_only_if_it_wrote_something",
+            disks,
+            host_faults::a_crash_tests_a_store_only_if_it_wrote_something,
+        ),
+        where_allowed(
+            "timed_waits_follow_the_skewed_clock",
+            clocks,
+            host_faults::timed_waits_follow_the_skewed_clock,
+        ),
+    ]);
     let alone: [(&str, fn()); 2] = [
         (
             "a_keeper_says_how_a_program_ended",

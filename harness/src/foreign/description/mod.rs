@@ -164,6 +164,8 @@ pub struct Description {
     pub isolation: Option<Level>,
     /// How long it takes to replace its leader.
     pub failover: Failover,
+    /// Whether everything that nodes write before the clients start survives a power failure.
+    pub durable_setup: bool,
     /// How long it may take to start, and to serve again.
     pub start_timeout: Option<Duration>,
     /// The kinds of processes, in the order in which they are started.

@@ -22,7 +22,16 @@ type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
 
 const TOP: &[&str] = &["about", "install", "node", "client"];
 const NODE: &[&str] = &[
-    "count", "start", "file", "init", "setup", "ready", "leader", "patience", "failover",
+    "count",
+    "start",
+    "file",
+    "init",
+    "setup",
+    "ready",
+    "leader",
+    "patience",
+    "failover",
+    "durable_setup",
 ];
 const CLIENT: &[&str] = &[
     "url",
@@ -43,6 +52,7 @@ pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Proble
         text,
         problems: Vec::new(),
         failover: Failover::Unknown,
+        durable_setup: false,
     };
     let table = match DeTable::parse(text) {
         Ok(table) => table,
@@ -70,6 +80,7 @@ struct DescriptionReader<'t> {
     text: &'t str,
     problems: Vec<Problem>,
     failover: Failover,
+    durable_setup: bool,
 }
 
 impl DescriptionReader<'_> {
@@ -141,6 +152,7 @@ impl DescriptionReader<'_> {
             promise,
             isolation,
             failover: self.failover,
+            durable_setup: self.durable_setup,
             start_timeout: patience,
             groups,
             clients,
@@ -171,6 +183,8 @@ impl DescriptionReader<'_> {
                     patience = self.read_duration(key, item);
                 } else if &**key.get_ref() == "failover" {
                     self.read_failover(key, item);
+                } else if &**key.get_ref() == "durable_setup" {
+                    self.read_durable_setup(item);
                 } else if &**key.get_ref() == "count" {
                     count = self.count(key, item);
                 } else if placement::KEYS.contains(&&**key.get_ref()) {
@@ -196,6 +210,16 @@ impl DescriptionReader<'_> {
         Some((groups, patience))
     }
 
+    fn read_durable_setup(&mut self, item: Item<'_, '_>) {
+        match item.get_ref().as_bool() {
+            Some(durable) => self.durable_setup |= durable,
+            None => {
+                let what = "`durable_setup` is true or false, without quotes".to_owned();
+                self.add_problem(Some(self.line_at(item.span().start)), what);
+            }
+        }
+    }
+
     fn read_group(
         &mut self,
         name: &str,
@@ -214,6 +238,7 @@ impl DescriptionReader<'_> {
                 "ready" => ready = self.read_action(key, item),
                 "leader" => leader = self.read_action(key, item),
                 "failover" => self.read_failover(key, item),
+                "durable_setup" => self.read_durable_setup(item),
                 "patience" => {
                     let long = self.read_duration(key, item);
                     *patience = (*patience).max(long);

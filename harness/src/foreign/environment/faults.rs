@@ -99,10 +99,7 @@ impl ActiveFault {
             match report {
                 Report::Bent(processes) => bent += processes,
                 Report::Slowed(fsyncs) => slowed += fsyncs,
-                Report::Crashed(more) => {
-                    lost.files += more.files;
-                    lost.bytes += more.bytes;
-                }
+                Report::Crashed(more) => lost.add(more),
                 Report::NotDone(why) => return Err(why.clone()),
                 Report::NotStarted(_) | Report::Ended { .. } => {}
             }
@@ -123,13 +120,9 @@ impl ActiveFault {
             ResolvedFault::Disk { .. } => {
                 FaultEffect::new(slowed > 0, format!("slowed down {slowed} fsyncs of {nodes}"))
             }
-            _ => FaultEffect::new(
-                lost.bytes > 0,
-                format!(
-                    "killed {nodes}: lost {} bytes in {} files that were not fsynced",
-                    lost.bytes, lost.files
-                ),
-            ),
+            _ if self.reports.is_empty() => FaultEffect::new(false, format!("{nodes} was not running")),
+            // A store that syncs everything loses nothing, and has passed this fault.
+            _ => FaultEffect::new(lost.was_written, format!("killed {nodes}: {lost}")),
         })
     }
 }

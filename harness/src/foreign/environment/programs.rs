@@ -42,6 +42,8 @@ pub(super) struct Programs {
     folder: PathBuf,
     /// Whether their disks are to be broken.
     disks: bool,
+    /// Whether their clocks are to be skewed.
+    pub clocks: bool,
     this: Option<PathBuf>,
     pub kills: Kills,
 }
@@ -79,6 +81,7 @@ impl Programs {
             all,
             folder: description.folder.clone(),
             disks,
+            clocks: false,
             this,
             kills: Kills::default(),
         })
@@ -123,20 +126,17 @@ impl Programs {
         let log = program.log.open().map_err(cannot)?;
         self.kills.finish(place);
         let disk = self.disks.then_some(&*program.process.data);
+        let steady_clock = (!self.clocks).then(|| keeper::STEADY_CLOCK.to_owned());
+        let words: Vec<String> = steady_clock.into_iter().chain(program.command.clone()).collect();
         let (happened, start) = (happened.clone(), program.starts + 1);
         // Sending fails only if the run is over.
         let on_report =
             Box::new(move |report| drop(happened.send(LoopEvent::Reported { place, start, report })));
         let kept = match net.remote_host(program.process.node) {
-            Some(host) => host
-                .start(&program.command, disk, log, on_report)
-                .map_err(cannot)?,
+            Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
             None => {
                 let mut command = keeper::command(self.this.as_deref(), disk).map_err(cannot)?;
-                command
-                    .args(&program.command)
-                    .current_dir(&self.folder)
-                    .stderr(log);
+                command.args(&words).current_dir(&self.folder).stderr(log);
                 let mut kept = KeeperHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
                 kept.forward_reports(on_report);
                 Box::new(kept)
@@ -170,6 +170,13 @@ impl Programs {
             self.kills.begin(place);
         }
         kept.is_some_and(|kept| kept.send_order(order).is_ok())
+    }
+
+    /// Makes everything durable that the programs have written so far.
+    pub fn write_back(&mut self) {
+        for place in 0..self.all.len() {
+            self.order_keeper(place, Order::WriteBack);
+        }
     }
 
     /// Freezes a program with all that it started; says how many processes that are.

@@ -3,7 +3,8 @@
 //! A program learns the time from code that the kernel puts into its memory (the vDSO). In the processes of a node other
 //! code takes its place, which asks the kernel and adds an offset. That works for every program that links to nothing
 //! special, Go's and Java's included, and costs each look at the clock a system call. Monotonic clocks stay as they are:
-//! the kernel measures waits by them, and would not know that they are bent.
+//! the kernel measures waits by them, and would not know that they are bent. Waits until a time of the wall clock are
+//! handled by [`timed_waits`](super::timed_waits).
 
 mod code;
 mod threads;

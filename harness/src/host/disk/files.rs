@@ -4,11 +4,10 @@ use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirEntryExt as _, FileExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use fuser::{
     BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner,
@@ -20,7 +19,7 @@ use rustix::fs::{self as unix, AtFlags, Gid, Mode, OFlags, Timestamps, Uid};
 
 use super::Disk;
 use super::fuse::{KERNEL_CACHE_TTL, reply_empty, reply_entry, to_mode, to_timespec};
-use super::unsynced::read_at;
+use super::unsynced::{path, read_at};
 
 /// A file that the kernel knows.
 #[derive(Debug)]
@@ -45,11 +44,6 @@ pub(super) struct Files {
     disk: Arc<Disk>,
     root: Arc<File>,
     tables: Mutex<FileTables>,
-}
-
-/// A place as a path. It is the only name that every call takes.
-fn path(place: &File) -> PathBuf {
-    Path::new("/proc/self/fd").join(place.as_raw_fd().to_string())
 }
 
 fn stale_error() -> io::Error {
@@ -124,6 +118,7 @@ impl Files {
         tables.last += 1;
         let handle = tables.last;
         tables.open.insert(handle, Arc::new(file));
+        self.disk.handles().insert(handle, None);
         FileHandle(handle)
     }
 
@@ -143,7 +138,7 @@ impl Files {
         let now = file.metadata()?.len();
         self.disk
             .unsynced
-            .before_change(number.0, &file, length.min(now), now)?;
+            .before_change(number.0, &file, length.min(now)..now, Instant::now())?;
         file.set_len(length)
     }
 
@@ -433,7 +428,7 @@ impl Filesystem for Files {
         handle: FileHandle,
         offset: u64,
         bytes: &[u8],
-        _: WriteFlags,
+        origin: WriteFlags,
         flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
@@ -441,10 +436,13 @@ impl Filesystem for Files {
         let write = || {
             let file = self.opened(handle)?;
             let end = offset + bytes.len() as u64;
-            self.disk.unsynced.before_change(number.0, &file, offset, end)?;
+            self.disk
+                .unsynced
+                .before_change(number.0, &file, offset..end, Instant::now())?;
             file.write_all_at(bytes, offset)?;
+            let is_mapped = origin.contains(WriteFlags::FUSE_WRITE_CACHE);
             // `O_SYNC` is this and more.
-            if flags.0 & libc::O_DSYNC != 0 {
+            if flags.0 & libc::O_DSYNC != 0 || is_mapped && self.disk.was_just_synced(handle.0) {
                 self.disk.unsynced.forget(number.0);
             }
             io::Result::Ok(())
@@ -470,6 +468,7 @@ impl Filesystem for Files {
         reply: ReplyEmpty,
     ) {
         self.tables().open.remove(&handle.0);
+        self.disk.handles().remove(&handle.0);
         reply.ok();
     }
 
@@ -561,7 +560,7 @@ impl Filesystem for Files {
             }
             self.disk
                 .unsynced
-                .before_change(number.0, &file, changes.start, changes.end)?;
+                .before_change(number.0, &file, changes, Instant::now())?;
             let how = unix::FallocateFlags::from_bits_retain(how as u32);
             Ok(unix::fallocate(&file, how, offset, length)?)
         };

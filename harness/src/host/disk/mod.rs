@@ -2,21 +2,22 @@
 //! over the directory, which only they see.
 //!
 //! It ends with the process that serves it, and leaves an ordinary directory behind. Names of files count as durable at
-//! once; `syncfs` is not seen.
+//! once. FUSE is not told of `sync` and `syncfs`; the keeper intercepts them and calls [`Disk::sync`].
 
 mod files;
 mod fuse;
 mod unsynced;
 
+use std::collections::HashMap;
 use std::ffi::CString;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use fuser::{Config, Session, SessionACL};
 use nix::libc;
@@ -31,6 +32,9 @@ use unsynced::DirtyFiles;
 
 /// How many requests are served at once.
 const THREADS: usize = 4;
+
+/// How long after a `sync` the dirty pages of a mapped file may still arrive: the kernel does not wait for FUSE to store them.
+const MAPPED_PAGES_GRACE: Duration = Duration::from_secs(5);
 
 /// The fault that fsyncs meet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +52,10 @@ enum FsyncFault {
 /// The disk of a node.
 #[derive(Debug, Default)]
 pub struct Disk {
+    root: PathBuf,
     unsynced: DirtyFiles,
+    /// By handle, the open files, each with the last `sync` during which it was open. A mapping keeps its handle open.
+    handles: Mutex<HashMap<u64, Option<Instant>>>,
     fsyncs: Mutex<FsyncFault>,
     changed: Condvar,
     slowed: AtomicU64,
@@ -67,6 +74,7 @@ impl Disk {
             .read(true)
             .custom_flags(libc::O_PATH | libc::O_DIRECTORY)
             .open(directory)?;
+        let root = directory.canonicalize()?;
         namespaces::enter(CloneFlags::CLONE_NEWNS)?;
         // Nobody else is to see it.
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
@@ -79,7 +87,10 @@ impl Disk {
                     "/dev/fuse cannot be used ({error}): `sudo modprobe fuse && sudo chmod 666 /dev/fuse` allows it"
                 ))
             })?;
-        let disk = Arc::new(Disk::default());
+        let disk = Arc::new(Disk {
+            root,
+            ..Disk::default()
+        });
         disk.serve(directory, below, device)?;
         Ok(disk)
     }
@@ -136,13 +147,47 @@ impl Disk {
     /// # Errors
     /// If the files cannot be written.
     pub fn lose_unsynced(&self, tail: Tail) -> io::Result<LostWrites> {
-        self.unsynced.lose_all(tail)
+        self.unsynced.lose_all(tail, &self.root, Instant::now())
+    }
+
+    /// Makes everything durable that has reached the file system.
+    pub fn write_back(&self) {
+        self.unsynced.forget_all();
+    }
+
+    /// Carries out a `sync` or `syncfs`, which is slowed down and held like an fsync.
+    pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
+        let flush = |disk: &Disk| {
+            let now = Some(Instant::now());
+            disk.handles().values_mut().for_each(|synced| *synced = now);
+            disk.write_back();
+        };
+        self.flush(flush, done);
+    }
+
+    fn handles(&self) -> MutexGuard<'_, HashMap<u64, Option<Instant>>> {
+        self.handles.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether mapped pages that arrive through this handle may have been flushed by a `sync`.
+    fn was_just_synced(&self, handle: u64) -> bool {
+        let synced = self.handles().get(&handle).copied().flatten();
+        synced.is_some_and(|at| at.elapsed() < MAPPED_PAGES_GRACE)
     }
 
     fn fsync(self: &Arc<Self>, number: u64, done: impl FnOnce(io::Result<()>) + Send + 'static) {
+        self.flush(move |disk| disk.unsynced.forget(number), done);
+    }
+
+    /// Runs `flush` when the fault allows it, and then `done`.
+    fn flush(
+        self: &Arc<Self>,
+        flush: impl FnOnce(&Disk) + Send + 'static,
+        done: impl FnOnce(io::Result<()>) + Send + 'static,
+    ) {
         let fsyncs = *self.fsyncs();
         if fsyncs == FsyncFault::Quick {
-            self.unsynced.forget(number);
+            flush(self);
             return done(Ok(()));
         }
         // The others are not to wait for it.
@@ -159,7 +204,7 @@ impl Disk {
             if *held == FsyncFault::Failing {
                 return done(Err(io::Error::from_raw_os_error(libc::EIO)));
             }
-            disk.unsynced.forget(number);
+            flush(&disk);
             drop(held);
             done(Ok(()));
         });

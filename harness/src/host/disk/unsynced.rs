@@ -3,8 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::ops::Range;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use crate::host::keeper::{LostWrites, Tail};
 
@@ -14,11 +19,16 @@ const PAGE: u64 = 4096;
 /// Disks write whole sectors: what is torn is torn between them.
 const SECTOR: u64 = 512;
 
+/// Linux writes a file back once its oldest unsynced change is this old: the default of `vm.dirty_expire_centisecs`.
+const WRITEBACK_AGE: Duration = Duration::from_secs(30);
+
 /// A file that has changed since it was fsynced.
 #[derive(Debug)]
 struct DirtyFile {
     // As long as it is open, no other file gets its number.
     file: Arc<File>,
+    /// When the kernel would write it back.
+    expires: Instant,
     length: u64,
     /// The first byte that changed, and the one after the last.
     from: u64,
@@ -29,20 +39,35 @@ struct DirtyFile {
 
 /// All files that have changed since they were fsynced, by their numbers.
 #[derive(Debug, Default)]
-pub struct DirtyFiles(Mutex<HashMap<u64, DirtyFile>>);
+pub struct DirtyFiles {
+    files: Mutex<HashMap<u64, DirtyFile>>,
+    was_written: AtomicBool,
+}
 
 impl DirtyFiles {
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, DirtyFile>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// These bytes of a file are about to change, or its length is. The file has to be open for reading and writing.
-    pub fn before_change(&self, number: u64, file: &Arc<File>, from: u64, to: u64) -> io::Result<()> {
+    pub fn before_change(
+        &self,
+        number: u64,
+        file: &Arc<File>,
+        bytes: Range<u64>,
+        now: Instant,
+    ) -> io::Result<()> {
+        let (from, to) = (bytes.start, bytes.end);
+        self.was_written.fetch_or(from < to, Ordering::Relaxed);
         let mut all = self.lock();
+        if all.get(&number).is_some_and(|changed| changed.expires <= now) {
+            all.remove(&number);
+        }
         let changed = match all.entry(number) {
             std::collections::hash_map::Entry::Occupied(entry) => entry.into_mut(),
             std::collections::hash_map::Entry::Vacant(entry) => entry.insert(DirtyFile {
                 file: Arc::clone(file),
+                expires: now + WRITEBACK_AGE,
                 length: file.metadata()?.len(),
                 from,
                 to,
@@ -68,13 +93,30 @@ impl DirtyFiles {
         self.lock().remove(&number);
     }
 
-    /// Undoes what was not fsynced. Nobody may write any more.
-    pub fn lose_all(&self, tail: Tail) -> io::Result<LostWrites> {
-        let mut lost = LostWrites::default();
-        for changed in self.lock().drain().map(|(_, changed)| changed) {
+    /// All files were synced.
+    pub fn forget_all(&self) {
+        self.lock().clear();
+    }
+
+    /// Undoes what was neither fsynced nor written back, and names the files relative to `root`. Nobody may write any more.
+    pub fn lose_all(&self, tail: Tail, root: &Path, now: Instant) -> io::Result<LostWrites> {
+        let mut lost = LostWrites {
+            was_written: self.was_written.load(Ordering::Relaxed),
+            ..LostWrites::default()
+        };
+        for (_, changed) in self.lock().drain().filter(|(_, changed)| now < changed.expires) {
             let bytes = changed.undo(tail)?;
-            lost.bytes += bytes;
-            lost.files += u64::from(bytes > 0);
+            // A temporary file that has no name any more is no loss.
+            if bytes > 0 && changed.file.metadata()?.nlink() > 0 {
+                let name = std::fs::read_link(path(&changed.file))?;
+                let name = name.strip_prefix(root).unwrap_or(&name);
+                lost.add(&LostWrites {
+                    files: 1,
+                    bytes,
+                    largest: vec![(name.display().to_string(), bytes)],
+                    ..LostWrites::default()
+                });
+            }
         }
         Ok(lost)
     }
@@ -101,6 +143,11 @@ impl DirtyFile {
     }
 }
 
+/// A place as a path. It is the only name that every call takes.
+pub fn path(place: &File) -> PathBuf {
+    Path::new("/proc/self/fd").join(place.as_raw_fd().to_string())
+}
+
 /// Reads until the buffer is full or the file ends.
 pub fn read_at(file: &File, bytes: &mut [u8], at: u64) -> io::Result<usize> {
     let mut length = 0;
@@ -125,13 +172,17 @@ mod tests {
         let unsynced = DirtyFiles::default();
         for (at, bytes) in [(0, durable)].iter().chain(changes) {
             let end = at + bytes.len() as u64;
-            unsynced.before_change(7, &file, *at, end).expect("remembered");
+            unsynced
+                .before_change(7, &file, *at..end, Instant::now())
+                .expect("remembered");
             file.write_all_at(bytes, *at).expect("written");
             if *bytes == durable {
                 unsynced.forget(7);
             }
         }
-        unsynced.lose_all(tail).expect("undone");
+        unsynced
+            .lose_all(tail, Path::new("/"), Instant::now())
+            .expect("undone");
         let mut left = vec![0; 1 << 16];
         let length = read_at(&file, &mut left, 0).expect("read");
         left.truncate(length);
@@ -159,13 +210,47 @@ mod tests {
     }
 
     #[test]
+    fn a_file_is_written_back_when_its_oldest_change_is_thirty_seconds_old() {
+        // One byte is appended at each of these seconds.
+        for (writes, crash, kept) in [
+            (&[0, 20][..], 29, 0),
+            (&[0, 20], 30, 2),
+            (&[0, 20, 40], 69, 2),
+            (&[0, 20, 40], 70, 3),
+        ] {
+            let start = Instant::now();
+            let at = |seconds| start + Duration::from_secs(seconds);
+            let file = Arc::new(tempfile::tempfile().expect("a file"));
+            let unsynced = DirtyFiles::default();
+            for (offset, &second) in (0..).zip(writes) {
+                unsynced
+                    .before_change(7, &file, offset..offset + 1, at(second))
+                    .expect("remembered");
+                file.write_all_at(b"x", offset).expect("written");
+            }
+            unsynced
+                .lose_all(Tail::Lost, Path::new("/"), at(crash))
+                .expect("undone");
+            assert_eq!(
+                file.metadata().expect("a length").len(),
+                kept,
+                "{writes:?}, crash at {crash}"
+            );
+        }
+    }
+
+    #[test]
     fn a_torn_truncation_invents_no_bytes() {
         let file = Arc::new(tempfile::tempfile().expect("a file"));
         file.write_all_at(&[1; 8192], 0).expect("written");
         let unsynced = DirtyFiles::default();
-        unsynced.before_change(7, &file, 100, 8192).expect("remembered");
+        unsynced
+            .before_change(7, &file, 100..8192, Instant::now())
+            .expect("remembered");
         file.set_len(100).expect("cut short");
-        unsynced.lose_all(Tail::Torn).expect("undone");
+        unsynced
+            .lose_all(Tail::Torn, Path::new("/"), Instant::now())
+            .expect("undone");
         let mut left = [0; 8192];
         read_at(&file, &mut left, 0).expect("read");
         assert_eq!(left, [1; 8192]);
