@@ -19,6 +19,7 @@ use super::interrupt::InterruptGuard;
 use super::{CommandError, Outcome};
 use crate::foreign::description::{Description, Guarantee, OPERATIONS, required_keys};
 use crate::foreign::environment::{ForeignCluster, ForeignConfig};
+use crate::foreign::protocol::secrets::REDACTED;
 use crate::foreign::systems;
 use crate::remote::LEASE;
 
@@ -31,6 +32,11 @@ pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Descript
         return Ok(None);
     }
     let settings: BTreeMap<String, String> = settings.iter().cloned().collect();
+    if let Some((setting, _)) = settings.iter().find(|(_, value)| value.contains(REDACTED)) {
+        return Err(CommandError::Usage(format!(
+            "--set {setting} contains {REDACTED}; replace that with the credential, which is not stored with a run"
+        )));
+    }
     match systems::find(name, &settings) {
         Some(Ok(description)) => Ok(Some(description)),
         Some(Err(problems)) => Err(CommandError::Usage(problems.to_string())),
@@ -149,6 +155,11 @@ pub fn choose_workload<'a>(
             ))
         });
     };
+    if ["echo", "kafka", "unique-ids"].contains(&name) {
+        return Err(CommandError::Usage(format!(
+            "the workload {name} needs a Maelstrom node (--maelstrom); neither a system file nor a driver can express its operations"
+        )));
+    }
     if let Some(level) = isolation.filter(|_| has_transactions(name)) {
         validate_isolation(name, level)?;
     }
@@ -320,6 +331,9 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         "\nlogs are in {}\nCtrl-C stops it and removes its data",
         logs.display()
     );
+    if let Some(path) = cluster.write_password()? {
+        say!("the generated password is in {}", path.display());
+    }
     let mut led = None;
     let mut step = |_: u64, input: Input, actions: &mut Vec<Action>| match input {
         Input::Interrupt => actions.push(Action::Finish),
@@ -364,10 +378,12 @@ pub fn described_systems() -> Vec<DescribedSystem> {
         let install = description.install.clone().unwrap_or_default();
         Some(DescribedSystem {
             name,
-            promise: description
-                .isolation
-                .map_or(registers, Guarantee::Isolation)
-                .name(),
+            promise: systems::weaker_guarantee(name).unwrap_or(
+                description
+                    .isolation
+                    .map_or(registers, Guarantee::Isolation)
+                    .name(),
+            ),
             workloads: workloads.join(","),
             about: format!("{} ({install})", description.about),
             install_hint: (!description.missing_programs().is_empty()).then_some(install),

@@ -7,6 +7,7 @@ mod ci;
 mod cluster;
 mod command;
 mod config;
+mod credentials;
 mod doctor;
 mod examine;
 mod execute;

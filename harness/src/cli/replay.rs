@@ -11,7 +11,7 @@ use super::parse::duration;
 use super::run_file::{self, RunSource};
 use super::store::StoreArg;
 use super::test::{RunContext, run_once};
-use super::{CommandError, Outcome, hunt, test_record};
+use super::{CommandError, Outcome, credentials, hunt, test_record};
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
@@ -53,6 +53,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
     match run_file::find(&args.store, &args.run)? {
         RunSource::Run(folder) => {
             let mut record = folder.read_test()?;
+            credentials::restore(&mut record, &args.drawn.settings)?;
             version_warning(&record.version);
             record.started_at = Timestamp::now();
             record.id = run_id(record.seed, record.started_at);

@@ -166,6 +166,7 @@ pub fn record_run(
     check_limit: Duration,
     quiet: bool,
 ) -> Result<StoredRun, CommandError> {
+    let record = &mut super::credentials::redact(record);
     let mut writer = RunStore::at(&store.dir).create(record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let began = Instant::now();
@@ -177,7 +178,6 @@ pub fn record_run(
             never.join(", ")
         );
     }
-    let record = &mut record.clone();
     let mut ran = ready.run(record, &mut writer, quiet)?;
     // The time limit may have ended the run while its plan waited.
     let missing = spec::never_planned(record)

@@ -60,6 +60,38 @@ impl Layout {
     /// # Errors
     /// If the network has no place for them.
     pub fn new(description: &Description, nodes: u16, data: &Path, net: &mut dyn Net) -> io::Result<Self> {
+        let folders: Vec<PathBuf> = (1..=nodes)
+            .map(|node| {
+                net.remote_host(Node(node))
+                    .as_ref()
+                    .map_or(data, |host| host.folder())
+                    .to_owned()
+            })
+            .collect();
+        Self::build(description, &folders, data, &mut |node, port| {
+            net.address(node, port)
+        })
+    }
+
+    /// A layout with placeholder addresses, to render templates before anything is started.
+    pub(crate) fn placeholder(description: &Description, data: &Path) -> io::Result<Self> {
+        let at = SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, 0);
+        let address = Address {
+            listen: at,
+            announced: at,
+            direct: at,
+        };
+        let folders = vec![data.to_owned(); usize::from(description.nodes())];
+        Self::build(description, &folders, data, &mut |_, _| Ok(address))
+    }
+
+    fn build(
+        description: &Description,
+        folders: &[PathBuf],
+        data: &Path,
+        address: &mut dyn FnMut(Node, &str) -> io::Result<Address>,
+    ) -> io::Result<Self> {
+        let nodes = folders.len() as u16;
         let mut processes = Vec::new();
         let several = description.groups.len() > 1;
         for (group, kind) in description.groups.iter().enumerate() {
@@ -72,16 +104,12 @@ impl Layout {
                 };
                 let mut ports = BTreeMap::new();
                 for port in &kind.ports {
-                    ports.insert(port.clone(), net.address(node, port)?);
+                    ports.insert(port.clone(), address(node, port)?);
                 }
                 processes.push(Process {
                     group,
                     node,
-                    data: net
-                        .remote_host(node)
-                        .as_ref()
-                        .map_or(data, |host| host.folder())
-                        .join(&name),
+                    data: folders[usize::from(index) - 1].join(&name),
                     name,
                     index,
                     ports,

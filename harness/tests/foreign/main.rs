@@ -1,6 +1,7 @@
 //! Systems that others wrote, as their authors would test them: described in a file, examined, broken and judged.
 
 mod containers;
+mod files;
 mod power;
 mod routing;
 mod store;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
     trials.extend(power::trials());
+    trials.extend(files::trials());
     trials.extend(routing::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {

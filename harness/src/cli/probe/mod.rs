@@ -207,6 +207,7 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, CommandError> {
 fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
     let record = record(args, seed)?;
     let ready = PreparedTest::new(&record)?;
+    let record = super::credentials::redact(&record);
     let promise = promise_of(&record);
     let StoredRun {
         folder,

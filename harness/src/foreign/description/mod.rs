@@ -15,6 +15,7 @@ mod check;
 mod guarantee;
 mod operations;
 mod placement;
+mod programs;
 mod read;
 mod template;
 
@@ -251,44 +252,6 @@ impl Description {
     ) -> Result<String, String> {
         let filled = text.template.fill(context);
         filled.map_err(|why| format!("{}:{}: `{}`: {why}", self.file, text.line, text.key))
-    }
-
-    /// The programs that it starts and that are not here; for other hosts, the files that are to be copied there.
-    pub fn missing_programs(&self) -> Vec<Problem> {
-        if self.is_remote() {
-            let missing = self
-                .placement
-                .copy
-                .iter()
-                .filter(|path| !self.folder.join(path).exists());
-            return missing
-                .map(|path| self.problem_at(None, format!("`copy` names {path}, and there is no such file")))
-                .collect();
-        }
-        let missing = self.groups.iter().filter_map(|group| {
-            // `env` and its variables stand before the program.
-            let program = group
-                .start
-                .template
-                .source()
-                .split_whitespace()
-                .find(|word| *word != "env" && !word.contains('='))?;
-            let here = if program.contains('/') {
-                self.folder.join(program).exists()
-            } else {
-                let path = std::env::var_os("PATH").unwrap_or_default();
-                std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
-            };
-            // What is filled in is not known here.
-            if here || program.contains('{') {
-                return None;
-            }
-            let install = self.install.as_ref();
-            let how = install.map_or(String::new(), |how| format!("; install it: {how}"));
-            let what = format!("`start` runs {program}, and there is no such program here{how}");
-            Some(self.problem_at(Some(group.start.line), what))
-        });
-        missing.collect()
     }
 
     /// Whether a leader can be told.

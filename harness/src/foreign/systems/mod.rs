@@ -19,6 +19,23 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     SHIPPED.iter().map(|(name, _)| *name)
 }
 
+/// The text of a shipped file.
+pub fn text_of(name: &str) -> Option<&'static str> {
+    SHIPPED
+        .iter()
+        .find(|(shipped, _)| *shipped == name)
+        .map(|(_, text)| *text)
+}
+
+/// What `list` shows for a system whose documentation guarantees less than what its tests check by default.
+pub fn weaker_guarantee(name: &str) -> Option<&'static str> {
+    match name {
+        "redis" => Some("none across a failover; tested as linearizable"),
+        "zookeeper" => Some("linearizable writes; linearizable reads only after a write"),
+        _ => None,
+    }
+}
+
 /// The description of this name, or in the file that is named: a path has a slash or ends in `.toml`.
 ///
 /// # Errors
@@ -27,7 +44,7 @@ pub fn find(name: &str, settings: &BTreeMap<String, String>) -> Option<Result<De
     if name.contains('/') || name.ends_with(".toml") {
         return Some(Description::load(Path::new(name), settings));
     }
-    let (name, text) = SHIPPED.iter().find(|(shipped, _)| *shipped == name)?;
+    let text = text_of(name)?;
     let here = std::env::current_dir().unwrap_or_default();
     Some(Description::parse(&format!("{name}.toml"), &here, text, settings))
 }

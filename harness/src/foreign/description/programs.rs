@@ -1,0 +1,66 @@
+//! Finds the programs that a system file starts and that are not installed.
+
+use std::path::Path;
+
+use super::{Description, Problem};
+use crate::foreign::layout::Layout;
+
+/// Stands for the data directory, which does not exist yet.
+const DATA: &str = "/perjury-data";
+
+impl Description {
+    /// The programs that it starts and that are not here; for other hosts, the files that are to be copied there.
+    pub fn missing_programs(&self) -> Vec<Problem> {
+        if self.is_remote() {
+            let missing = self
+                .placement
+                .copy
+                .iter()
+                .filter(|path| !self.folder.join(path).exists());
+            return missing
+                .map(|path| self.problem_at(None, format!("`copy` names {path}, and there is no such file")))
+                .collect();
+        }
+        let Ok(layout) = Layout::placeholder(self, Path::new(DATA)) else {
+            return Vec::new();
+        };
+        let has_init = self.groups.iter().any(|group| group.init.is_some());
+        let missing = self.groups.iter().enumerate().filter_map(|(index, group)| {
+            let process = layout.processes.iter().find(|process| process.group == index)?;
+            // A template or a quote that is wrong is reported when the cluster starts.
+            let words = shlex::split(
+                &group
+                    .start
+                    .template
+                    .fill(&layout.build_context(self, process))
+                    .ok()?,
+            )?;
+            let program = program_of(&words)?;
+            let here = if program.contains('/') {
+                let is_literal = group.start.template.source().contains(program);
+                // `file` and `init` can still create it.
+                program.starts_with(DATA) || has_init && !is_literal || self.folder.join(program).exists()
+            } else {
+                let path = std::env::var_os("PATH").unwrap_or_default();
+                std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+            };
+            let install = self.install.as_ref();
+            let how = install.map_or(String::new(), |how| format!("; install it: {how}"));
+            let what = format!("`start` runs {program}, and there is no such program here{how}");
+            (!here).then(|| self.problem_at(Some(group.start.line), what))
+        });
+        missing.collect()
+    }
+}
+
+/// The program of a command; none if `env` may change where it is looked up.
+fn program_of(words: &[String]) -> Option<&str> {
+    let (first, rest) = words.split_first()?;
+    if Path::new(first).file_name()? != "env" {
+        return Some(first);
+    }
+    let word = rest
+        .iter()
+        .find(|word| !word.contains('=') || word.starts_with('-') || word.starts_with("PATH="))?;
+    (!word.contains('=') && !word.starts_with('-')).then_some(word)
+}
