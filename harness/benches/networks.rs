@@ -103,6 +103,7 @@ fn measure(described: &Description, net: Box<dyn net::Net>, kind: NetworkKind, t
         workload: "register".to_owned(),
         folder: folder.path().to_owned(),
         disks: false,
+        clocks: false,
         program: None,
     };
     let before = (used(UsageWho::RUSAGE_SELF), used(UsageWho::RUSAGE_CHILDREN));

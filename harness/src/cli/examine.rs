@@ -45,6 +45,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
         workload: "register".to_owned(),
         folder: logs.path().to_owned(),
         disks: false,
+        clocks: false,
         program: None,
     };
     let failed = |error: crate::StartError| CommandError::Usage(error.to_string());

@@ -199,6 +199,7 @@ pub fn build_config(description: Description, record: &TestRecord) -> ForeignCon
         workload: record.workload.clone(),
         folder: Default::default(),
         disks: feasible::breaks_disks(&record.plan),
+        clocks: record.plan.kinds().contains(perjury_nemesis::kinds::CLOCK),
         program: None,
     }
 }
@@ -309,6 +310,7 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         workload: "register".to_owned(),
         folder: logs.to_owned(),
         disks: false,
+        clocks: false,
         program: None,
     };
     let net = feasible::direct_network(&config.description, config.nodes)?;

@@ -294,6 +294,7 @@ fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
         workload: "register".to_owned(),
         folder: folder.path().to_owned(),
         disks: false,
+        clocks: false,
         program: Some(env!("CARGO_BIN_EXE_perjury").into()),
     };
     let mut reported = Vec::new();

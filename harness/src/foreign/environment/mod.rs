@@ -56,6 +56,8 @@ pub struct ForeignConfig {
     pub folder: PathBuf,
     /// Whether there will be faults of disks, which need a file system of their own.
     pub disks: bool,
+    /// Whether there will be clock faults, for which timed waits have to be intercepted.
+    pub clocks: bool,
     /// The program to start as keeper and driver; none for this very program. For tests, which are other programs.
     pub program: Option<PathBuf>,
 }
@@ -128,6 +130,7 @@ impl ForeignCluster {
             workload,
             folder,
             disks,
+            clocks,
             program,
         } = config;
         if let Some(missing) = description.missing_programs().first() {
@@ -147,8 +150,16 @@ impl ForeignCluster {
             .map_err(|error| cannot("cannot make a directory for data", error))?;
         let secrets = Arc::new(Secrets::of(&description, layout.password.as_deref()));
         let failed = |why: String| StartError(secrets.redact(&why));
-        let programs = Programs::new(&description, &layout, &folder, disks, program.clone(), &secrets)
-            .map_err(failed)?;
+        let programs = Programs::new(
+            &description,
+            &layout,
+            &folder,
+            disks,
+            clocks,
+            program.clone(),
+            &secrets,
+        )
+        .map_err(failed)?;
         let (happened, events) = mpsc::channel();
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let happened = happened.clone();

@@ -43,7 +43,7 @@ pub(super) struct Programs {
     /// Whether their disks are to be broken.
     disks: bool,
     /// Whether their clocks are to be skewed.
-    pub clocks: bool,
+    clocks: bool,
     this: Option<PathBuf>,
     pub kills: Kills,
 }
@@ -54,6 +54,7 @@ impl Programs {
         layout: &Layout,
         logs: &Path,
         disks: bool,
+        clocks: bool,
         this: Option<PathBuf>,
         secrets: &Arc<Secrets>,
     ) -> Result<Self, String> {
@@ -81,7 +82,7 @@ impl Programs {
             all,
             folder: description.folder.clone(),
             disks,
-            clocks: false,
+            clocks,
             this,
             kills: Kills::default(),
         })

@@ -29,12 +29,6 @@ impl ForeignCluster {
             .map_err(|error| StartError(self.secrets.redact(&error.0)))
     }
 
-    /// Makes the programs that start from now on keep their timed waits right under clock skew. That slows these waits down a
-    /// little, so tests without clock faults go without it.
-    pub fn prepare_for_clock_faults(&mut self) {
-        self.programs.clocks = true;
-    }
-
     fn start_groups(&mut self) -> Result<(), StartError> {
         let description = std::sync::Arc::clone(&self.description);
         let patience = description.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
