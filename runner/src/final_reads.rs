@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use perjury_checker::Key;
+use perjury_checker::{Key, Value};
 use perjury_nemesis::Node;
 use perjury_workloads::{Call, Workload};
 
@@ -23,7 +23,7 @@ const RETRY_PAUSE_NS: u64 = 50 * MS;
 /// Pause before a replica that was behind is read again.
 const LAG_PAUSE_NS: u64 = 500 * MS;
 
-/// How far a replica is behind on one key.
+/// How far a replica is behind on the keys of one read.
 #[derive(Clone, Copy)]
 struct Lag {
     writes: u64,
@@ -39,7 +39,7 @@ pub(crate) struct FinalReads {
     paused_until_ns: u64,
     /// Reads of replicas that are behind, each with the time when it is due.
     repeats: VecDeque<(u64, Node, Call)>,
-    lags: BTreeMap<(Node, Key), Lag>,
+    lags: BTreeMap<(Node, Key, Value), Lag>,
     convergence_ns: u64,
     last_success_ns: u64,
 }
@@ -81,7 +81,7 @@ impl FinalReads {
     /// Takes a successful read that lacked `lag` writes, and repeats it while its replica may still catch up.
     pub(crate) fn on_success(&mut self, read: &OpenOperation, lag: u64, now_ns: u64, timers: &mut Timers) {
         self.last_success_ns = now_ns;
-        let replica = |node| (node, read.call.key.clone());
+        let replica = |node| (node, read.call.key.clone(), read.call.value.clone());
         let current = Lag {
             writes: lag,
             since_ns: now_ns,

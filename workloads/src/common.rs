@@ -51,6 +51,14 @@ pub(crate) fn read(key: Key) -> Call {
     }
 }
 
+/// The elements of a list; any other value has none.
+pub(crate) fn elements_of(list: &Value) -> &[Value] {
+    match list {
+        Value::List(elements) => elements,
+        _ => &[],
+    }
+}
+
 pub(crate) fn read_calls(keys: &[Key]) -> Vec<Call> {
     keys.iter().cloned().map(read).collect()
 }

@@ -50,13 +50,6 @@ impl SetWorkload {
     }
 }
 
-fn elements_of(read: &Operation) -> &[Value] {
-    match &read.completion.value {
-        Value::List(elements) => elements,
-        _ => &[],
-    }
-}
-
 impl Workload for SetWorkload {
     fn name(&self) -> &'static str {
         "set"
@@ -82,12 +75,12 @@ impl Workload for SetWorkload {
         if operation.f == Function::Add {
             expected.insert(operation.argument.clone());
         } else if self.promise == Promise::Linearizable {
-            expected.extend(elements_of(operation).iter().cloned());
+            expected.extend(common::elements_of(&operation.completion.value).iter().cloned());
         }
     }
 
     fn lag_of(&self, read: &Operation) -> u64 {
-        let shown: BTreeSet<&Value> = elements_of(read).iter().collect();
+        let shown: BTreeSet<&Value> = common::elements_of(&read.completion.value).iter().collect();
         let expected = self.expected.get(&read.key).into_iter().flatten();
         expected.filter(|element| !shown.contains(element)).count() as u64
     }

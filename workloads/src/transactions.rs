@@ -8,9 +8,12 @@
 //! No value is written twice, so whatever is read tells who wrote it. A transaction has several keys and is filed under none.
 //! One whose outcome is unknown is sent again in the same session, and must not be applied twice.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{Level, Online, TransactionModel};
-use perjury_checker::{Finding, Function, History, Key, Value};
+use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -38,7 +41,9 @@ pub struct TransactionsWorkload {
     length: u32,
     reads: u32,
     isolation: Level,
-    final_keys: usize,
+    convergence: Option<Duration>,
+    /// The committed appends to each key; kept only if final reads may be repeated.
+    committed: BTreeMap<Key, BTreeSet<Value>>,
 }
 
 impl TransactionsWorkload {
@@ -55,12 +60,8 @@ impl TransactionsWorkload {
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),
             isolation: options.isolation,
-            // Keys rotate during a long outage too, so only a final read shows what it lost.
-            final_keys: if options.convergence.is_some() {
-                usize::MAX
-            } else {
-                FINAL_KEYS
-            },
+            convergence: options.convergence,
+            committed: BTreeMap::new(),
         }
     }
 
@@ -85,6 +86,16 @@ pub(crate) fn transaction_call(steps: Vec<Value>) -> Call {
 /// `["r", key, null]`
 pub(crate) fn step(f: &str, key: &Key, value: Value) -> Value {
     Value::from(vec![f.into(), Value::Text(key.clone()), value])
+}
+
+/// The keys and values of a transaction's steps of one kind.
+fn steps_named<'a>(f: &'a str, transaction: &'a Value) -> impl Iterator<Item = (&'a Key, &'a Value)> {
+    common::elements_of(transaction)
+        .iter()
+        .filter_map(move |step| match common::elements_of(step) {
+            [Value::Text(name), Value::Text(key), value] if **name == *f => Some((key, value)),
+            _ => None,
+        })
 }
 
 /// Reads of all keys, in transactions of some each.
@@ -122,7 +133,29 @@ impl Workload for TransactionsWorkload {
     }
 
     fn final_calls(&mut self) -> Vec<Call> {
-        read_all_keys(self.keys.used_keys(self.final_keys))
+        // Keys rotate during a long outage too, so only a final read shows what it lost.
+        let limit = self.convergence.map_or(FINAL_KEYS, |_| usize::MAX);
+        read_all_keys(self.keys.used_keys(limit))
+    }
+
+    fn on_completed(&mut self, operation: &Operation) {
+        if self.convergence.is_some() && operation.completion.outcome == Outcome::Ok {
+            for (key, element) in steps_named("append", &operation.argument) {
+                self.committed
+                    .entry(key.clone())
+                    .or_default()
+                    .insert(element.clone());
+            }
+        }
+    }
+
+    fn lag_of(&self, read: &Operation) -> u64 {
+        let lag = |(key, list): (&Key, &Value)| {
+            let shown = common::elements_of(list);
+            let committed = self.committed.get(key).into_iter().flatten();
+            committed.filter(|element| !shown.contains(element)).count() as u64
+        };
+        steps_named("r", &read.completion.value).map(lag).sum()
     }
 
     fn retries_unknown(&self) -> bool {
@@ -130,7 +163,15 @@ impl Workload for TransactionsWorkload {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![self.model.check(history, self.isolation)]
+        let mut findings = vec![self.model.check(history, self.isolation)];
+        if let Some(convergence) = self.convergence {
+            findings.extend(replicated::check_durable_appends(
+                history,
+                self.isolation,
+                convergence,
+            ));
+        }
+        findings
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {

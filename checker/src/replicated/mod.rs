@@ -1,4 +1,4 @@
-//! Sets and counters on replicas that may lag: a *stale* read is not a *lost* write.
+//! Sets, lists and counters on replicas that may lag: a *stale* read is not a *lost* write.
 //!
 //! A read is **final** if it began after the last write and the last fault. A recorder repeats an incomplete final read
 //! at the same node until the replica has had its time to converge. The last final read of each node then decides:
@@ -11,6 +11,7 @@
 //!
 //! If the history ends before that time has passed, it cannot prove a loss, and the verdict is unknown.
 
+mod lists;
 mod set;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use std::time::Duration;
 use crate::history::{Function, History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict};
 
+pub use lists::check_durable_appends;
 pub use set::check_set;
 
 /// Checks counters whose reads may be stale: no read counts more than was added, and the last final reads count every

@@ -12,29 +12,14 @@ use crate::sets::shown_elements;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-const MAX_WITNESSES: usize = 10;
+pub(super) const MAX_WITNESSES: usize = 10;
 
 /// Checks sets that only grow. `convergence` is the time that replicas have to catch up.
 ///
 /// The property `set` covers lost, duplicated and phantom elements. `convergence` is reported if a replica did not catch up,
 /// and `freshness` if `promise` forbids stale reads.
 pub fn check_set(history: &History, promise: Promise, convergence: Duration) -> Vec<Finding> {
-    let mut keys: BTreeMap<Option<&Key>, Vec<&Operation>> = BTreeMap::new();
-    for operation in &history.operations {
-        if operation.completion.outcome == Outcome::Ok {
-            keys.entry(operation.key.as_ref()).or_default().push(operation);
-        }
-    }
-    let mut last_reads = final_reads(history, convergence);
-    let mut found = Misses::default();
-    for (key, operations) in &keys {
-        found.check_key(
-            *key,
-            operations,
-            &last_reads.remove(key).unwrap_or_default(),
-            promise,
-        );
-    }
+    let mut found = Misses::of(history, promise, convergence);
     let finding = |property: &str, verdict, sentence, misses: &[Miss<'_>], fate: &str| {
         let witnesses = misses.iter().take(MAX_WITNESSES).map(|miss| miss.witness(fate));
         Finding::new(property, verdict, sentence, String::new())
@@ -109,14 +94,14 @@ fn elements_are(count: usize) -> String {
 }
 
 /// A read that lacks an element although `proof`, an add or another read, had completed before it.
-struct Miss<'h> {
-    element: &'h Value,
-    proof: &'h Operation,
-    read: &'h Operation,
+pub(super) struct Miss<'h> {
+    pub element: &'h Value,
+    pub proof: &'h Operation,
+    pub read: &'h Operation,
 }
 
 impl Miss<'_> {
-    fn age_ns(&self) -> u64 {
+    pub(super) fn age_ns(&self) -> u64 {
         let proven = self.proof.completion.at.map_or(0, |at| at.time);
         self.read.invoked.time.saturating_sub(proven)
     }
@@ -135,14 +120,34 @@ impl Miss<'_> {
 
 /// For each element that was missed, the last read that missed it.
 #[derive(Default)]
-struct Misses<'h> {
+pub(super) struct Misses<'h> {
     stale: Vec<Miss<'h>>,
-    unreplicated: Vec<Miss<'h>>,
-    lost: Vec<Miss<'h>>,
-    undecided: Vec<String>,
+    pub unreplicated: Vec<Miss<'h>>,
+    pub lost: Vec<Miss<'h>>,
+    pub undecided: Vec<String>,
 }
 
 impl<'h> Misses<'h> {
+    pub(super) fn of(history: &'h History, promise: Promise, convergence: Duration) -> Self {
+        let mut keys: BTreeMap<Option<&Key>, Vec<&Operation>> = BTreeMap::new();
+        for operation in &history.operations {
+            if operation.completion.outcome == Outcome::Ok {
+                keys.entry(operation.key.as_ref()).or_default().push(operation);
+            }
+        }
+        let mut last_reads = final_reads(history, convergence);
+        let mut found = Misses::default();
+        for (key, operations) in &keys {
+            found.check_key(
+                *key,
+                operations,
+                &last_reads.remove(key).unwrap_or_default(),
+                promise,
+            );
+        }
+        found
+    }
+
     /// `operations` are the successful ones of this key, in the order of their invocations.
     fn check_key(
         &mut self,

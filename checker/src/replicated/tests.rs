@@ -131,3 +131,36 @@ fn an_eventual_counter_may_lag_but_must_catch_up() {
         assert_eq!(finding.verdict, expected, "{reads:?}: {}", finding.sentence);
     }
 }
+
+#[test]
+fn a_committed_append_that_no_replica_gets_back_is_lost_at_every_level() {
+    let txn = |second, f: &str, value: Value| -> Step {
+        let step = Value::from(vec![f.into(), "k".into(), value]);
+        (second, "n1", "txn", Outcome::Ok, vec![step].into())
+    };
+    let verdict = |level: &str, shown: &[i64], until| {
+        let shown = || {
+            Value::from(
+                shown
+                    .iter()
+                    .map(|element| Value::Int(*element))
+                    .collect::<Vec<_>>(),
+            )
+        };
+        let appends = [1, 2].map(|element| txn(0, "append", Value::Int(element)));
+        let steps = appends
+            .into_iter()
+            .chain([1, until].map(|second| txn(second, "r", shown())));
+        let level = level.parse().expect("a level");
+        check_durable_appends(&history(steps.collect()), level, CONVERGENCE).map(|finding| finding.verdict)
+    };
+    assert_eq!(verdict("read-committed", &[1, 2], 11), None);
+    assert_eq!(verdict("read-committed", &[1], 11), Some(Verdict::Invalid));
+    assert_eq!(verdict("read-committed", &[1], 9), Some(Verdict::Unknown));
+    assert_eq!(
+        verdict("read-committed", &[2], 11),
+        None,
+        "the append of 2 may have overwritten it"
+    );
+    assert_eq!(verdict("snapshot-isolation", &[2], 11), Some(Verdict::Invalid));
+}

@@ -12,26 +12,18 @@ use tempfile::TempDir;
 use super::{described, expect, perjury, write};
 
 pub fn trials() -> Vec<Trial> {
+    let no_python = Command::new("python3").arg("--version").output().is_err();
+    let trial = |name: &str, test: fn() -> Result<(), Failed>| Trial::test(format!("verdicts: {name}"), test);
+    let in_python = |name, test| trial(name, test).with_ignored_flag(no_python);
     vec![
-        Trial::test("verdicts: followers may reject requests", rejecting_followers),
-        Trial::test(
-            "verdicts: a stale set fails only where that is forbidden",
-            stale_set,
-        ),
-        Trial::test(
-            "verdicts: transactions are checked at the declared level",
-            isolation,
-        ),
-        Trial::test(
-            "verdicts: a failed write that is read is a violation",
-            failed_write,
-        ),
-        Trial::test(
-            "verdicts: short faults at a leader that stays are not enough",
-            no_failover,
-        ),
-        Trial::test("verdicts: a stalled control node excuses a timeout", stalled),
-        Trial::test("verdicts: guarantees and failover are validated", validated),
+        trial("followers may reject requests", rejecting_followers),
+        trial("short faults at a leader that stays are not enough", no_failover),
+        trial("guarantees and failover are validated", validated),
+        in_python("a stale set fails only where that is forbidden", stale_set),
+        in_python("transactions are checked at the declared level", isolation),
+        in_python("a commit that is gone for good is a lost write", lost_commits),
+        in_python("a failed write that is read is a violation", failed_write),
+        in_python("a stalled control node excuses a timeout", stalled),
     ]
 }
 
@@ -116,9 +108,10 @@ fn stale_set() -> Result<(), Failed> {
 }
 
 fn isolation() -> Result<(), Failed> {
-    // Serializable, but a read-only transaction sees the initial state.
+    // Serializable, but early read-only transactions see the initial state.
     let old_snapshots = "    steps = op['value']
-    lists = state if any(f != 'r' for f, _, _ in steps) else {}
+    is_short = len(steps) <= 4 and time.time() < state.setdefault('end', time.time() + 1.5)
+    lists = {} if is_short and all(f == 'r' for f, _, _ in steps) else state
     for step in steps:
         elements = lists.setdefault(step[1], [])
         if step[0] == 'r':
@@ -153,6 +146,18 @@ fn isolation() -> Result<(), Failed> {
         &["does not check one"],
     )
     .map(drop)
+}
+
+fn lost_commits() -> Result<(), Failed> {
+    let forgets_old_keys = "    for step in op['value']:
+        if step[0] == 'r':
+            step[2] = [] if len(op['value']) > 4 and step[1] == 'k0' else list(state.get(step[1], []))
+        else:
+            state.setdefault(step[1], []).append(step[2])
+    return {'ok': True, 'value': op['value']}";
+    let folder = scripted("['txn']", forgets_old_keys, "promises = \"read-committed\"")?;
+    let options = ["--recovery-limit", "2s", "--keys", "5"];
+    test(&folder, &options, 1, &["lost writes: committed appends"]).map(drop)
 }
 
 fn failed_write() -> Result<(), Failed> {
