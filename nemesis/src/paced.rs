@@ -70,8 +70,16 @@ impl PacedPlan {
     }
 }
 
-/// Generates a plan in which the leader, and then every node, gets a long fault. With `fill`, that is repeated for
-/// `options.time_limit_ms`; without it, the time limit follows from the plan.
+/// What shapes a paced plan, besides the [`Options`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Pace {
+    /// Whether the plan repeats until the time limit. Otherwise the time limit follows from the plan.
+    pub fills_time_limit: bool,
+    /// Whether the system reports its leader. Faults at the leader then end sooner, so there are more of them.
+    pub reports_leader: bool,
+}
+
+/// Generates a plan in which the leader, and then every node, gets a long fault.
 ///
 /// Returns an empty plan if none of the faults can be long.
 ///
@@ -80,7 +88,7 @@ impl PacedPlan {
 pub fn paced_plan(
     nemesis: &Nemesis,
     options: &Options,
-    fill: bool,
+    pace: Pace,
     rng: &mut ChaCha8Rng,
 ) -> Result<PacedPlan, NemesisError> {
     let mut parts = supported_parts(nemesis, options)?;
@@ -90,6 +98,7 @@ pub fn paced_plan(
     let mut builder = Builder {
         options,
         parts: &parts,
+        leader_turns: if pace.reports_leader { 3 } else { 2 },
         rng,
         paced: PacedPlan::default(),
         now_ms: 0,
@@ -98,14 +107,14 @@ pub fn paced_plan(
     if parts.iter().all(|part| *part == FaultSort::PartitionFlapping) {
         return Ok(builder.paced);
     }
-    if fill {
+    if pace.fills_time_limit {
         // The first long fault may use up the time limit, and every kind has to occur.
         builder.add_burst((options.time_limit_ms / 4).min(BURST_MS));
     } else {
         builder.add_wait(Until::Recovery);
     }
     builder.add_pass();
-    while fill && builder.shortest_ms <= options.time_limit_ms {
+    while pace.fills_time_limit && builder.shortest_ms <= options.time_limit_ms {
         builder.add_pass();
     }
     Ok(builder.paced)
@@ -130,6 +139,8 @@ fn isolates(part: FaultSort) -> bool {
 struct Builder<'a> {
     options: &'a Options,
     parts: &'a BTreeSet<FaultSort>,
+    /// The least number of long faults at the leader in one pass.
+    leader_turns: usize,
     rng: &'a mut ChaCha8Rng,
     paced: PacedPlan,
     now_ms: u64,
@@ -151,14 +162,18 @@ impl Builder<'_> {
         }
     }
 
-    /// Each isolating kind hits the leader (twice if there is only one kind), then every node has its turn, and then
+    /// Each isolating kind hits the leader at least once, then every node has its turn, and then
     /// comes one fault of each other kind.
     fn long_faults(&mut self) -> Vec<Fault> {
         let isolating = self.by_kind(isolates);
         let others = self.by_kind(|part| !isolates(part) && part != FaultSort::PartitionFlapping);
         let mut order: Vec<Node> = (1..=self.options.nodes).map(Node).collect();
         order.shuffle(self.rng);
-        let fallbacks = order.iter().rev().cycle().take(isolating.len().max(2));
+        let fallbacks = order
+            .iter()
+            .rev()
+            .cycle()
+            .take(isolating.len().max(self.leader_turns));
         let leaders = fallbacks.map(|node| Target::Leader { otherwise: *node });
         let turns = leaders.chain(order.iter().map(|node| Target::Nodes([*node].into())));
         let mut faults: Vec<Fault> = turns
@@ -289,7 +304,11 @@ mod tests {
 
     fn made(name: &str, options: &Options, fill: bool, seed: u64) -> PacedPlan {
         let nemesis: Nemesis = name.parse().expect("known");
-        paced_plan(&nemesis, options, fill, &mut stream(seed, "nemesis")).expect("a plan")
+        let pace = Pace {
+            fills_time_limit: fill,
+            reports_leader: seed.is_multiple_of(2),
+        };
+        paced_plan(&nemesis, options, pace, &mut stream(seed, "nemesis")).expect("a plan")
     }
 
     fn long_faults(paced: &PacedPlan) -> Vec<&Fault> {

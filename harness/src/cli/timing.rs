@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
-use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, PacedPlan, paced_plan};
+use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::{External, Failover};
@@ -68,12 +68,11 @@ impl Timing {
     ) -> Result<Self, NemesisError> {
         let has_room = args.interval.is_none() && options.time_limit_ms >= MIN_PACED_LIMIT_MS;
         if let Some(description) = description.filter(|one| has_room && fails_over(one, options.nodes)) {
-            let paced = paced_plan(
-                nemesis,
-                options,
-                args.time_limit.is_some(),
-                &mut stream(seed, "nemesis"),
-            )?;
+            let pace = Pace {
+                fills_time_limit: args.time_limit.is_some(),
+                reports_leader: description.reports_leader(),
+            };
+            let paced = paced_plan(nemesis, options, pace, &mut stream(seed, "nemesis"))?;
             if !paced.waits.is_empty() {
                 let longest_ms =
                     paced.longest_ms(description.failover.wait_limit_ms(description.reports_leader()));

@@ -26,6 +26,9 @@ pub struct LiveStatistics {
     window_done: u64,
     active: BTreeMap<u32, String>,
     view: ClusterView,
+    /// The leader that was printed last. A query that times out leaves a gap, which is no change.
+    announced: Option<(perjury_nemesis::Node, u64)>,
+    phase_began: u64,
 }
 
 impl Default for LiveStatistics {
@@ -33,6 +36,8 @@ impl Default for LiveStatistics {
         LiveStatistics {
             phase: None,
             main_began: None,
+            announced: None,
+            phase_began: 0,
             now: 0,
             ok: 0,
             fail: 0,
@@ -56,7 +61,7 @@ impl LiveStatistics {
                 None
             }
             Notice::Phase { phase, at } => {
-                self.now = *at;
+                (self.now, self.phase_began) = (*at, *at);
                 self.phase = Some(*phase);
                 if *phase == Phase::Main {
                     self.main_began = Some(*at);
@@ -86,10 +91,9 @@ impl LiveStatistics {
             }
             Notice::View { at, view } => {
                 self.now = self.now.max(*at);
-                let led = self.view.leader;
                 self.view = view.clone();
                 match view.leader {
-                    Some((node, term)) if led != view.leader => {
+                    Some((node, term)) if self.announced.replace((node, term)) != view.leader => {
                         Some(self.with_timestamp(&describe_leader(node, term)))
                     }
                     _ => None,
@@ -98,7 +102,8 @@ impl LiveStatistics {
             // A simulated cluster may have thousands; the summary covers them all.
             Notice::Recovered { node, .. } if node.0 > crate::bundled::environment::MAX_NODES => None,
             Notice::Recovered { node, after } => {
-                Some(self.with_timestamp(&format!("{node} serves requests after {:.1} s", seconds(*after))))
+                self.now = self.now.max(self.phase_began + after);
+                Some(self.with_timestamp(&format!("{node} serves requests")))
             }
             Notice::NodeDied { node, reason, at } => {
                 self.now = self.now.max(*at);

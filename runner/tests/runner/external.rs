@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Function, Key, Value};
-use perjury_nemesis::paced::{PacedPlan, paced_plan};
+use perjury_nemesis::paced::{Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Node, StepKind, stream};
 use perjury_runner::{
     Action, Answer, Attempt, ClusterView, External, Failover, FaultEffect, Input, Options, Runner, Summary,
@@ -227,7 +227,11 @@ fn partitioned(system: System, seed: u64) -> (Summary, (PacedPlan, u64)) {
         "partition".parse().expect("known"),
         perjury_nemesis::Options::new(NODES, 30_000),
     );
-    let paced = paced_plan(&nemesis, &options, false, &mut stream(seed, "nemesis")).expect("a plan");
+    let pace = Pace {
+        reports_leader: system.reports_leader,
+        ..Pace::default()
+    };
+    let paced = paced_plan(&nemesis, &options, pace, &mut stream(seed, "nemesis")).expect("a plan");
     let limit_ms = paced.longest_ms(system.failover.wait_limit_ms(system.reports_leader));
     let (summary, realized) = run(system, paced, limit_ms, seed);
     (summary, realized.expect("the plan has waits"))
@@ -308,7 +312,7 @@ fn a_system_that_fails_over_quickly_gets_a_short_run() {
         .1
         .1
     };
-    assert!(main_ms(1_000) < 90_000 && main_ms(30_000) > 2 * main_ms(1_000));
+    assert!(main_ms(1_000) < 100_000 && main_ms(30_000) > 2 * main_ms(1_000));
 }
 
 #[test]
