@@ -1,0 +1,65 @@
+"""A driver for MongoDB: registers and sets, one document for each key. Usage: driver.py WRITE-CONCERN
+
+Reads are linearizable. Each request goes to the node that Perjury names and is never retried; secondaries reject it.
+"""
+
+import json
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pymongo
+from pymongo.errors import NotPrimaryError, PyMongoError, ServerSelectionTimeoutError
+
+Json = dict[str, Any]
+
+# A node that is not the primary returns this before it runs a command. Other "not primary" codes interrupt a command.
+NOT_WRITABLE_PRIMARY = 10107
+
+write_concern = {"w": int(sys.argv[1]) if sys.argv[1].isdigit() else sys.argv[1]}
+hello = json.loads(sys.stdin.readline())
+databases = {
+    node: pymongo.MongoClient(
+        ports["mongo"],
+        username="perjury",
+        password=os.environ["MONGO_PASSWORD"],
+        directConnection=True,
+        retryReads=False,
+        retryWrites=False,
+    ).test
+    for node, ports in hello["nodes"].items()
+}
+
+
+def execute(operation: Json) -> Json:
+    database, key = databases[operation["node"]], {"_id": operation["key"]}
+    if operation["f"] == "read":
+        found = database.command("find", "kv", filter=key, readConcern={"level": "linearizable"})
+        documents = found["cursor"]["firstBatch"]
+        return {"ok": True, "value": documents[0]["v"] if documents else None}
+    change = {"$set" if operation["f"] == "write" else "$push": {"v": operation["value"]}}
+    result = database.command(
+        "update", "kv", updates=[{"q": key, "u": change, "upsert": True}], writeConcern=write_concern
+    )
+    error = result.get("writeConcernError") or next(iter(result.get("writeErrors", [])), None)
+    return {"info": error["errmsg"]} if error else {"ok": True}
+
+
+def respond(operation: Json) -> None:
+    try:
+        with pymongo.timeout(operation["timeout_ms"] / 1000):
+            response = execute(operation)
+    except ServerSelectionTimeoutError:
+        response = {"fail": "connection-refused"}
+    except NotPrimaryError as error:
+        response = {"fail" if error.details.get("code") == NOT_WRITABLE_PRIMARY else "info": "not primary"}
+    except PyMongoError as error:
+        response = {"info": "timeout" if error.timeout else str(error)[:200]}
+    print(json.dumps({"id": operation["id"], **response}) + "\n", end="", flush=True)
+
+
+print(json.dumps({"hello": 1, "ops": ["read", "write", "add", "append"]}), flush=True)
+with ThreadPoolExecutor(max_workers=1000) as pool:
+    for line in sys.stdin:
+        pool.submit(respond, json.loads(line))
