@@ -164,7 +164,8 @@ fn a_run_has_the_same_verdict_in_every_command_and_file() {
     let read = |file: &str| std::fs::read_to_string(folder.path().join(file)).expect(file);
     let dies = r#"read l; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'
         read l; id=${l##*msg_id\":}; id=${id%%[,\}]*}
-        echo '{"src":"n0","dest":"c9","body":{"type":"echo_ok","in_reply_to":'$id'}}'
+        client=${l##*src\":}; client=${client%%,*}
+        echo '{"src":"n0","dest":'$client',"body":{"type":"echo_ok","in_reply_to":'$id'}}'
         read l; exit 3"#;
     std::fs::write(folder.path().join("dies.sh"), dies).expect("written");
     let cases = [

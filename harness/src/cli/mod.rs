@@ -114,14 +114,22 @@ fn dispatch() -> Outcome {
             stdout::attempt(|| text.print());
             return Ok(exit::VALID);
         }
-        Err(error) => {
+        Err(mut error) => {
+            let has_node = std::env::args_os().any(|word| word.to_string_lossy().starts_with("--bin"));
             if let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg)
-                && std::env::args_os().any(|word| word.to_str().is_some_and(|word| word.starts_with("--bin")))
-                && let Some(reason) = maelstrom_args::explain_unsupported(option)
+                && let Some(reason) = maelstrom_args::explain_unsupported(option).filter(|_| has_node)
             {
                 return Err(CommandError::Usage(format!(
                     "Maelstrom's {option} is not supported: {reason}"
                 )));
+            }
+            if !has_node
+                && std::env::args_os()
+                    .nth(1)
+                    .is_some_and(|command| command == "test")
+            {
+                // The tip to pass an unknown option on after `--` helps only if there is a node to take it.
+                error.remove(ContextKind::Suggested);
             }
             // A closed standard error must not change the exit code.
             let _ = error.print();

@@ -82,9 +82,16 @@ fn stable_latencies(history: &History) -> (Vec<Duration>, usize) {
         .collect();
     elements.sort_unstable_by_key(|(at, ..)| *at);
     let last_reads: HashMap<_, _> = succeeded(Function::Read)
-        .map(|read| (&read.completion.node, read.id))
+        .map(|read| (&read.completion.node, read))
         .collect();
-    let mut missing = HashSet::new();
+    // An element that was added after a node's last read cannot have been seen there.
+    let observed_until = last_reads
+        .values()
+        .map(|read| read.invoked.time)
+        .min()
+        .unwrap_or(0);
+    let unobserved = elements.iter().filter(|(at, ..)| *at >= observed_until);
+    let mut missing: HashSet<&Value> = unobserved.map(|(_, element, _)| *element).collect();
     for read in succeeded(Function::Read) {
         let Value::List(seen) = &read.completion.value else {
             continue;
@@ -94,7 +101,7 @@ fn stable_latencies(history: &History) -> (Vec<Duration>, usize) {
         for (at, element, late) in &mut elements[..known] {
             if !seen.contains(element) {
                 *late = (*late).max(read.invoked.time - *at);
-                if last_reads[&read.completion.node] == read.id {
+                if last_reads[&read.completion.node].id == read.id {
                     missing.insert(*element);
                 }
             }
@@ -161,6 +168,7 @@ mod tests {
             stable_latencies(&history(&events[..8])),
             (vec![Duration::ZERO], 1)
         );
+        assert_eq!(stable_latencies(&history(&events[..4])), (Vec::new(), 2));
         let history = history(&events);
         assert_eq!(stable_latencies(&history).0, [0, 20].map(Duration::from_millis));
         let goals = EfficiencyGoals {

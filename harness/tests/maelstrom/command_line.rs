@@ -135,4 +135,5 @@ fn what_cannot_be_done_is_rejected_with_its_reason() {
         let (_, error) = run(folder.path(), &format!("test {options}"), 254);
         assert!(error.contains(reason), "{options}: {error}");
     }
+    assert!(!run(folder.path(), "test --foo", 254).1.contains("-- --foo"));
 }
