@@ -18,7 +18,6 @@ pub fn check_durable_appends(history: &History, level: Level, convergence: Durat
     let steps = History {
         operations: history.operations.iter().flat_map(as_set_operations).collect(),
         faults: history.faults.clone(),
-        ..History::default()
     };
     let mut found = Misses::of(&steps, Promise::Eventual, convergence);
     if level.isolation < Isolation::ConsistentView {

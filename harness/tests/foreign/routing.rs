@@ -89,5 +89,14 @@ fn setup_moves_on() -> Result<(), Failed> {
 
 fn one_client_port() -> Result<(), Failed> {
     let kinds = "[node.idle]\nstart = \"sleep 600\"\n[node.store]\ncount = 1";
-    expect(examined("none", ("[node]", kinds))?, 0, &["no mistake found"])
+    let folder = tempfile::tempdir()?;
+    write(
+        folder.path(),
+        &(described("none")?.replace("[node]", kinds) + "url = 'http://{{ http }}'"),
+    )?;
+    expect(
+        perjury(folder.path(), &["try", "./mykv.toml"])?,
+        0,
+        &["no mistake found"],
+    )
 }

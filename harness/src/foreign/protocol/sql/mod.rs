@@ -251,7 +251,7 @@ mod tests {
         }
 
         fn cancel(&self) -> impl Future<Output = ()> + Send + 'static {
-            async {}
+            std::future::ready(())
         }
     }
 
