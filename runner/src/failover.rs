@@ -166,8 +166,8 @@ impl FailoverWatch {
         }
     }
 
-    /// Takes the response to a client's attempt.
-    pub(crate) fn on_answer(&mut self, now_ns: u64, operation: &OpenOperation, answer: &Answer) {
+    /// Takes the response to a client's attempt at `asked`, which may have redirected it to the operation's node.
+    pub(crate) fn on_answer(&mut self, now_ns: u64, asked: Node, operation: &OpenOperation, answer: &Answer) {
         let node = operation.node;
         let error = match answer {
             Answer::Ok { .. } => None,
@@ -190,7 +190,7 @@ impl FailoverWatch {
         self.followers_reject &= self.serving.len() < usize::from(self.nodes);
         let is_fresh = operation.began_ns >= self.healed_ns;
         if is_fresh {
-            self.back.insert(node);
+            self.back.extend([asked, node]);
         }
         if !operation.call.writes() {
             return;

@@ -302,9 +302,10 @@ impl Runner {
         else {
             return;
         };
-        open.node = responder.unwrap_or(open.node);
+        let asked = open.node;
+        open.node = responder.unwrap_or(asked);
         if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
-            watch.on_answer(self.now_ns, open, &answer);
+            watch.on_answer(self.now_ns, asked, open, &answer);
         }
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)

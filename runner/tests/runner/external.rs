@@ -25,6 +25,8 @@ struct System {
     reports_leader: bool,
     /// Whether standbys pass requests on to the primary instead of rejecting them.
     forwards: bool,
+    /// Whether a forwarded request is attributed to the primary.
+    redirects: bool,
     /// If set, standbys serve reads that are this old.
     lag_ms: Option<u64>,
     /// A standby that stops responding after the first second.
@@ -38,6 +40,7 @@ const SYNCHRONOUS: System = System {
     asynchronous: false,
     reports_leader: true,
     forwards: false,
+    redirects: false,
     lag_ms: None,
     hung: None,
     promise: Promise::Linearizable,
@@ -188,7 +191,16 @@ fn run(
                         1
                     };
                     let attempt = attempt.id;
-                    (now_ns + took_ms * MS, Input::Answer { attempt, answer })
+                    let node = cluster.primary;
+                    let input = match system.redirects {
+                        true => Input::Redirected {
+                            attempt,
+                            node,
+                            answer,
+                        },
+                        false => Input::Answer { attempt, answer },
+                    };
+                    (now_ns + took_ms * MS, input)
                 }
                 Action::Inject { id, fault } => {
                     cluster.faults.insert(id, (fault.isolated_nodes(NODES), now_ns));
@@ -313,6 +325,19 @@ fn a_system_that_fails_over_quickly_gets_a_short_run() {
         .1
     };
     assert!(main_ms(1_000) < 100_000 && main_ms(30_000) > 2 * main_ms(1_000));
+}
+
+#[test]
+fn nodes_that_redirect_count_as_recovered() {
+    let system = System {
+        timeout_ms: 1_000,
+        forwards: true,
+        redirects: true,
+        ..SYNCHRONOUS
+    };
+    let (summary, (_, main_ms)) = partitioned(system, 1);
+    assert_eq!(summary.exit_code, exit::VALID);
+    assert!(main_ms < 100_000, "{main_ms} ms");
 }
 
 #[test]
