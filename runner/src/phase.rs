@@ -23,6 +23,7 @@ use crate::timers::Timer;
 /// least.
 const START_PAUSE: u64 = 10;
 const RECOVER_PAUSE: u64 = 20;
+const EXTERNAL_PAUSE: u64 = 100;
 
 /// The errors of a node that runs and does not serve.
 const OWN_WORDS: [&str; 3] = ["no-leader", "not-leader", "gave-up"];
@@ -340,7 +341,9 @@ impl Runner {
         _out: &mut Vec<Action>,
     ) {
         if self.probes.on_answered(self.now_ns, place, attempt, answer) && self.probes.needs_probe(place) {
-            let pause = if self.phase == Phase::Start {
+            let pause = if self.options.external.is_some() {
+                EXTERNAL_PAUSE
+            } else if self.phase == Phase::Start {
                 START_PAUSE
             } else {
                 RECOVER_PAUSE

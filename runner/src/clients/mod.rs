@@ -326,7 +326,13 @@ impl Client {
         if at_ns >= open.deadline_ns {
             return NextAction::End(open.given_up(error));
         }
-        open.pause_ms = (open.pause_ms * 2).min(LONGEST_PAUSE_MS * self.patience_ms / 1_000);
+        // A rejected attempt may cost an external server a new process, and a storm of them keeps it from recovering.
+        let (growth, longest_ms) = if self.external {
+            (4, 4 * LONGEST_PAUSE_MS)
+        } else {
+            (2, LONGEST_PAUSE_MS)
+        };
+        open.pause_ms = (open.pause_ms * growth).min(longest_ms * self.patience_ms / 1_000);
         open.hops = 0;
         open.node = node.unwrap_or(Node(open.node.0 % self.nodes + 1));
         NextAction::Retry(at_ns)

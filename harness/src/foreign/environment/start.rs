@@ -198,7 +198,7 @@ impl ForeignCluster {
             return format!("is not listening yet ({given})");
         }
         format!(
-            "is not listening yet ({given}), except at {}. If it ignores its port, check how `start` passes the port to it",
+            "is not listening yet ({given}); its open ports are {}. If it ignores its port, check how `start` passes the port to it",
             real.join(", ")
         )
     }
