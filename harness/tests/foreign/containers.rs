@@ -21,6 +21,7 @@ const PLACEMENT: &str = r#"exec = "sh ./docker exec {{ name }}"
 addresses = ["127.3.0.1", "127.3.0.2", "127.3.0.3", "127.3.0.4"]
 copy = ["docker"]
 [node]
+failover = "never"
 file."conf/empty" = ""
 init = "test -s docker -a -f '{{ data }}/conf/empty'"
 "#;

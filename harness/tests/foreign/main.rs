@@ -169,7 +169,8 @@ fn expect(found: (Option<i32>, String), code: i32, words: &[&str]) -> Result<(),
 /// A test of this store.
 fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     let folder = tempfile::tempdir()?;
-    write(folder.path(), &described(mistake)?)?;
+    let file = described(mistake)?.replace("[node]", "[node]\nfailover = \"never\"");
+    write(folder.path(), &file)?;
     let usual = ["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
     perjury(folder.path(), &[&usual, more].concat())
 }

@@ -44,7 +44,7 @@ fn test(first_start: &str, node: &str) -> Result<(Option<i32>, String), Failed> 
     std::fs::write(folder.path().join("start"), script)?;
     let text = described("none")?;
     let (before, command) = text.split_once("= \"").ok_or("no start command")?;
-    let before = before.replace("[node]", &format!("[node]\n{node}"));
+    let before = before.replace("[node]", &format!("[node]\nfailover = \"never\"\n{node}"));
     write(
         folder.path(),
         &format!("{before}= \"sh start {{{{ data }}}} {command}"),
