@@ -271,7 +271,9 @@ impl Client {
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
                 }
-                if self.pinned_to_home && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
+                // A final read of an external system is about one replica, so no other may answer it.
+                let stays = self.pinned_to_home || (self.external && open.last);
+                if stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }
                 let one_in = match (self.external, deposed) {

@@ -225,3 +225,12 @@ fn a_node_that_lets_reads_hang_is_spared_reads_but_not_changes() {
     assert!(asked(&mut client, 1, &Function::Write) > 200);
     assert!(asked(&mut client, 2_000 * MS, &Function::Read) > 200);
 }
+
+#[test]
+fn a_final_read_of_an_external_system_is_not_passed_to_another_replica() {
+    let mut client = opened(Function::Read);
+    client.external = true;
+    client.open.as_mut().expect("open").last = true;
+    let next = client.decide_next(0, away(), false);
+    assert!(matches!(next, Some(NextAction::End(end)) if end.node == Some(Node(1))));
+}
