@@ -122,6 +122,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
     });
     let verdict = lying.verdict.as_mut().expect("a verdict");
     verdict.mutant = Some(MutantSeen::default());
+    verdict.coverage.failovers = Some(Default::default());
     let leader = (Node(1), 1);
     verdict.elections.push(Election { at: 1, leader });
     verdict.troubles.push("a proxy died".to_owned());
