@@ -13,7 +13,7 @@ fn history(steps: Vec<Step>) -> History {
         let time = second * 1_000_000_000;
         let argument = if *f == "read" { Value::Nil } else { value.clone() };
         builder
-            .invoke(process, time, *f, "k", argument)
+            .invoke(process, time, f, "k", argument)
             .expect("a new process");
         builder
             .complete(process, time, *outcome, value.clone())
