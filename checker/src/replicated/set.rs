@@ -66,6 +66,8 @@ pub fn check_set(history: &History, promise: Promise, convergence: Duration) -> 
             fate,
         ));
     }
+    // These reads are stale however long the replica would have needed.
+    found.stale.append(&mut found.unreplicated);
     if forbids_stale && let Some(sentence) = found.describe_staleness() {
         found.stale.sort_by_key(|miss| std::cmp::Reverse(miss.age_ns()));
         findings.push(finding(

@@ -77,7 +77,7 @@ fn the_guarantee_decides_only_about_stale_reads() {
                 read(1, "n2", &[]),
                 read(11, "n2", &[]),
             ],
-            both("convergence invalid"),
+            ("convergence invalid, freshness invalid", "convergence invalid"),
         ),
         (
             "interrupted",
