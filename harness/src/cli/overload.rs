@@ -1,4 +1,4 @@
-//! Tells a timeout that this machine may have caused from one that the system under test is to blame for.
+//! Distinguishes timeouts that an overloaded machine may have caused from those of the system under test.
 
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;

@@ -21,7 +21,7 @@ const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
 /// How long clients go on after the last step of a plan file.
 const AFTER_PLAN_MS: u64 = 5_000;
 
-/// How long a replica gets to catch up where a stale read is a violation anyway, and waiting only tells stale from lost.
+/// How long a replica gets to catch up where a stale read is a violation anyway, and waiting only separates stale from lost.
 const STRICT_CONVERGENCE_MS: u64 = 15_000;
 
 /// A test's faults and the length of its main phase.
