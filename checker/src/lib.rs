@@ -170,6 +170,8 @@ pub mod linearizability;
 pub mod mentions;
 pub mod models;
 pub mod quorum;
+#[doc(hidden)]
+pub mod recorded;
 pub mod replicated;
 pub mod sets;
 pub mod transactions;

@@ -97,12 +97,13 @@ fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'st
             .flat_map(|operation| [&operation.argument, &operation.completion.value]);
         values.filter_map(step_names).flatten()
     };
-    if has("txn") || (has("read") || has("write")) && steps().next().is_some() {
+    if has("txn") || steps().next().is_some() && !has("transfer") {
+        let is_long = |step| matches!(step, "read" | "write");
         return Some(if steps().any(|step| step == "append") {
             ("list-append", "transactions that append to lists and read them")
-        } else if !has("txn") {
-            ("long-fork", "reads and writes of several keys at once")
-        } else if steps().any(|step| matches!(step, "read" | "write")) {
+        } else if history.operations.iter().all(fits_long_fork) {
+            ("long-fork", "writes of one key and reads of several")
+        } else if matches!(functions, [Function::Txn]) && steps().next().is_some() && steps().all(is_long) {
             ("multi-register", "transactions over named registers")
         } else {
             ("rw-register", "transactions that read and write registers")
@@ -115,6 +116,17 @@ fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'st
     let reads = matches!(functions, [Function::Read]);
     let of_bank = has("transfer") || reads && history.operations.iter().all(shows_balances);
     (of_bank && !history.operations.is_empty()).then_some(("bank", "balances of accounts and transfers"))
+}
+
+/// Whether it has the shape of Jepsen's long-fork test: a `write` of one key, or a `read` that only reads.
+fn fits_long_fork(operation: &Operation) -> bool {
+    let values = [&operation.argument, &operation.completion.value];
+    let mut transactions = values.into_iter().filter_map(step_names);
+    match operation.f {
+        Function::Read => transactions.flatten().all(|step| step.starts_with('r')),
+        Function::Write => transactions.all(|steps| steps.count() == 1),
+        _ => false,
+    }
 }
 
 /// Whether a value is a map from accounts to integers, as maps are read: pairs, in the order of the accounts.

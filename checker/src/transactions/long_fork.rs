@@ -18,9 +18,18 @@ pub fn check(transactions: &Transactions) -> Finding {
     let mut values = vec![0; transactions.keys.len()];
     let mut repeated = None;
     let mut reads = 0;
+    let mut written = vec![false; transactions.keys.len()];
+    let mut has_other_shape = false;
     for number in 0..transactions.len() as u32 {
         let steps = transactions.steps(number);
-        if transactions.frames[number as usize].outcome != Outcome::Ok {
+        let outcome = transactions.frames[number as usize].outcome;
+        for step in steps.iter().filter(|_| outcome != Outcome::Fail) {
+            if let MicroOp::Write { key, .. } = *step {
+                has_other_shape |= steps.len() > 1;
+                repeated = repeated.or(std::mem::replace(&mut written[key as usize], true).then_some(key));
+            }
+        }
+        if outcome != Outcome::Ok {
             continue;
         }
         let mut seen: Vec<(u32, u32)> = Vec::new();
@@ -52,6 +61,18 @@ pub fn check(transactions: &Transactions) -> Finding {
     if reads == 0 {
         finding.verdict = Verdict::Unknown;
         finding.sentence = "No transaction read several keys and nothing else.".to_owned();
+    }
+    // Only reads of the same group are compared.
+    let mut grouped = vec![false; transactions.keys.len()];
+    for &key in groups.keys().flatten() {
+        has_other_shape |= std::mem::replace(&mut grouped[key as usize], true);
+    }
+    if has_other_shape {
+        finding.verdict = Verdict::Unknown;
+        finding.sentence =
+            "This check needs transactions that write one key, or read one of several disjoint groups of \
+                            keys. Try rw-register."
+                .to_owned();
     }
     if let Some(key) = repeated {
         let name = words::short_value(transactions.key_names.get(key));

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use crate::history::History;
 use crate::verdict::{Finding, Verdict};
 
+use super::record::MicroOp;
 use super::{Bank, Level, Transactions, analyse, long_fork};
 
 /// The kind of data that transactions work on, which decides how they are judged.
@@ -80,6 +81,31 @@ impl TransactionModel {
         match self {
             TransactionModel::LongFork => long_fork::check(transactions),
             _ => analyse(transactions).finding(level),
+        }
+    }
+}
+
+impl Transactions {
+    fn all_steps(&self) -> impl Iterator<Item = &MicroOp> {
+        (0..self.len() as u32).flat_map(|number| self.steps(number))
+    }
+
+    /// Whether any transaction writes, whatever its outcome.
+    #[doc(hidden)]
+    pub fn has_writes(&self) -> bool {
+        self.all_steps().any(|step| matches!(step, MicroOp::Write { .. }))
+    }
+
+    /// Why a check of these transactions would pass whatever the database did, if it would.
+    #[doc(hidden)]
+    pub fn why_vacuous(&self) -> Option<&'static str> {
+        let is_value = |step: &MicroOp| !matches!(step, MicroOp::Read { len: 0, .. });
+        if !self.all_steps().any(|step| matches!(step, MicroOp::Read { .. })) {
+            Some("no transaction that succeeded read anything")
+        } else if !self.all_steps().any(is_value) {
+            Some("no value was written or read")
+        } else {
+            None
         }
     }
 }

@@ -3,13 +3,12 @@
 use std::io::Write;
 
 use perjury_checker::formats::FileFormat;
-use perjury_checker::models::ModelName;
-use perjury_checker::transactions::TransactionModel;
 use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_results::{RunState, RunStore};
 use perjury_runner::exit;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use super::check::model::Model;
 use super::store::StoreArg;
 use super::{Outcome, foreign, generals};
 use perjury_systems::registry::SYSTEMS;
@@ -101,15 +100,8 @@ pub fn list_command(args: &ListArgs) -> Outcome {
             .map(|entry| ListRow::new(entry.name, &[("about", entry.about)]))
             .collect(),
         ListSubject::Mutants => list_mutants(),
-        ListSubject::Models => ModelName::ALL
-            .iter()
-            .map(|model| (model.name(), model.describe()))
-            .chain(
-                TransactionModel::ALL
-                    .iter()
-                    .map(|model| (model.name(), model.describe())),
-            )
-            .map(|(name, about)| ListRow::new(name, &[("about", about)]))
+        ListSubject::Models => Model::all()
+            .map(|model| ListRow::new(model.name(), &[("about", model.describe())]))
             .collect(),
         ListSubject::Formats => FileFormat::ALL
             .iter()

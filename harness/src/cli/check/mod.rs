@@ -2,19 +2,20 @@
 
 pub mod args;
 pub mod memory;
+pub mod model;
 mod output;
 mod record;
 pub mod source;
 mod transactions;
 
 use std::io::{BufWriter, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::{self, Judgement, Question, ReadAs};
-use perjury_checker::models::ModelName;
+use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
@@ -22,6 +23,7 @@ use perjury_runner::exit;
 use super::{CommandError, Outcome, checks, ci, generals, verdict};
 use args::CheckArgs;
 use memory::MemoryMonitor;
+use model::Model;
 use source::{HistorySource, ReadError};
 
 /// Why a run without a stored verdict cannot be valid.
@@ -63,6 +65,8 @@ pub fn check(args: &CheckArgs) -> Outcome {
 /// How histories are judged.
 struct CheckSettings<'a> {
     args: &'a CheckArgs,
+    /// The model that `--model` names.
+    model: Option<Model>,
     question: Question,
     transactions: transactions::TransactionOptions,
     format: Option<FileFormat>,
@@ -70,11 +74,14 @@ struct CheckSettings<'a> {
 }
 
 /// The result for one file or run.
+#[derive(Default)]
 struct FileResult {
     findings: Vec<Finding>,
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
     reading: Reading,
+    /// Whether the file was checked without building its history, so that `reading` has none.
+    is_streamed: bool,
     run: Option<RunFolder>,
     /// The whole verdict of a run that was checked against its own guarantees.
     verdict: Option<VerdictRecord>,
@@ -85,26 +92,24 @@ struct FileResult {
 
 impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
-        fn parse_name<T: std::str::FromStr>(name: Option<&String>) -> Result<Option<T>, CommandError>
-        where
-            T::Err: std::fmt::Display,
-        {
-            name.map(|name| name.parse())
-                .transpose()
-                .map_err(|error: T::Err| CommandError::Usage(error.to_string()))
-        }
-        let transactions = transactions::TransactionOptions::new(args)?;
-        let other = args.model.as_ref().filter(|_| transactions.model.is_none());
+        let model = args.model.as_deref().map(Model::parse).transpose()?;
+        let format = args.format.as_deref().map(str::parse::<FileFormat>);
         Ok(CheckSettings {
             args,
-            transactions,
+            model,
+            transactions: transactions::TransactionOptions::new(args)?,
             question: Question {
-                model: parse_name::<ModelName>(other)?,
+                model: match model {
+                    Some(Model::Object(model)) => Some(model),
+                    _ => None,
+                },
                 initial: args.initial.as_deref().map(parse_value).transpose()?,
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
-            format: parse_name(args.format.as_ref())?,
+            format: format
+                .transpose()
+                .map_err(|error| CommandError::Usage(error.to_string()))?,
             memory: MemoryMonitor::new(args.memory_limit),
         })
     }
@@ -129,125 +134,200 @@ impl<'a> CheckSettings<'a> {
             Some(verdict) => verdict.exit_code,
             None => exit::worst(judged.findings.iter().map(verdict::exit_code_of)),
         };
-        if self.needs_history() {
-            match record::store_judgement(self.args, file, judged, code) {
-                // A proven violation stands even if it cannot be stored.
-                Err(CommandError::Harness(why)) if code == exit::VIOLATION => say!("error: {why}"),
+        let is_asked_for = self.args.store.is_some() || self.args.report.is_some();
+        if is_asked_for || ci::is_enabled() {
+            match record::store_judgement(self.args, file, self.with_history(file, judged), code) {
+                // A proven violation stands even if it cannot be stored, and a job summary never changes the exit code.
+                Err(CommandError::Harness(why) | CommandError::Usage(why))
+                    if code == exit::VIOLATION || !is_asked_for =>
+                {
+                    say!("error: {why}");
+                }
                 kept => kept?,
             }
         }
         Ok(code)
     }
 
-    /// Whether somebody wants more than the verdict, which takes the whole history.
-    fn needs_history(&self) -> bool {
-        self.args.store.is_some() || self.args.report.is_some() || ci::is_enabled()
+    /// Adds the history that reports show. It is read after the verdict, which therefore never depends on a report.
+    fn with_history(&self, file: &Path, mut judged: FileResult) -> FileResult {
+        if judged.is_streamed {
+            match source::read_files(&[file.to_owned()], self.format, &self.memory) {
+                Ok(reading) => judged.reading = reading,
+                Err(_) => say!(
+                    "{}: the history is left out of the report: it could not be read as a whole",
+                    file.display()
+                ),
+            }
+        }
+        judged
     }
 
     fn judge(&self, source: HistorySource) -> Result<FileResult, ReadError> {
-        let began = Instant::now();
-        let witness = self.args.witness;
-        if let HistorySource::Files(files) = &source
-            && let ([file], false) = (&files[..], self.needs_history())
-            && let Some((found, format)) =
-                self.transactions
-                    .judge_file(file, self.format, witness, &self.memory)?
+        let files = match source {
+            HistorySource::Run(run) => return self.judge_run(run),
+            HistorySource::Files(files) => files,
+        };
+        if let [file] = &files[..]
+            && let Some(judged) = self.judge_streaming(file)?
         {
-            let reading = Reading {
-                format: Some(format),
-                ..Reading::default()
-            };
-            return Ok(self.transaction_result(found, reading, None, began));
+            return Ok(judged);
         }
-        let (run, reading) = match source {
-            HistorySource::Run(run) => {
-                let reading = source::read_run(&run, &self.memory)?;
-                (Some(run), reading)
-            }
-            HistorySource::Files(files) => {
-                let mut reading = source::read_files(&files, self.format, &self.memory)?;
-                if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
-                    reading = *in_order;
-                }
-                (None, reading)
-            }
-        };
-        let record = match &run {
-            Some(run) if self.question.model.is_none() => Some(run.read_test().map_err(CommandError::from)?),
-            _ => None,
-        };
-        let promised = record.filter(|record| !record.is_recorded());
-        let asked = self.transactions.model.is_some() || self.transactions.level.is_some();
-        if promised.is_none() || asked {
-            let began = Instant::now();
-            if let Some(found) = self.transactions.judge_reading(&reading, witness)? {
-                return Ok(self.transaction_result(found, reading, run, began));
-            }
+        let mut reading = source::read_files(&files, self.format, &self.memory)?;
+        if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
+            reading = *in_order;
         }
-        let options = Options {
-            budget: self.build_budget(),
-            linearizations: self.args.witness,
-            levels: true,
-            ..Options::default()
-        };
+        Ok(self.judge_reading(reading)?)
+    }
+
+    /// Checks a file of transactions on lists or registers as it is read; none if that is not possible.
+    fn judge_streaming(&self, file: &PathBuf) -> Result<Option<FileResult>, ReadError> {
+        use TransactionModel::{ListAppend, RwRegister};
         let began = Instant::now();
-        let mut verdict = None;
-        let (findings, read_as) = match promised.zip(run.as_ref()) {
-            Some((record, run)) => {
-                let mut findings = self.judge_as_promised(&record, &reading, &options)?;
-                match run.verdict().map_err(CommandError::from)? {
-                    Some(stored) => {
-                        let rechecked = verdict.insert(verdict::recheck(stored, findings));
-                        findings = rechecked.findings.clone();
-                    }
-                    None => findings.push(Finding::new(
-                        "run",
-                        Verdict::Unknown,
-                        UNFINISHED.to_owned(),
-                        String::new(),
-                    )),
-                }
-                (findings, ReadAs::default())
-            }
-            None => match judging::judge(&reading, &self.question, &options) {
-                Ok(Judgement { finding, read_as }) => (vec![finding], read_as),
-                Err(why) => (vec![undecided(&reading, &why.to_string())], ReadAs::default()),
-            },
+        let named = match self.model {
+            None => None,
+            Some(Model::Transactions(model @ (ListAppend | RwRegister))) => Some(model),
+            Some(_) => return Ok(None),
         };
-        Ok(FileResult {
-            findings,
-            read_as,
-            reading,
-            run,
-            verdict,
-            took: began.elapsed(),
-            order: Vec::new(),
+        let Some((all, format)) = transactions::read_streaming(file, self.format, &self.memory)? else {
+            return Ok(None);
+        };
+        let model = named.unwrap_or_else(|| transactions::model_of(&all));
+        Model::Transactions(model).reject_unused_options(self.args)?;
+        let found = self.transactions.judge(model, &all)?;
+        let reading = Reading {
+            format: Some(format),
+            ..Reading::default()
+        };
+        Ok(Some(FileResult {
+            is_streamed: true,
+            order: found.order,
+            ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)
+        }))
+    }
+
+    /// Checks a history against the model that was named, or else the one that its operations belong to.
+    fn judge_reading(&self, reading: Reading) -> Result<FileResult, CommandError> {
+        let began = Instant::now();
+        if let Some(model) = self.model {
+            model.reject_other_history(&reading.history)?;
+        }
+        let model = match self
+            .model
+            .map_or_else(|| Model::detect(&reading.history, self.args), Ok)
+        {
+            Ok(model) => model,
+            Err(why) => return Ok(undecided(reading, &why.to_string())),
+        };
+        model.reject_unused_options(self.args)?;
+        model::reject_impossible_keys(&reading, self.args)?;
+        Ok(match model {
+            Model::Transactions(model) => {
+                let found = self.transactions.judge_reading(model, &reading)?;
+                FileResult {
+                    order: found.order,
+                    ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)
+                }
+            }
+            Model::Object(_) => match judging::judge(&reading, &self.question, &self.build_options()) {
+                Ok(Judgement { finding, read_as }) => FileResult {
+                    read_as,
+                    ..self.file_result(model, finding, reading, began)
+                },
+                Err(why) => undecided(reading, &why.to_string()),
+            },
         })
     }
 
-    /// What was found out about transactions.
-    fn transaction_result(
+    /// Checks a stored run against its system's guarantees, unless the options ask for something else.
+    fn judge_run(&self, run: RunFolder) -> Result<FileResult, ReadError> {
+        let record = run.read_test().map_err(CommandError::from)?;
+        let has_history = generals::find_protocol(&record.system).is_none();
+        let is_as_promised =
+            !record.is_recorded() && self.model.is_none() && self.args.transactions.isolation.is_none();
+        self.reject_options_of_files(&record, is_as_promised, has_history)?;
+        let reading = match has_history {
+            true => source::read_run(&run, &self.memory)?,
+            false => Reading::default(),
+        };
+        if !is_as_promised {
+            let judged = self.judge_reading(reading)?;
+            let run = Some(run);
+            return Ok(FileResult { run, ..judged });
+        }
+        let began = Instant::now();
+        let mut findings = match has_history {
+            true => checks::judge(&record, &reading.history, &self.build_options())?,
+            false => Vec::new(),
+        };
+        let stored = run.verdict().map_err(CommandError::from)?;
+        let verdict = stored.map(|stored| verdict::recheck(stored, std::mem::take(&mut findings)));
+        match &verdict {
+            Some(rechecked) => findings.clone_from(&rechecked.findings),
+            None => findings.push(Finding::new(
+                "run",
+                Verdict::Unknown,
+                UNFINISHED.to_owned(),
+                String::new(),
+            )),
+        }
+        Ok(FileResult {
+            findings,
+            reading,
+            run: Some(run),
+            verdict,
+            took: began.elapsed(),
+            ..FileResult::default()
+        })
+    }
+
+    /// Rejects the options that would have no effect on a stored run.
+    fn reject_options_of_files(
         &self,
-        found: transactions::TransactionResult,
-        reading: Reading,
-        run: Option<RunFolder>,
-        began: Instant,
-    ) -> FileResult {
+        record: &TestRecord,
+        is_as_promised: bool,
+        has_history: bool,
+    ) -> Result<(), CommandError> {
+        let problem = if !has_history && !is_as_promised {
+            format!(
+                "--model and --isolation do not apply: a run of {} has no client history",
+                record.system
+            )
+        } else if self.args.in_order {
+            "--in-order does not apply to a stored run: its events are in order already".to_owned()
+        } else if self.format.is_some_and(|format| format != FileFormat::Jsonl) {
+            "--format does not apply to a stored run: its history is in the format jsonl".to_owned()
+        } else if let Some(option) = model::model_options(self.args).find(|_| is_as_promised) {
+            format!("{option} needs --model: without it, a run is checked against its system's guarantees")
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::Usage(problem))
+    }
+
+    fn file_result(&self, model: Model, finding: Finding, reading: Reading, began: Instant) -> FileResult {
         FileResult {
-            findings: vec![found.finding],
+            findings: vec![finding],
             read_as: ReadAs {
                 format: reading.format.map(FileFormat::name),
-                model: (self.transactions.model != Some(found.model)).then(|| found.model.name()),
+                model: self.model.is_none().then(|| model.name()),
                 order: reading.sorted_by.map(|order| order.to_string()),
                 time_origin_s: reading.time_origin_s,
                 completions_only: reading.completions_only,
                 ..ReadAs::default()
             },
             reading,
-            run,
-            verdict: None,
             took: began.elapsed(),
-            order: found.order,
+            ..FileResult::default()
+        }
+    }
+
+    fn build_options(&self) -> Options {
+        Options {
+            budget: self.build_budget(),
+            linearizations: self.args.witness,
+            levels: true,
+            ..Options::default()
         }
     }
 
@@ -259,26 +339,6 @@ impl<'a> CheckSettings<'a> {
         usual
             .with_bytes(bytes)
             .within_memory(memory.limit, move || memory.used_bytes())
-    }
-
-    /// Judges a run's history by what its system promised to the clients of its workload.
-    fn judge_as_promised(
-        &self,
-        record: &TestRecord,
-        reading: &Reading,
-        options: &Options,
-    ) -> Result<Vec<Finding>, CommandError> {
-        if self.args.initial.is_some() || self.args.nil_read.is_some() {
-            return Err(CommandError::Usage(
-                "--initial and --nil-read need --model: without it, a run is checked against what its system promised"
-                    .to_owned(),
-            ));
-        }
-        if generals::find_protocol(&record.system).is_some() {
-            // Generals have no clients and no history.
-            return Ok(Vec::new());
-        }
-        checks::judge(record, &reading.history, options)
     }
 }
 
@@ -299,30 +359,25 @@ pub fn budget_within(limit: Duration) -> Budget {
     Budget::default().within(limit, move || began.elapsed())
 }
 
-/// A history that was not judged.
-fn undecided(reading: &Reading, why: &str) -> Finding {
-    Finding::new(
+/// The result for a history that was not checked.
+fn undecided(reading: Reading, why: &str) -> FileResult {
+    let finding = Finding::new(
         "history",
         Verdict::Unknown,
         format!("Not decided: {why}."),
         String::new(),
-    )
-    .with_evidence(reading.history.operations.len() as u64, Vec::new())
+    );
+    FileResult {
+        findings: vec![finding.with_evidence(reading.history.operations.len() as u64, Vec::new())],
+        reading,
+        ..FileResult::default()
+    }
 }
 
 fn too_large(memory: &MemoryMonitor) -> FileResult {
-    let reading = Reading::default();
     let why = format!(
         "the history does not fit into {} MiB of memory; --memory-limit allows more",
         memory.limit >> 20
     );
-    FileResult {
-        findings: vec![undecided(&reading, &why)],
-        read_as: ReadAs::default(),
-        reading,
-        run: None,
-        verdict: None,
-        took: Duration::ZERO,
-        order: Vec::new(),
-    }
+    undecided(Reading::default(), &why)
 }

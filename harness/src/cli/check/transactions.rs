@@ -1,4 +1,4 @@
-//! `perjury check` where the history is one of transactions: recognised by what they carry, or by the model's name.
+//! `perjury check` for histories of transactions.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::reconcile_orders;
-use perjury_checker::models::transactions_of;
+use perjury_checker::recorded::{mark_unknown, unchecked_operations};
 use perjury_checker::transactions::{
-    self, Bank, Level, Object, Recognised, TransactionModel, Transactions, long_fork,
+    self, Bank, Isolation, Level, Object, Order, Recognised, TransactionModel, Transactions, long_fork,
 };
-use perjury_checker::{Finding, History};
+use perjury_checker::{Finding, History, Verdict};
 
 use super::args::CheckArgs;
 use super::memory::MemoryMonitor;
@@ -33,14 +33,11 @@ const HEAD_BYTES: u64 = 1 << 16;
 
 /// The user's choices for a check of transactions.
 pub struct TransactionOptions {
-    /// The model, if it is one of transactions.
-    pub model: Option<TransactionModel>,
-    pub level: Option<Level>,
+    level: Option<Level>,
     overdrafts: bool,
-    /// Whether the model is one of something else.
-    elsewhere: bool,
-    /// Whether an initial value or a meaning of null was given, which say nothing here.
-    superfluous: bool,
+    witness: bool,
+    /// Whether the model comes from `--model`, and was not detected.
+    is_named: bool,
 }
 
 /// The findings, and their model.
@@ -51,156 +48,170 @@ pub struct TransactionResult {
     pub order: Vec<String>,
 }
 
-impl TransactionOptions {
-    pub fn new(args: &CheckArgs) -> Result<Self, CommandError> {
-        let model: Option<TransactionModel> = args.model.as_deref().and_then(|name| name.parse().ok());
-        let level = args.transactions.isolation.as_deref().map(str::parse::<Level>);
-        let level = level
-            .transpose()
-            .map_err(|error| CommandError::Usage(error.to_string()))?;
-        let leveled = [TransactionModel::ListAppend, TransactionModel::RwRegister];
-        if level.is_some() && args.model.is_some() && !model.is_some_and(|model| leveled.contains(&model)) {
-            return Err(CommandError::Usage(
-                "--isolation goes with the models list-append and rw-register".to_owned(),
-            ));
-        }
-        Ok(TransactionOptions {
-            model,
-            level,
-            overdrafts: args.transactions.overdrafts,
-            elsewhere: args.model.is_some() && model.is_none(),
-            superfluous: args.initial.is_some() || args.nil_read.is_some(),
-        })
-    }
-
-    /// Judges a file straight from its bytes, which takes little memory; none if it holds something else, or needs the
-    /// general reader.
-    pub fn judge_file(
-        &self,
-        file: &PathBuf,
-        format: Option<FileFormat>,
-        witness: bool,
-        memory: &MemoryMonitor,
-    ) -> Result<Option<(TransactionResult, FileFormat)>, ReadError> {
-        if self.elsewhere || file == Path::new("-") || !file.is_file() {
-            return Ok(None);
-        }
-        let mut head = Vec::new();
-        open_input(file)?
-            .take(HEAD_BYTES)
-            .read_to_end(&mut head)
-            .map_err(CommandError::from)?;
-        let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
-            .filter(|detected| format.is_none_or(|format| format == *detected));
-        let (Some(model), Some(detected)) = (self.model.or_else(|| recognise_content(&head)), detected)
-        else {
-            return Ok(None);
-        };
-        if model == TransactionModel::Bank {
-            return Ok(None);
-        }
-        let fresh = read(&[file], memory, |input| Ok(transactions::read(input).ok()))?;
-        let Some(fresh) = fresh.filter(|fresh| fresh.plain && fresh.torn.is_none()) else {
-            return Ok(None);
-        };
-        Ok(Some((self.judge(model, &fresh.transactions, witness)?, detected)))
-    }
-
-    /// Judges a file in every order that it leaves open; none if it holds something else.
-    pub fn judge_reading(
-        &self,
-        reading: &Reading,
-        witness: bool,
-    ) -> Result<Option<TransactionResult>, CommandError> {
-        let Some(mut found) = self.judge_history(&reading.history, witness)? else {
-            return Ok(None);
-        };
-        if let Some(in_order) = &reading.in_order
-            && let Some(strict) = self.judge_history(&in_order.history, witness)?
-        {
-            found.finding = reconcile_orders(reading, found.finding, strict.finding);
-            found.order = strict.order;
-        }
-        Ok(Some(found))
-    }
-
-    /// Judges a history; none if it holds something else.
-    fn judge_history(
-        &self,
-        history: &History,
-        witness: bool,
-    ) -> Result<Option<TransactionResult>, CommandError> {
-        if self.elsewhere {
-            return Ok(None);
-        }
-        let Some(model) = self.model.or_else(|| transactions_of(history)) else {
-            return match self.level {
-                Some(_) => Err(CommandError::Usage(
-                    "--isolation: there are no transactions".to_owned(),
-                )),
-                None => Ok(None),
-            };
-        };
-        let finding = match (model, Transactions::of(history)) {
-            (TransactionModel::Bank, _) => Bank {
-                total: None,
-                overdrafts: self.overdrafts,
-            }
-            .check(history),
-            (_, Ok(transactions)) => return self.judge(model, &transactions, witness).map(Some),
-            (_, Err(_)) => model.check(history, self.level.unwrap_or_default()),
-        };
-        self.is_fitting(model)?;
-        Ok(Some(TransactionResult {
+impl TransactionResult {
+    fn new(model: TransactionModel, finding: Finding) -> Self {
+        let order = Vec::new();
+        Self {
             model,
             finding,
-            order: Vec::new(),
-        }))
-    }
-
-    fn is_fitting(&self, model: TransactionModel) -> Result<(), CommandError> {
-        match self.superfluous {
-            false => Ok(()),
-            true => Err(CommandError::Usage(format!(
-                "--initial and --nil-read say nothing about {model}: everything begins empty"
-            ))),
+            order,
         }
-    }
-
-    fn judge(
-        &self,
-        model: TransactionModel,
-        all: &Transactions,
-        witness: bool,
-    ) -> Result<TransactionResult, CommandError> {
-        self.is_fitting(model)?;
-        if model == TransactionModel::LongFork {
-            return Ok(TransactionResult {
-                model,
-                finding: long_fork::check(all),
-                order: Vec::new(),
-            });
-        }
-        let analysis = transactions::analyse(all);
-        let order = analysis.serial_order().filter(|_| witness);
-        Ok(TransactionResult {
-            model: match all.object() {
-                _ if all.is_empty() => model,
-                Object::Lists => TransactionModel::ListAppend,
-                Object::Registers => TransactionModel::RwRegister,
-            },
-            finding: analysis.finding(self.level.unwrap_or_default()),
-            order: order.into_iter().flatten().collect(),
-        })
     }
 }
 
-/// What a file's beginning shows to be in it.
-fn recognise_content(head: &[u8]) -> Option<TransactionModel> {
-    transactions::recognise(head).map(|recognised| match recognised {
-        // Which of both it is shows when all is read.
-        Recognised::Transactions => TransactionModel::ListAppend,
-        Recognised::LongFork => TransactionModel::LongFork,
-        Recognised::Bank => TransactionModel::Bank,
-    })
+/// Reads lists or registers without building a [`History`], which takes much more memory. Returns none if the file holds
+/// something else or needs the general reader.
+pub fn read_streaming(
+    file: &PathBuf,
+    format: Option<FileFormat>,
+    memory: &MemoryMonitor,
+) -> Result<Option<(Transactions, FileFormat)>, ReadError> {
+    if file == Path::new("-") || !file.is_file() {
+        return Ok(None);
+    }
+    let mut head = Vec::new();
+    open_input(file)?
+        .take(HEAD_BYTES)
+        .read_to_end(&mut head)
+        .map_err(CommandError::from)?;
+    let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
+        .filter(|detected| format.is_none_or(|format| format == *detected));
+    let (Some(Recognised::Transactions), Some(detected)) = (transactions::recognise(&head), detected) else {
+        return Ok(None);
+    };
+    let streamed = read(&[file], memory, |input| Ok(transactions::read(input).ok()))?;
+    let streamed = streamed.filter(|streamed| streamed.plain && streamed.torn.is_none());
+    Ok(streamed.map(|streamed| (streamed.transactions, detected)))
+}
+
+/// The model of the objects that transactions work on.
+pub fn model_of(all: &Transactions) -> TransactionModel {
+    match all.object() {
+        Object::Lists => TransactionModel::ListAppend,
+        Object::Registers => TransactionModel::RwRegister,
+    }
+}
+
+impl TransactionOptions {
+    pub fn new(args: &CheckArgs) -> Result<Self, CommandError> {
+        let level = args.transactions.isolation.as_deref().map(str::parse::<Level>);
+        Ok(TransactionOptions {
+            level: level
+                .transpose()
+                .map_err(|error| CommandError::Usage(error.to_string()))?,
+            overdrafts: args.transactions.overdrafts,
+            witness: args.witness,
+            is_named: args.model.is_some(),
+        })
+    }
+
+    /// Checks a file in every order that it leaves open.
+    pub fn judge_reading(
+        &self,
+        model: TransactionModel,
+        reading: &Reading,
+    ) -> Result<TransactionResult, CommandError> {
+        let mut found = self.judge_history(model, &reading.history)?;
+        if let Some(in_order) = &reading.in_order {
+            let strict = self.judge_history(model, &in_order.history)?;
+            found.finding = reconcile_orders(reading, found.finding, strict.finding);
+            found.order = strict.order;
+        }
+        Ok(found)
+    }
+
+    fn judge_history(
+        &self,
+        model: TransactionModel,
+        history: &History,
+    ) -> Result<TransactionResult, CommandError> {
+        if model == TransactionModel::Bank {
+            let bank = Bank {
+                total: None,
+                overdrafts: self.overdrafts,
+            };
+            return Ok(TransactionResult::new(model, bank.check(history)));
+        }
+        let Ok(all) = Transactions::of(history) else {
+            let malformed = model.check(history, self.level.unwrap_or_default());
+            return Ok(TransactionResult::new(model, malformed));
+        };
+        let mut found = self.judge(model, &all)?;
+        if let Some(reason) = unchecked_operations(history, found.finding.verdict) {
+            found = TransactionResult::new(found.model, mark_unknown(found.finding, &reason));
+        }
+        Ok(found)
+    }
+
+    /// Checks parsed transactions. Both readers end here.
+    pub fn judge(
+        &self,
+        model: TransactionModel,
+        all: &Transactions,
+    ) -> Result<TransactionResult, CommandError> {
+        let vacuous = all.why_vacuous();
+        let found = match model {
+            TransactionModel::LongFork if self.is_named => {
+                TransactionResult::new(model, long_fork::check(all))
+            }
+            TransactionModel::LongFork => self.judge_unnamed_long_fork(all),
+            _ if vacuous.is_some() => TransactionResult {
+                model,
+                ..self.judge_isolation(all, self.level.unwrap_or_default())
+            },
+            _ if self.is_named && model != model_of(all) => {
+                return Err(CommandError::Usage(format!(
+                    "--model {model} does not apply: these are transactions of the model {}",
+                    model_of(all)
+                )));
+            }
+            _ => self.judge_isolation(all, self.level.unwrap_or_default()),
+        };
+        Ok(match vacuous {
+            Some(reason) if found.finding.verdict == Verdict::Valid => {
+                TransactionResult::new(model, mark_unknown(found.finding, reason))
+            }
+            _ => found,
+        })
+    }
+
+    fn judge_isolation(&self, all: &Transactions, level: Level) -> TransactionResult {
+        let analysis = transactions::analyse(all);
+        let order = analysis.serial_order().filter(|_| self.witness);
+        TransactionResult {
+            model: model_of(all),
+            finding: analysis.finding(level),
+            order: order.into_iter().flatten().collect(),
+        }
+    }
+
+    /// A history that only looks like Jepsen's long-fork test may hold any other anomaly too.
+    fn judge_unnamed_long_fork(&self, all: &Transactions) -> TransactionResult {
+        let forks = TransactionResult::new(TransactionModel::LongFork, long_fork::check(all));
+        if forks.finding.verdict == Verdict::Invalid || !all.has_writes() {
+            return forks;
+        }
+        let strict = self.judge_isolation(all, Level::default());
+        match (forks.finding.verdict, strict.finding.verdict) {
+            (Verdict::Valid, Verdict::Valid) => TransactionResult {
+                order: strict.order,
+                ..forks
+            },
+            (Verdict::Valid, Verdict::Invalid) => {
+                // That test is one of snapshot isolation, which allows stale reads.
+                let level = Level {
+                    isolation: Isolation::SnapshotIsolation,
+                    order: Order::Free,
+                };
+                let snapshots = self.judge_isolation(all, level);
+                if snapshots.finding.verdict == Verdict::Invalid {
+                    return snapshots;
+                }
+                let reason = "there is no long fork, but the history is not strictly serializable; --isolation LEVEL or \
+                              --model long-fork decides";
+                TransactionResult::new(forks.model, mark_unknown(forks.finding, reason))
+            }
+            _ => strict,
+        }
+    }
 }
