@@ -29,6 +29,7 @@ use crate::formats::{Keys, Reading};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::Options;
 use crate::models::{ModelName, ModelOptions, NilRead, Unrecognised, recognise};
+use crate::recorded::{finals, mark_unknown, queues};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
@@ -249,6 +250,17 @@ impl<'a> Interpretation<'a> {
             None if silent == 0 => (self.judge_by_model(NilRead::Absent), None),
             None => self.judge_both_meanings(silent),
         };
+        if finding.verdict == Verdict::Valid
+            && let Some(reason) = why_vacuous(self.history, self.model, nil_read.unwrap_or_default())
+        {
+            finding = mark_unknown(finding, reason);
+        }
+        if finding.verdict == Verdict::Invalid
+            && self.question.model.is_none()
+            && let Some(other) = self.find_weaker_model(&finding)
+        {
+            finding = other;
+        }
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
             finding.verdict = Verdict::Unknown;
             finding.sentence = format!(
@@ -290,6 +302,48 @@ impl<'a> Interpretation<'a> {
             completions_only: *completions_only,
         };
         Judgement { finding, read_as }
+    }
+
+    /// The finding to report instead of a violation of a detected model, where Jepsen or Maelstrom have a test with the
+    /// same operations that allows it.
+    fn find_weaker_model(&self, finding: &Finding) -> Option<Finding> {
+        let with_hint = |hint: &str| Finding {
+            sentence: format!("{} {hint}", finding.sentence),
+            ..finding.clone()
+        };
+        match self.model {
+            ModelName::FifoQueue if queues::check_total(self.history).verdict == Verdict::Valid => {
+                Some(with_hint(
+                    "No message is lost: if at-least-once delivery is enough, use --model total-queue.",
+                ))
+            }
+            ModelName::Counter => {
+                let initial = match self.question.initial {
+                    Some(Value::Int(initial)) => initial,
+                    _ => 0,
+                };
+                if finals::check_eventual_counter(self.history, initial).verdict != Verdict::Valid {
+                    return None;
+                }
+                let reason = "earlier reads are stale, but the final reads are right; --model counter or --model \
+                              g-counter (eventual consistency) decides";
+                Some(match finals::has_marked_reads(self.history) {
+                    true => mark_unknown(finding.clone(), reason),
+                    false => with_hint(
+                        "The last reads are right: for eventual consistency, use --model g-counter.",
+                    ),
+                })
+            }
+            ModelName::Stack => {
+                let is_list = |value: &Value| matches!(value, Value::List(_));
+                let mut operations = self.history.operations.iter();
+                let is_batch = operations.clone().any(|one| is_list(&one.completion.value))
+                    && !operations.any(|one| is_list(&one.argument));
+                let reason = "a pop returned a list, but no list was pushed; record one pop for each value";
+                is_batch.then(|| mark_unknown(finding.clone(), reason))
+            }
+            _ => None,
+        }
     }
 
     /// Judges with both meanings of a read of `nil`; the meaning comes back if the verdict rests on one.
@@ -346,6 +400,40 @@ impl<'a> Interpretation<'a> {
             levels: Vec::new(),
             ..finding
         }
+    }
+}
+
+/// Why the history would be valid whatever the system did, if it would.
+fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option<&'static str> {
+    let is_informative = |value: &Value| *value != Value::Nil || nil_read == NilRead::Absent;
+    let is_read = |step: &Value| match step {
+        Value::List(parts) => {
+            matches!(&**parts, [Value::Text(name), _, value] if name.starts_with('r') && is_informative(value))
+        }
+        _ => false,
+    };
+    let observes = |operation: &Operation| {
+        let completion = &operation.completion;
+        let is_observation = match (operation.f.name(), &completion.value) {
+            ("read", value) => is_informative(value),
+            ("txn", Value::List(steps)) => steps.iter().any(is_read),
+            ("cas" | "dequeue" | "drain" | "pop" | "contains" | "acquire" | "renew" | "generate", _) => true,
+            _ => model == ModelName::VersionedRegister && completion.version.is_some(),
+        };
+        completion.outcome == Outcome::Ok && is_observation || operation.precondition_failed()
+    };
+    let has_value = |operation: &Operation| {
+        let is_value = |value: &Value| !matches!(value, Value::Nil) && *value != Value::from(Vec::new());
+        is_value(&operation.argument)
+            || operation.completion.outcome == Outcome::Ok && is_value(&operation.completion.value)
+    };
+    let is_lock = matches!(model, ModelName::Mutex | ModelName::FencedLock | ModelName::Lease);
+    if !history.operations.iter().any(observes) {
+        Some("no operation that succeeded observed the state, as a read does")
+    } else if !is_lock && !history.operations.iter().any(has_value) {
+        Some("no value was written or read")
+    } else {
+        None
     }
 }
 

@@ -8,11 +8,11 @@
 
 #![warn(clippy::print_stderr)]
 
-/// Writes a line to standard error. That nobody is there to read it any more ends nothing.
+/// Writes a message to standard error, without the control characters of any text that it quotes. A failed write is ignored.
 macro_rules! say {
     ($($text:tt)*) => {{
-        let line = format_args!("{}\n", format_args!($($text)*));
-        let _ = std::io::Write::write_fmt(&mut std::io::stderr().lock(), line);
+        let text = perjury_checker::words::sanitize_lines(&format!($($text)*)) + "\n";
+        let _ = std::io::Write::write_all(&mut std::io::stderr().lock(), text.as_bytes());
     }};
 }
 

@@ -1,5 +1,12 @@
 //! `perjury check` as a user meets it: files, folders, several at once, reports, limits.
 
+#[path = "check/models.rs"]
+mod models;
+#[path = "check/shared.rs"]
+mod shared;
+#[path = "check/text.rs"]
+mod text;
+
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 

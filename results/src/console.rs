@@ -114,13 +114,14 @@ fn write_summary(
     }
     write_recorded(out, evidence, paint)?;
     if let Some(folder) = folder {
-        writeln!(out, "  {} {}", paint.dim("run      "), folder.path().display())?;
+        let path = |path: &std::path::Path| words::sanitize(&path.to_string_lossy(), 4_000);
+        writeln!(out, "  {} {}", paint.dim("run      "), path(folder.path()))?;
         if folder.report_path().exists() {
             writeln!(
                 out,
                 "  {} {}",
                 paint.dim("report   "),
-                folder.report_path().display()
+                path(&folder.report_path())
             )?;
         }
     }

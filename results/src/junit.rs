@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use perjury_checker::words::abridge;
 use perjury_checker::{Finding, Verdict};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
@@ -79,7 +80,7 @@ pub fn render(evidence: &Evidence) -> String {
     }
     let mut report = Report::new("perjury");
     report.add_test_suite(suite);
-    // Writing to memory cannot fail, and every text is made valid XML by the library.
+    // Writing to memory cannot fail. The library lets U+FFFE through, which is why every text was sanitized.
     report.to_string().unwrap_or_default()
 }
 
@@ -130,7 +131,8 @@ impl CaseBuilder {
                 text = format!("{text}\n{more}");
             }
         }
-        let text: String = text.chars().take(MAX_DESCRIPTION_CHARS).collect();
+        let lines: Vec<String> = text.lines().map(abridge).collect();
+        let text: String = lines.join("\n").chars().take(MAX_DESCRIPTION_CHARS).collect();
         let mut status = TestCaseStatus::non_success(kind);
         status
             .set_type(what)

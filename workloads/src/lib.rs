@@ -25,6 +25,7 @@ pub mod maelstrom;
 pub mod once;
 pub mod orders;
 pub mod probe;
+pub mod recorded;
 pub mod register;
 pub mod set;
 pub mod transactions;

@@ -7,9 +7,8 @@
 //! | `{"old": 1, "new": 2}` | a compare-and-set from 1 to 2 |
 //! | `{:client c, :fence n}` | a fencing token |
 //! | `decrement 2` | an increment by -2 |
-//! | `drain` → `[1 2]` | a dequeue of each, at some time while it ran |
 
-use super::order::{OrderedHistory, renumber_events};
+use super::order::OrderedHistory;
 use super::record::normalize_name;
 use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED, Value};
 
@@ -41,7 +40,6 @@ pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     if operations.iter().all(is_versioned) && operations.iter().any(reports_version) {
         operations.iter_mut().for_each(take_version);
     }
-    let mut drains = false;
     for operation in operations.iter_mut() {
         interpret_records(operation);
         complete(operation);
@@ -54,7 +52,6 @@ pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
                 };
                 operation.f = Function::Increment;
             }
-            Function::Other(name) if &**name == "drain" => drains = true,
             Function::Txn => {
                 lower_step_names(&mut operation.argument);
                 lower_step_names(&mut operation.completion.value);
@@ -62,10 +59,6 @@ pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
             _ => {}
         }
     }
-    if drains {
-        drain(sequenced);
-    }
-    let operations = &sequenced.history.operations;
     operations.iter().filter(|operation| is_blind(operation)).count()
 }
 
@@ -239,34 +232,4 @@ fn is_blind(operation: &Operation) -> bool {
     operation.argument == Value::Nil
         && operation.completion.outcome == Outcome::Info
         && changes_state(operation)
-}
-
-/// Makes a dequeue of each value that a queue was drained of.
-fn drain(sequenced: &mut OrderedHistory) {
-    let OrderedHistory { history, lines, .. } = sequenced;
-    let mut all = Vec::with_capacity(history.operations.len());
-    let mut all_lines = Vec::with_capacity(lines.len());
-    for (mut operation, line) in std::mem::take(&mut history.operations)
-        .into_iter()
-        .zip(std::mem::take(lines))
-    {
-        let drained = match (&operation.f, &operation.completion.value) {
-            (Function::Other(name), Value::List(values)) if &**name == "drain" => values.clone(),
-            _ => {
-                all.push(operation);
-                all_lines.push(line);
-                continue;
-            }
-        };
-        operation.f = Function::from("dequeue");
-        for value in drained.iter() {
-            let mut one = operation.clone();
-            one.completion.value = value.clone();
-            all.push(one);
-            all_lines.push(line);
-        }
-    }
-    history.operations = all;
-    *lines = all_lines;
-    renumber_events(sequenced, |at, _| at.index);
 }

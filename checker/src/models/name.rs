@@ -10,6 +10,7 @@ use super::{
 };
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
 use crate::linearizability::{Options, check};
+use crate::recorded::{finals, queues};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
@@ -139,7 +140,7 @@ impl ModelName {
             ModelName::VersionedRegister => &["read", "write", "cas", "delete"],
             ModelName::Mutex | ModelName::FencedLock => &["acquire", "release"],
             ModelName::Lease => &["acquire", "renew", "release"],
-            ModelName::FifoQueue | ModelName::UnorderedQueue => &["enqueue", "dequeue"],
+            ModelName::FifoQueue | ModelName::UnorderedQueue => &["enqueue", "dequeue", "drain"],
             ModelName::Stack => &["push", "pop"],
             ModelName::Set => &["add", "read"],
             ModelName::LinearizableSet => &["add", "remove", "contains", "read"],
@@ -223,12 +224,16 @@ impl ModelName {
             ModelName::Mutex => check(history, &Mutex, options),
             ModelName::FencedLock => check(history, &FencedLock, options),
             ModelName::Lease => crate::leases::check(history),
-            ModelName::FifoQueue => check(history, &FifoQueue, options),
-            ModelName::UnorderedQueue => check(history, &Nondeterministic(UnorderedQueue), options),
+            ModelName::FifoQueue => {
+                queues::check_linearizable(history, true, |history| check(history, &FifoQueue, options))
+            }
+            ModelName::UnorderedQueue => queues::check_linearizable(history, false, |history| {
+                check(history, &Nondeterministic(UnorderedQueue), options)
+            }),
             ModelName::Stack => check(history, &Stack, options),
             ModelName::LinearizableSet => check(history, &super::Set, options),
             ModelName::UniqueIds => crate::unique_ids::check(history),
-            ModelName::Set => crate::sets::check(history),
+            ModelName::Set => finals::check_set(history),
             ModelName::Counter => crate::counter::check(history, sum),
             ModelName::LinearizableCounter => check(history, &Counter::new(sum), options),
         }

@@ -129,11 +129,13 @@ fn fits_long_fork(operation: &Operation) -> bool {
     }
 }
 
-/// Whether a value is a map from accounts to integers, as maps are read: pairs, in the order of the accounts.
+/// Whether a value is a map from accounts to numbers, as maps are read: pairs, in the order of the accounts.
 fn are_balances(value: &Value) -> bool {
+    let is_decimal = |text: &str| text.contains('.') && text.trim_end_matches('M').parse::<f64>().is_ok();
     let account = |pair: &'_ Value| match pair {
         Value::List(parts) => match &**parts {
             [account, Value::Int(_)] => Some(account.clone()),
+            [account, Value::Text(text)] if is_decimal(text) => Some(account.clone()),
             _ => None,
         },
         _ => None,

@@ -1,8 +1,11 @@
 //! What `perjury check` needs for histories that other tools recorded. Internal: no part of the promised interface.
 
+pub mod finals;
+pub mod queues;
+
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::transactions::step_names;
-use crate::verdict::{Finding, Verdict};
+use crate::verdict::{Finding, StoryLine, Verdict};
 use crate::words;
 
 /// Withdraws a verdict. `reason` continues the sentence "Not decided: ".
@@ -44,4 +47,62 @@ pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<Strin
         })
     };
     history.operations.iter().find_map(reason)
+}
+
+/// Whether the recorder flagged the operation: `:final? true` on a read, `:seek-to-beginning? true` on an `assign`.
+/// Readers keep such a flag in `observed`, which otherwise only a compare-and-set has.
+pub fn is_flagged(operation: &Operation) -> bool {
+    operation.f != Function::Cas && operation.completion.observed == Some(Value::Bool(true))
+}
+
+/// Makes a finding on a translation of `history` show the operations as they were recorded. `original` maps the ids.
+pub fn restore_operations(
+    mut finding: Finding,
+    history: &History,
+    original: impl Fn(usize) -> usize,
+) -> Finding {
+    let recorded = |part: &Operation| {
+        let place = history
+            .operations
+            .binary_search_by_key(&original(part.id), |one| one.id);
+        place.map_or_else(|_| part.clone(), |place| history.operations[place].clone())
+    };
+    for witness in &mut finding.witnesses {
+        let lines = witness.lines().map(|line| match line {
+            StoryLine::Operation(part) => words::describe_operation(&recorded(part)),
+            StoryLine::Argument(sentence) => sentence.to_owned(),
+        });
+        let story: Vec<String> = lines.collect();
+        witness.story = story;
+        witness.story.dedup();
+        witness.operations = witness.operations.iter().map(&recorded).collect();
+        witness.operations.sort_by_key(|operation| operation.id);
+        witness.operations.dedup_by_key(|operation| operation.id);
+        witness.culprit = witness.culprit.map(&original);
+        for order in &mut witness.orders {
+            let steps = order.steps.iter_mut().map(|step| &mut step.operation);
+            let stuck = order.stuck.iter_mut().map(|stuck| &mut stuck.operation);
+            steps.chain(stuck).for_each(|id| *id = original(*id));
+        }
+    }
+    for linearization in &mut finding.linearizations {
+        linearization.order.iter_mut().for_each(|id| *id = original(*id));
+        linearization.order.dedup();
+    }
+    finding
+}
+
+/// Makes every sentence of a finding one printable line of bounded length, whatever text of the history it quotes.
+pub fn abridge_finding(finding: &mut Finding) {
+    let reasons = finding.levels.iter_mut().map(|level| &mut level.reason);
+    let stories = finding.witnesses.iter_mut().flat_map(|witness| {
+        let stuck = witness.orders.iter_mut().flat_map(|order| &mut order.stuck);
+        witness
+            .story
+            .iter_mut()
+            .chain(stuck.map(|stuck| &mut stuck.reason))
+    });
+    for text in reasons.chain(stories).chain([&mut finding.sentence]) {
+        *text = words::abridge(text);
+    }
 }

@@ -1,141 +1,334 @@
 //! Accounts among which money is moved: together they hold the same at every instant.
 
-use crate::history::{Event, EventKind, Function, History, Moment, Operation, Outcome, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::history::{Event, EventKind, Function, History, Key, Moment, Operation, Outcome, Value};
 use crate::linearizability::{Proven, Watch};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
+/// The most witnesses that a finding carries.
+const MAX_WITNESSES: usize = 4;
+
 /// The promises of a bank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank {
-    /// The total of all accounts; none for what the first read saw.
+    /// The total of all accounts; none for the one that most reads saw.
     pub total: Option<i64>,
-    /// Whether an account may hold less than nothing.
+    /// Whether a balance may be negative.
     pub overdrafts: bool,
 }
 
-/// The total of all accounts, once a read has shown it.
-#[derive(Clone, Copy, Debug)]
-struct KnownTotal {
-    accounts: usize,
-    total: i64,
+/// Decimal places of an [`Amount`].
+const PLACES: usize = 18;
+const ONE: i128 = 10_i128.pow(PLACES as u32);
+
+/// A fraction with this many significant digits is taken for a binary floating-point number, whose sums are rounded.
+const FLOAT_DIGITS: usize = 15;
+
+/// A sum of money, as a fixed-point decimal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Amount {
+    units: i128,
+    /// The rounding error that it may have.
+    error: i128,
 }
 
-/// The result of a read of all accounts.
-enum BalanceRead {
-    Right,
-    Wrong(String),
-    /// It cannot be compared with the reads before.
-    Other(String),
-}
+impl Amount {
+    fn whole(number: i64) -> Self {
+        let units = i128::from(number) * ONE;
+        Amount { units, error: 0 }
+    }
 
-impl Bank {
-    fn check_balances(self, known: &mut Option<KnownTotal>, balances: &[(&Value, i64)]) -> BalanceRead {
-        let sum = balances
-            .iter()
-            .try_fold(0i64, |sum, (_, balance)| sum.checked_add(*balance));
-        let Some(sum) = sum else {
-            return BalanceRead::Other("The sum of the accounts does not fit in 64 bits.".to_owned());
-        };
-        let accounts = balances.len();
-        let expected = known.get_or_insert(KnownTotal {
-            accounts,
-            total: self.total.unwrap_or(sum),
-        });
-        if expected.accounts != accounts {
-            return BalanceRead::Other(format!(
-                "Reads saw {} accounts, and {accounts} of them.",
-                expected.accounts
-            ));
-        }
-        if sum != expected.total {
-            return BalanceRead::Wrong(format!(
-                "Together the accounts hold {}, but this read saw {sum}.",
-                expected.total
-            ));
-        }
-        let mut overdrawn = balances
-            .iter()
-            .filter(|(_, balance)| *balance < 0 && !self.overdrafts);
-        match overdrawn.next() {
-            None => BalanceRead::Right,
-            Some((account, balance)) => BalanceRead::Wrong(format!(
-                "Account {} holds {balance}, which is less than nothing.",
-                words::short_value(account)
-            )),
+    /// An integer, or a decimal, which readers keep as text. An account that does not exist holds 0.
+    fn of(value: &Value) -> Option<Self> {
+        match value {
+            Value::Nil => Some(Amount::default()),
+            Value::Int(number) => Some(Amount::whole(*number)),
+            Value::Text(text) => Amount::parse(text),
+            _ => None,
         }
     }
 
-    /// Checks every read of all accounts: `{account balance, …}` as Jepsen's tests have it, or a transaction of reads.
-    pub fn check(&self, history: &History) -> Finding {
-        let mut finding = Finding::new(
-            "bank",
-            Verdict::Unknown,
-            "No read of the accounts succeeded.".to_owned(),
-            "sums",
+    fn parse(text: &str) -> Option<Self> {
+        // Clojure marks its BigDecimals and BigInts with a letter.
+        let text = text.trim().trim_end_matches(['M', 'N']);
+        let text = match text.contains(['e', 'E']) {
+            true => text.parse::<f64>().ok()?.to_string(),
+            false => text.to_owned(),
+        };
+        let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+        if !text.contains(|c: char| c.is_ascii_digit()) || !fraction.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return None;
+        }
+        let units: i128 = format!("{whole}{fraction:0<PLACES$.PLACES$}").parse().ok()?;
+        let digits = format!("{whole}{fraction}").trim_matches(['-', '+', '0']).len();
+        let is_float = digits >= FLOAT_DIGITS && fraction.contains(|digit| digit != '0');
+        let error = if is_float {
+            (units.checked_abs()? / 1_000_000_000_000).max(ONE / 1_000_000_000)
+        } else {
+            0
+        };
+        Some(Amount { units, error })
+    }
+
+    fn sum(mut amounts: impl Iterator<Item = Amount>) -> Option<Amount> {
+        amounts.try_fold(Amount::default(), |sum, amount| {
+            Some(Amount {
+                units: sum.units.checked_add(amount.units)?,
+                error: sum.error + amount.error,
+            })
+        })
+    }
+
+    fn differs_from(self, other: Amount) -> bool {
+        self.units.abs_diff(other.units) > (self.error + other.error).unsigned_abs()
+    }
+}
+
+impl fmt::Display for Amount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sign = if self.units < 0 { "-" } else { "" };
+        let (whole, fraction) = ((self.units / ONE).abs(), (self.units % ONE).abs());
+        let fraction = format!(".{fraction:0PLACES$}");
+        write!(
+            f,
+            "{sign}{whole}{}",
+            fraction.trim_end_matches('0').trim_end_matches('.')
         )
-        .with_evidence(history.operations.len() as u64, Vec::new());
-        let mut known = None;
-        let mut first: Option<&Operation> = None;
-        let mut other = None;
-        let (mut reads, mut wrong) = (0, 0);
+    }
+}
+
+fn items(value: &Value) -> &[Value] {
+    match value {
+        Value::List(items) => items,
+        _ => &[],
+    }
+}
+
+/// The result of a read.
+struct Balances {
+    accounts: Vec<(Value, Amount)>,
+    total: Amount,
+}
+
+impl Balances {
+    /// Parses `{account balance, …}`, `[balance …]` or `[[r account balance] …]`.
+    fn of(value: &Value) -> Option<Self> {
+        let Value::List(parts) = value else { return None };
+        let account = |(position, part): (i64, &Value)| match items(part) {
+            [account, balance] => Some((account.clone(), Amount::of(balance)?)),
+            [Value::Text(f), account, balance] if matches!(&**f, "r" | "read") => {
+                Some((account.clone(), Amount::of(balance)?))
+            }
+            _ => Some((Value::Int(position), Amount::of(part)?)),
+        };
+        let accounts: Vec<_> = (0..).zip(parts.iter()).map(account).collect::<Option<_>>()?;
+        let total = Amount::sum(accounts.iter().map(|(_, balance)| *balance))?;
+        Some(Balances { accounts, total })
+    }
+}
+
+/// What an operation means to a bank.
+enum Role {
+    Read,
+    Transfer,
+    /// It may change the total.
+    Other,
+}
+
+fn role_of(operation: &Operation) -> Role {
+    let steps = match &operation.argument {
+        Value::Nil => items(&operation.completion.value),
+        argument => items(argument),
+    };
+    let named = |names: &'static [&'static str]| {
+        let is_named =
+            move |step: &&[Value]| matches!(step.first(), Some(Value::Text(f)) if names.contains(&&**f));
+        steps.iter().map(items).filter(is_named)
+    };
+    let added = || {
+        let amounts: Option<Vec<Amount>> = named(&["add"]).map(|step| Amount::of(step.get(2)?)).collect();
+        Amount::sum(amounts?.into_iter())
+    };
+    match operation.f.name() {
+        "read" => Role::Read,
+        "transfer" => Role::Transfer,
+        "txn" if named(&["r", "read"]).count() == steps.len() => Role::Read,
+        "txn" if named(&["r", "read", "w", "write", "add"]).count() == steps.len() => match added() {
+            Some(Amount { units: 0, .. }) => Role::Transfer,
+            _ => Role::Other,
+        },
+        _ => Role::Other,
+    }
+}
+
+/// What the reads of all banks have shown so far.
+#[derive(Default)]
+struct Audit {
+    reads: usize,
+    wrong: usize,
+    witnesses: Vec<Witness>,
+    /// Why the history cannot be valid.
+    unknown: Option<String>,
+    /// The total and the number of accounts of the last bank.
+    summary: Option<(Amount, usize)>,
+    has_transfers: bool,
+}
+
+impl Bank {
+    /// Checks every read of all accounts: `{account balance, …}` as Jepsen's tests have it, a list of balances, or a
+    /// transaction of reads. Balances may be decimals, and an account that a read lacks holds 0. Each key is a bank.
+    pub fn check(&self, history: &History) -> Finding {
+        self.check_total(history, self.total.map(Amount::whole))
+    }
+
+    /// The same for a total that is written as a decimal; none if it is not a number.
+    #[doc(hidden)]
+    pub fn check_decimal_total(&self, history: &History, total: &str) -> Option<Finding> {
+        Some(self.check_total(history, Some(Amount::parse(total)?)))
+    }
+
+    fn check_total(self, history: &History, total: Option<Amount>) -> Finding {
+        let mut audit = Audit::default();
+        let mut banks: BTreeMap<Option<&Key>, Vec<(&Operation, Balances)>> = BTreeMap::new();
+        let mut known_until = u64::MAX;
         for operation in &history.operations {
-            let completion = &operation.completion;
-            let Some(balances) =
-                read_balances(&operation.f, &completion.value).filter(|_| completion.outcome == Outcome::Ok)
-            else {
-                continue;
-            };
-            reads += 1;
-            let earlier = *first.get_or_insert(operation);
-            let problem = match self.check_balances(&mut known, &balances) {
-                BalanceRead::Right => continue,
-                BalanceRead::Wrong(problem) => problem,
-                BalanceRead::Other(problem) => {
-                    other.get_or_insert(problem);
+            let (id, completion) = (operation.id, &operation.completion);
+            let problem = match (role_of(operation), completion.outcome) {
+                (_, Outcome::Fail) | (Role::Read, Outcome::Info) => continue,
+                (Role::Transfer, _) => {
+                    audit.has_transfers = true;
                     continue;
                 }
+                (Role::Read, _) => match Balances::of(&completion.value) {
+                    Some(balances) => {
+                        let reads = banks.entry(operation.key.as_ref()).or_default();
+                        reads.push((operation, balances));
+                        continue;
+                    }
+                    None => format!(
+                        "operation {id} read {}, which is not a map or a list of balances that can be added up",
+                        words::short_value(&completion.value)
+                    ),
+                },
+                (Role::Other, _) => {
+                    known_until = known_until.min(operation.invoked.index);
+                    let name = words::name_operation(operation);
+                    format!("operation {id}, {name}, is neither a transfer nor a read")
+                }
             };
-            wrong += 1;
-            if finding.witnesses.len() < 4 {
-                // Where the total is known, nothing but the read itself is needed.
-                let mut operations = vec![earlier.clone(), operation.clone()];
-                operations.drain(..usize::from(self.total.is_some() || earlier.id == operation.id));
-                let story = operations
-                    .iter()
-                    .map(words::describe_operation)
-                    .chain([problem])
-                    .collect();
-                finding.witnesses.push(Witness {
+            audit.unknown.get_or_insert(problem);
+        }
+        for mut reads in banks.into_values() {
+            reads.retain(|(read, _)| read.returned() < known_until);
+            self.check_reads(&reads, total, &mut audit);
+        }
+        let problem = audit.witnesses.first().and_then(|witness| witness.story.last());
+        let (verdict, sentence) = match (problem, audit.unknown, audit.summary) {
+            (Some(problem), ..) => (
+                Verdict::Invalid,
+                format!(
+                    "{} of {} reads saw impossible balances. {problem}",
+                    audit.wrong, audit.reads
+                ),
+            ),
+            (None, Some(reason), _) => (Verdict::Unknown, words::describe_undecided(&[reason])),
+            (None, None, None) => (Verdict::Unknown, "No read of the accounts succeeded.".to_owned()),
+            (None, None, Some((total, accounts))) => {
+                let (reads, accounts) = (
+                    words::count(audit.reads, "read"),
+                    words::count(accounts, "account"),
+                );
+                (
+                    Verdict::Valid,
+                    format!("{reads} saw the same total of {total} in {accounts}."),
+                )
+            }
+        };
+        Finding::new("bank", verdict, sentence, "sums")
+            .with_evidence(history.operations.len() as u64, audit.witnesses)
+    }
+
+    /// Checks the reads of one bank.
+    fn check_reads(self, reads: &[(&Operation, Balances)], total: Option<Amount>, audit: &mut Audit) {
+        let accounts = reads.iter().flat_map(|(_, balances)| &balances.accounts);
+        let accounts = accounts
+            .map(|(account, _)| account)
+            .collect::<BTreeSet<_>>()
+            .len();
+        // A read that lists the accounts it wants may leave some out on purpose.
+        let is_partial = |read: &Operation| (1..accounts).contains(&items(&read.argument).len());
+        let mut totals: BTreeMap<Amount, Vec<&Operation>> = BTreeMap::new();
+        for (read, balances) in reads.iter().filter(|(read, _)| !is_partial(read)) {
+            totals.entry(balances.total).or_default().push(read);
+        }
+        let usual = totals
+            .iter()
+            .max_by_key(|(_, reads)| (reads.len(), std::cmp::Reverse(reads[0].id)));
+        let expected = total.or(usual.map(|(total, _)| *total));
+        let reference = usual.map(|(_, reads)| reads[0]).filter(|_| total.is_none());
+        audit.summary = expected.filter(|_| accounts > 0).map(|total| (total, accounts));
+        audit.reads += reads.len();
+        if reads.len() == 1 && total.is_none() && audit.has_transfers {
+            let reason =
+                "only one read succeeded, so there is no total to compare it with; --total gives one";
+            audit.unknown.get_or_insert(reason.to_owned());
+        }
+        for (read, balances) in reads {
+            if is_partial(read) {
+                let reason = format!(
+                    "operation {} asked for only some of the {accounts} accounts",
+                    read.id
+                );
+                audit.unknown.get_or_insert(reason);
+            }
+            let expected = expected.filter(|_| !is_partial(read));
+            let Some(problem) = self.find_problem(balances, expected) else {
+                continue;
+            };
+            audit.wrong += 1;
+            if audit.witnesses.len() < MAX_WITNESSES {
+                let is_compared = expected.is_some_and(|total| total.differs_from(balances.total));
+                let shown = reference.filter(|_| is_compared).into_iter().chain([*read]);
+                let mut operations: Vec<Operation> = shown.cloned().collect();
+                operations.sort_by_key(|operation| operation.id);
+                audit.witnesses.push(Witness {
                     key: None,
+                    story: operations
+                        .iter()
+                        .map(words::describe_operation)
+                        .chain([problem])
+                        .collect(),
                     operations,
-                    culprit: Some(operation.id),
-                    story,
+                    culprit: Some(read.id),
                     orders: Vec::new(),
                 });
             }
         }
-        if let Some(KnownTotal { accounts, total }) = known {
-            (finding.verdict, finding.sentence) = match (wrong, other) {
-                (0, None) => (
-                    Verdict::Valid,
-                    format!("{reads} reads saw the same total of {total} in {accounts} accounts."),
-                ),
-                (0, Some(problem)) => (Verdict::Unknown, problem),
-                (wrong, _) => (
-                    Verdict::Invalid,
-                    format!("{wrong} of {reads} reads saw accounts that cannot be."),
-                ),
-            };
+    }
+
+    fn find_problem(self, balances: &Balances, expected: Option<Amount>) -> Option<String> {
+        if let Some(expected) = expected.filter(|total| total.differs_from(balances.total)) {
+            return Some(format!(
+                "Together the accounts hold {expected}, but this read saw {} in {}.",
+                balances.total,
+                words::count(balances.accounts.len(), "account")
+            ));
         }
-        finding
+        let mut accounts = balances.accounts.iter().filter(|_| !self.overdrafts);
+        let (account, balance) = accounts.find(|(_, balance)| balance.units < -balance.error)?;
+        let account = words::short_value(account);
+        Some(format!("Account {account} has a negative balance of {balance}."))
     }
 
     /// Watches a history while it grows, for the first read that is wrong.
     pub fn watch(self) -> impl Watch {
         BankWatch {
             bank: self,
-            known: None,
+            first: None,
             proven: None,
         }
     }
@@ -144,7 +337,8 @@ impl Bank {
 #[derive(Debug)]
 struct BankWatch {
     bank: Bank,
-    known: Option<KnownTotal>,
+    /// The number of accounts and the total of the first read.
+    first: Option<(usize, Amount)>,
     proven: Option<Proven>,
 }
 
@@ -152,38 +346,23 @@ impl Watch for BankWatch {
     fn feed(&mut self, event: &Event) -> Option<&Proven> {
         if self.proven.is_none()
             && event.kind == EventKind::Ok
-            && let Some(balances) = read_balances(&event.f, &event.value)
-            && let BalanceRead::Wrong(_) = self.bank.check_balances(&mut self.known, &balances)
+            && matches!(event.f, Function::Read | Function::Txn)
+            && let Some(balances) = Balances::of(&event.value).filter(|read| read.accounts.len() > 1)
         {
-            let at = Moment {
-                index: event.index,
-                time: event.time,
-            };
-            self.proven = Some(Proven { key: None, at });
+            let (accounts, total) = *self
+                .first
+                .get_or_insert((balances.accounts.len(), balances.total));
+            let total = self.bank.total.map_or(total, Amount::whole);
+            // A completion does not show whether its read asked for fewer accounts.
+            if accounts == balances.accounts.len() && self.bank.find_problem(&balances, Some(total)).is_some()
+            {
+                let at = Moment {
+                    index: event.index,
+                    time: event.time,
+                };
+                self.proven = Some(Proven { key: None, at });
+            }
         }
         self.proven.as_ref()
     }
-}
-
-/// The balances that a read saw.
-fn read_balances<'a>(f: &Function, value: &'a Value) -> Option<Vec<(&'a Value, i64)>> {
-    let Value::List(parts) = value else {
-        return None;
-    };
-    let balance = |part: &Value| match part {
-        Value::Int(balance) => Some(*balance),
-        Value::Nil => Some(0),
-        _ => None,
-    };
-    let all = parts.iter().map(|part| {
-        let Value::List(words) = part else { return None };
-        match (f, &words[..]) {
-            (Function::Read, [account, amount]) => Some((account, balance(amount)?)),
-            (Function::Txn, [Value::Text(f), account, amount]) if matches!(&**f, "r" | "read") => {
-                Some((account, balance(amount)?))
-            }
-            _ => None,
-        }
-    });
-    all.collect::<Option<Vec<_>>>().filter(|all| all.len() > 1)
 }

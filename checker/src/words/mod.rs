@@ -3,10 +3,12 @@
 mod operations;
 mod values;
 
-pub use operations::{Predicate, Timing, describe_call, error_suffix, predicate};
-pub(crate) use operations::{describe_operation, describe_window, is_account_of, name_operation};
-pub(crate) use values::short_value;
-pub use values::{common_prefix_length, observed_value, sanitize, truncate};
+pub use operations::{Predicate, Timing, describe_call, describe_operation, error_suffix, predicate};
+pub(crate) use operations::{describe_window, is_account_of, name_operation};
+pub use values::{
+    abridge, common_prefix_length, is_unprintable, observed_value, sanitize, sanitize_lines, short_value,
+    truncate,
+};
 
 /// A duration with three digits or so: `850 µs`, `3.1 ms`, `1.20 s`, `2 min 5 s`.
 pub fn duration(nanoseconds: u64) -> String {

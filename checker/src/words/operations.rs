@@ -5,7 +5,7 @@ use super::{duration, format_seconds};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// An operation's account in a witness: `Process 3 read x through n1 (4.2990 s – 4.3050 s); it was told 4.`
-pub(crate) fn describe_operation(operation: &Operation) -> String {
+pub fn describe_operation(operation: &Operation) -> String {
     format!(
         "Process {} {}",
         operation.process,
@@ -167,7 +167,7 @@ pub(crate) fn describe_window(operation: &Operation) -> String {
 pub(crate) fn name_operation(operation: &Operation) -> String {
     let argument = short_value(&operation.argument);
     let of = match operation.key.as_deref() {
-        Some(key) => format!(" of {key}"),
+        Some(key) => format!(" of {}", sanitize(key, 40)),
         None => String::new(),
     };
     let act = match operation.f {
@@ -188,10 +188,14 @@ pub(crate) fn name_operation(operation: &Operation) -> String {
         Function::Increment => format!("increment by {argument}"),
         Function::Add => format!("add of {argument}"),
         Function::Txn => format!("transaction {argument}"),
-        Function::Other(ref name) => match (&operation.argument, &operation.completion.value) {
-            (Value::Nil, Value::Nil) => name.to_string(),
-            (Value::Nil, _) => format!("{name} of {}", short_value(&operation.completion.value)),
-            _ => format!("{name} of {argument}"),
+        Function::Other(ref name) => match (
+            sanitize(name, 24),
+            &operation.argument,
+            &operation.completion.value,
+        ) {
+            (name, Value::Nil, Value::Nil) => name,
+            (name, Value::Nil, result) => format!("{name} of {}", short_value(result)),
+            (name, ..) => format!("{name} of {argument}"),
         },
     };
     format!("the {act} by process {}", operation.process)

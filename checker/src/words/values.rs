@@ -8,7 +8,7 @@ use crate::history::{Function, Operation, Outcome, Value};
 pub(super) const LONGEST: usize = 60;
 
 /// A value, cut where it is long.
-pub(crate) fn short_value(value: &Value) -> String {
+pub fn short_value(value: &Value) -> String {
     observed_value(value, LONGEST, 0)
 }
 
@@ -43,22 +43,67 @@ pub fn truncate(value: &impl fmt::Display, limit: usize) -> String {
     limited.text
 }
 
-/// Text from outside on one line: characters that control the terminal or turn the direction of writing become
-/// visible, and it is cut after `limit` characters.
+/// Whether a character controls a terminal, turns the direction of writing, or is not allowed in XML.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        || matches!(c, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Text from outside on one line, cut after `limit` characters. Unprintable characters are replaced, and a backslash
+/// breaks what a CI runner would take for a command: `::` at the start of a line, `##[` and `##vso[` anywhere.
 pub fn sanitize(text: &str, limit: usize) -> String {
-    let controls = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
-    };
     let mut tame: String = text
         .chars()
         .take(limit)
-        .map(|c| if controls(c) { '\u{fffd}' } else { c })
+        .map(|c| if is_unprintable(c) { '\u{fffd}' } else { c })
         .collect();
     if text.chars().nth(limit).is_some() {
         tame.push('…');
     }
+    if tame.trim_start().starts_with("::") {
+        tame = tame.replacen("::", "\\::", 1);
+    }
+    if tame.contains("##") {
+        tame = tame.replace("##[", "##\\[").replace("##vso[", "##vso\\[");
+    }
     tame
+}
+
+/// Text of several lines, each sanitized and none cut.
+pub fn sanitize_lines(text: &str) -> String {
+    let lines = text.split('\n');
+    let lines = lines.map(|line| sanitize(&line.trim_end_matches('\r').replace('\t', "    "), usize::MAX));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// A sentence that may quote huge values, sanitized. A very long word loses its middle, and so does a very long sentence.
+pub fn abridge(text: &str) -> String {
+    const LONGEST_WORD: usize = 300;
+    const LONGEST_SENTENCE: usize = 2_000;
+    let mut short = String::new();
+    for word in text.split_inclusive(' ') {
+        push_ends(&mut short, word, LONGEST_WORD, LONGEST / 2);
+    }
+    let mut shorter = String::new();
+    push_ends(&mut shorter, &short, LONGEST_SENTENCE, LONGEST_SENTENCE / 5);
+    sanitize(&shorter, usize::MAX)
+}
+
+/// Appends a text; of one with more than `limit` characters, only `kept` at each end.
+fn push_ends(out: &mut String, text: &str, limit: usize, kept: usize) {
+    if text.len() <= limit || text.chars().nth(limit).is_none() {
+        return out.push_str(text);
+    }
+    let tail = text
+        .char_indices()
+        .rev()
+        .take(kept)
+        .last()
+        .map_or(0, |(at, _)| at);
+    out.extend(text.chars().take(kept));
+    out.push('…');
+    out.push_str(&text[tail..]);
 }
 
 /// How many elements all the lists that these operations saw begin with alike; 0 if leaving them out would not

@@ -1,5 +1,6 @@
 //! `echo`: a node answers what it was sent.
 
+use perjury_checker::words::{sanitize, short_value};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
 use rand_chacha::ChaCha8Rng;
 
@@ -39,44 +40,66 @@ impl Workload for Echo {
     }
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        let answered = |operation: &&Operation| operation.completion.outcome == Outcome::Ok;
-        let answers = history.operations.iter().filter(answered).count();
-        let other = |operation: &&Operation| operation.completion.value != operation.argument;
-        let wrong = history.operations.iter().filter(answered).find(other);
-        let sentence = match wrong {
-            Some(operation) => format!(
-                "Client {} sent {} and was answered {}.",
-                operation.process, operation.argument, operation.completion.value
-            ),
-            None => format!("All {answers} answers repeat what was sent."),
-        };
-        vec![Finding {
-            property: "echo".to_owned(),
-            verdict: match (wrong, answers) {
-                (Some(_), _) => Verdict::Invalid,
-                (None, 0) => Verdict::Unknown,
-                _ => Verdict::Valid,
-            },
-            method: "one by one".to_owned(),
-            operations: history.operations.len() as u64,
-            states: 0,
-            witnesses: wrong
-                .map(|operation| Witness {
-                    key: operation.key.clone(),
-                    operations: vec![operation.clone()],
-                    culprit: Some(operation.id),
-                    story: vec![sentence.clone()],
-                    orders: Vec::new(),
-                })
-                .into_iter()
-                .collect(),
-            sentence,
-            linearizations: Vec::new(),
-            levels: Vec::new(),
-        }]
+        vec![check(history)]
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(echo(), 10)])
     }
+}
+
+/// Whether the response repeats the request, by itself or, as Maelstrom records it, in the field `echo` of its body.
+fn is_echoed(operation: &Operation) -> bool {
+    let (request, response) = (&operation.argument, &operation.completion.value);
+    let field = Value::from(vec![Value::from("echo"), request.clone()]);
+    response == request || operation.key.is_none() && common::elements_of(response).contains(&field)
+}
+
+/// Checks every response.
+pub(crate) fn check(history: &History) -> Finding {
+    let (echoes, others): (Vec<&Operation>, Vec<&Operation>) = history
+        .operations
+        .iter()
+        .partition(|operation| operation.f == echo());
+    let answered = || {
+        echoes
+            .iter()
+            .copied()
+            .filter(|one| one.completion.outcome == Outcome::Ok)
+    };
+    let wrong = answered().find(|operation| !is_echoed(operation));
+    let (verdict, sentence) = match (wrong, others.first()) {
+        (Some(wrong), _) => {
+            let (request, response) = (short_value(&wrong.argument), short_value(&wrong.completion.value));
+            let sentence = format!(
+                "Client {} sent {request} and was answered {response}.",
+                wrong.process
+            );
+            (Verdict::Invalid, sentence)
+        }
+        (None, Some(other)) => {
+            let (id, name) = (other.id, sanitize(other.f.name(), 40));
+            (
+                Verdict::Unknown,
+                format!("Not decided: operation {id} is `{name}`, not `echo`."),
+            )
+        }
+        _ if answered().all(|operation| operation.argument == Value::Nil) => (
+            Verdict::Unknown,
+            "Not decided: no request with a value succeeded.".to_owned(),
+        ),
+        _ => (
+            Verdict::Valid,
+            format!("All {} answers repeat what was sent.", answered().count()),
+        ),
+    };
+    let witness = wrong.map(|operation| Witness {
+        key: operation.key.clone(),
+        operations: vec![operation.clone()],
+        culprit: Some(operation.id),
+        story: vec![sentence.clone()],
+        orders: Vec::new(),
+    });
+    Finding::new("echo", verdict, sentence, "one by one")
+        .with_evidence(history.operations.len() as u64, witness.into_iter().collect())
 }

@@ -1,7 +1,6 @@
 //! `g-set` and `broadcast`: elements are added at any node, and every node has them all in the end.
 
-use std::collections::BTreeSet;
-
+use perjury_checker::recorded::finals::remove_duplicates;
 use perjury_checker::{Finding, Function, History, Key, Value, sets};
 use rand_chacha::ChaCha8Rng;
 
@@ -62,18 +61,7 @@ impl Workload for GrowOnly {
 
     fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
         let mut history = without_unsettled_reads(history, self.settle_ms);
-        // As in Maelstrom, a read is a set: a node may list an element twice.
-        for operation in &mut history.operations {
-            if let Value::List(elements) = &operation.completion.value {
-                let mut seen = BTreeSet::new();
-                let distinct: Vec<Value> = elements
-                    .iter()
-                    .filter(|element| seen.insert(*element))
-                    .cloned()
-                    .collect();
-                operation.completion.value = distinct.into();
-            }
-        }
+        remove_duplicates(&mut history);
         vec![sets::check(&history)]
     }
 

@@ -4,7 +4,7 @@
 //! only these have to be complete; earlier ones must not show what was never added.
 
 mod counter;
-mod echo;
+pub(crate) mod echo;
 mod grow_only;
 pub mod kafka;
 mod lin_kv;
@@ -21,7 +21,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "echo",
         about: "Maelstrom's: a node answers what it was sent",
-        models: &[],
+        models: &["echo"],
         make: |_| Box::new(echo::Echo::default()),
     },
     NamedWorkload {
@@ -33,25 +33,25 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "broadcast",
         about: "Maelstrom's: what one node is told, every node knows in the end",
-        models: &["set"],
+        models: &["broadcast"],
         make: |options| Box::new(grow_only::GrowOnly::new("broadcast", options)),
     },
     NamedWorkload {
         name: "g-set",
         about: "Maelstrom's: a set that only grows, and is the same at every node in the end",
-        models: &["set"],
+        models: &["g-set"],
         make: |options| Box::new(grow_only::GrowOnly::new("g-set", options)),
     },
     NamedWorkload {
         name: "g-counter",
         about: "Maelstrom's: a counter that only grows, and is right at every node in the end",
-        models: &["counter"],
+        models: &["g-counter"],
         make: |options| Box::new(counter::Counter::grow_only(options)),
     },
     NamedWorkload {
         name: "pn-counter",
         about: "Maelstrom's: the same for a counter that also falls",
-        models: &["counter"],
+        models: &["pn-counter"],
         make: |options| Box::new(counter::Counter::both_ways(options)),
     },
     NamedWorkload {
@@ -63,7 +63,7 @@ pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "kafka",
         about: "Maelstrom's: logs in which each message has one offset, and no consumer skips any",
-        models: &[],
+        models: &["kafka"],
         make: |options| Box::new(kafka::Kafka::new(options)),
     },
     NamedWorkload {

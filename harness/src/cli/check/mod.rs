@@ -15,10 +15,13 @@ use std::time::{Duration, Instant};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::judging::{self, Judgement, Question, ReadAs};
+use perjury_checker::recorded::{abridge_finding, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
+use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
+use perjury_workloads::recorded::WorkloadModel;
 
 use super::{CommandError, Outcome, checks, ci, generals, verdict};
 use args::CheckArgs;
@@ -39,15 +42,15 @@ pub fn check(args: &CheckArgs) -> Outcome {
         ));
     }
     if let [file] = &args.files[..] {
-        return how.check(file);
+        return how.check(file).map_err(abridge_error);
     }
     let mut codes = Vec::new();
     for (place, file) in args.files.iter().enumerate() {
         if !args.json {
             let space = if place > 0 { "\n" } else { "" };
-            writeln!(crate::cli::stdout::lock(), "{space}{}", file.display())?;
+            writeln!(crate::cli::stdout::lock(), "{space}{}", printable(file))?;
         }
-        codes.push(match how.check(file) {
+        codes.push(match how.check(file).map_err(abridge_error) {
             Err(CommandError::Usage(why)) => {
                 say!("error: {why}");
                 exit::USAGE
@@ -60,6 +63,26 @@ pub fn check(args: &CheckArgs) -> Outcome {
         });
     }
     Ok(exit::worst(codes))
+}
+
+/// An error may quote the history or the name of a file. Only a hint begins a new line.
+fn abridge_error(error: CommandError) -> CommandError {
+    let tame = |text: &str| {
+        text.split("\nhint: ")
+            .map(abridge)
+            .collect::<Vec<_>>()
+            .join("\nhint: ")
+    };
+    match error {
+        CommandError::Usage(why) => CommandError::Usage(tame(&why)),
+        CommandError::Harness(why) => CommandError::Harness(tame(&why)),
+        other => other,
+    }
+}
+
+/// A path as it is printed.
+fn printable(path: &Path) -> String {
+    sanitize(&path.to_string_lossy(), usize::MAX)
 }
 
 /// How histories are judged.
@@ -115,15 +138,16 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check(&self, file: &Path) -> Outcome {
-        let judged = match self.judge(HistorySource::at_path(file)?) {
+        let mut judged = match self.judge(HistorySource::at_path(file)?) {
             Ok(judged) => judged,
             Err(ReadError::Trouble(trouble)) => return Err(trouble),
             Err(ReadError::TooLarge) => too_large(&self.memory),
         };
+        judged.findings.iter_mut().for_each(abridge_finding);
         if let Some(line) = judged.reading.torn {
             say!(
                 "{}:{line}: the last line is cut short and was ignored",
-                file.display()
+                printable(file)
             );
         }
         let mut out = BufWriter::new(crate::cli::stdout::lock());
@@ -141,7 +165,7 @@ impl<'a> CheckSettings<'a> {
                 Err(CommandError::Harness(why) | CommandError::Usage(why))
                     if code == exit::VIOLATION || !is_asked_for =>
                 {
-                    say!("error: {why}");
+                    say!("error: {}", abridge(&why));
                 }
                 kept => kept?,
             }
@@ -156,7 +180,7 @@ impl<'a> CheckSettings<'a> {
                 Ok(reading) => judged.reading = reading,
                 Err(_) => say!(
                     "{}: the history is left out of the report: it could not be read as a whole",
-                    file.display()
+                    printable(file)
                 ),
             }
         }
@@ -229,6 +253,10 @@ impl<'a> CheckSettings<'a> {
                     ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)
                 }
             }
+            Model::Workload(workload) => {
+                let finding = self.judge_workload(workload, &reading)?;
+                self.file_result(model, finding, reading, began)
+            }
             Model::Object(_) => match judging::judge(&reading, &self.question, &self.build_options()) {
                 Ok(Judgement { finding, read_as }) => FileResult {
                     read_as,
@@ -237,6 +265,29 @@ impl<'a> CheckSettings<'a> {
                 Err(why) => undecided(reading, &why.to_string()),
             },
         })
+    }
+
+    fn judge_workload(&self, model: WorkloadModel, reading: &Reading) -> Result<Finding, CommandError> {
+        let initial = match &self.question.initial {
+            None => 0,
+            Some(Value::Int(initial)) => *initial,
+            Some(other) => {
+                let problem = format!("--initial {other}: a counter begins with an integer");
+                return Err(CommandError::Usage(problem));
+            }
+        };
+        let mut finding = model.check(&reading.history, initial);
+        if let Some(in_order) = &reading.in_order {
+            finding = judging::reconcile_orders(reading, finding, model.check(&in_order.history, initial));
+        }
+        if finding.verdict == Verdict::Invalid && reading.blind > 0 {
+            let reason = format!(
+                "operations with unknown outcomes do not say what they would have added, which may explain this: {}",
+                finding.sentence.trim_end_matches('.')
+            );
+            finding = mark_unknown(finding, &reason);
+        }
+        Ok(finding)
     }
 
     /// Checks a stored run against its system's guarantees, unless the options ask for something else.

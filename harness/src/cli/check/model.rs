@@ -5,6 +5,7 @@ use perjury_checker::models::{ModelName, Unrecognised, recognise, transactions_o
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{join_with_and, sanitize};
 use perjury_checker::{Function, History};
+use perjury_workloads::recorded::WorkloadModel;
 
 use super::args::{CheckArgs, KeysArg};
 use crate::cli::CommandError;
@@ -16,18 +17,23 @@ pub enum Model {
     Object(ModelName),
     /// Transactions over several keys.
     Transactions(TransactionModel),
+    /// A workload of Jepsen or Maelstrom with a checker of its own.
+    Workload(WorkloadModel),
 }
 
 impl Model {
     pub fn all() -> impl Iterator<Item = Model> {
         let objects = ModelName::ALL.into_iter().map(Model::Object);
-        objects.chain(TransactionModel::ALL.iter().copied().map(Model::Transactions))
+        objects
+            .chain(TransactionModel::ALL.iter().copied().map(Model::Transactions))
+            .chain(WorkloadModel::ALL.map(Model::Workload))
     }
 
     pub fn name(self) -> &'static str {
         match self {
             Model::Object(model) => model.name(),
             Model::Transactions(model) => model.name(),
+            Model::Workload(model) => model.name(),
         }
     }
 
@@ -35,6 +41,7 @@ impl Model {
         match self {
             Model::Object(model) => model.describe(),
             Model::Transactions(model) => model.describe(),
+            Model::Workload(model) => model.describe(),
         }
     }
 
@@ -51,6 +58,9 @@ impl Model {
 
     /// The model that the operations belong to. With `--isolation`, transactions get a model that has isolation levels.
     pub fn detect(history: &History, args: &CheckArgs) -> Result<Model, Unrecognised> {
+        if let Some(model) = WorkloadModel::detect(history) {
+            return Ok(Model::Workload(model));
+        }
         let model = match transactions_of(history) {
             Some(model) => Model::Transactions(model),
             None if history.operations.is_empty() => Model::Object(ModelName::Register),
@@ -85,7 +95,12 @@ impl Model {
         );
         match option {
             "--isolation" => matches!(self, Model::Transactions(ListAppend | RwRegister)),
-            "--initial" => has_value,
+            "--initial" => {
+                matches!(
+                    self,
+                    Model::Workload(WorkloadModel::GCounter | WorkloadModel::PnCounter)
+                ) || has_value
+            }
             "--nil-read" => has_value || matches!(self, Model::Object(Set | LinearizableSet)),
             "--keys" => matches!(self, Model::Object(_)),
             _ => self == Model::Transactions(Bank),
@@ -111,6 +126,7 @@ impl Model {
     pub fn reject_other_history(self, history: &History) -> Result<(), CommandError> {
         let knows = |function: &Function| match self {
             Model::Object(model) => model.functions().contains(&function.name()),
+            Model::Workload(model) => model.functions().contains(&function.name()),
             Model::Transactions(_) => matches!(function.name(), "txn" | "read" | "write" | "transfer"),
         };
         let fits = history.operations.iter().any(|operation| knows(&operation.f))
@@ -134,6 +150,7 @@ pub fn model_options(args: &CheckArgs) -> impl Iterator<Item = &'static str> {
         ("--nil-read", args.nil_read.is_some()),
         ("--keys", args.keys.is_some()),
         ("--overdrafts", args.transactions.overdrafts),
+        ("--total", args.transactions.total.is_some()),
     ];
     options
         .into_iter()

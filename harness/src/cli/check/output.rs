@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use perjury_checker::words::sanitize;
+use perjury_checker::words::{abridge, is_unprintable, sanitize};
 use perjury_checker::{Finding, History, Verdict};
 use perjury_results::{RunOutcome, VerdictRecord};
 
@@ -52,7 +52,7 @@ pub fn print_judgement(
     if !args.json && !judged.order.is_empty() {
         writeln!(out, "\nA legal order:")?;
         for line in &judged.order {
-            writeln!(out, "  {line}")?;
+            writeln!(out, "  {}", abridge(line))?;
         }
     }
     if !args.json && !read_as.is_empty() {
@@ -99,7 +99,7 @@ fn render_json(
     file: &Path,
     judged: &FileResult,
     args: &CheckArgs,
-) -> Result<serde_json::Value, CommandError> {
+) -> Result<String, CommandError> {
     let encode = |error: serde_json::Error| CommandError::Harness(error.to_string());
     let mut json = serde_json::to_value(finding).map_err(encode)?;
     let read_as = serde_json::to_value(&judged.read_as).map_err(encode)?;
@@ -111,7 +111,16 @@ fn render_json(
             fields.insert("file".to_owned(), file.display().to_string().into());
         }
     }
-    Ok(json)
+    // JSON allows some characters in strings that a terminal or a CI runner would act on.
+    let mut line = String::new();
+    for c in json.to_string().chars() {
+        if is_unprintable(c) || c == '#' && line.ends_with('#') {
+            line += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            line.push(c);
+        }
+    }
+    Ok(line)
 }
 
 fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std::io::Result<()> {
@@ -129,7 +138,7 @@ fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std
             writeln!(out, "  {sentence}")?;
         }
         for order in witness.orders_in_words() {
-            writeln!(out, "    {order}")?;
+            writeln!(out, "    {}", abridge(&order))?;
         }
     }
     let method = if finding.method.is_empty() {
@@ -150,11 +159,11 @@ fn print_finding(out: &mut impl Write, finding: &Finding, took: Duration) -> std
 fn show_orders(out: &mut impl Write, finding: &Finding, history: &History) -> std::io::Result<()> {
     for linearization in &finding.linearizations {
         match &linearization.key {
-            Some(key) => writeln!(out, "\nA legal order of the operations on {key}:")?,
+            Some(key) => writeln!(out, "\nA legal order of the operations on {}:", sanitize(key, 60))?,
             None => writeln!(out, "\nA legal order:")?,
         }
         for line in linearization.in_words(history) {
-            writeln!(out, "  {line}")?;
+            writeln!(out, "  {}", abridge(&line))?;
         }
     }
     Ok(())

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::Event;
+use perjury_checker::words::sanitize;
 use perjury_results::{
     Evidence, MachineRecord, RunStore, SCHEMA, TestRecord, Timestamp, VerdictRecord, report, run_id,
 };
 
-use super::FileResult;
 use super::args::CheckArgs;
+use super::{FileResult, printable};
 use crate::cli::{CommandError, ci, repeat, verdict};
 
 /// Keeps a judged history, as far as that was asked for.
@@ -73,11 +74,11 @@ pub fn store_judgement(
         let trouble = |why: String| CommandError::Harness(format!("{}: {why}", path.display()));
         let page = report::render(&evidence).map_err(|error| trouble(error.to_string()))?;
         std::fs::write(path, page).map_err(|error| trouble(error.to_string()))?;
-        say!("report: {}", path.display());
+        say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {
         let folder = write(store, &evidence.test, &verdict, evidence.history.into_events())?;
-        say!("kept in {}", folder.display());
+        say!("kept in {}", printable(&folder));
     }
     Ok(())
 }
@@ -105,7 +106,7 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
     TestRecord {
         schema: SCHEMA,
         id: run_id(0, now),
-        name: format!("check-{name}"),
+        name: format!("check-{}", sanitize(&name, 200)),
         system: "recorded elsewhere".to_owned(),
         workload: args.model.clone().unwrap_or_else(|| "as recorded".to_owned()),
         environment: TestRecord::RECORDED.to_owned(),
@@ -132,6 +133,7 @@ fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     add("model", args.model.clone());
     add("format", args.format.clone());
     add("initial", args.initial.clone());
+    add("total", args.transactions.total.clone());
     add(
         "nil-read",
         args.nil_read.map(|meaning| format!("{meaning:?}").to_lowercase()),

@@ -26,6 +26,14 @@ pub struct TransactionCheck {
     /// Allow negative balances (model bank).
     #[arg(long, env = "PERJURY_OVERDRAFTS")]
     pub overdrafts: bool,
+    /// Sum of all balances (model bank). [default: the sum that most reads saw]
+    #[arg(
+        long,
+        env = "PERJURY_TOTAL",
+        value_name = "AMOUNT",
+        allow_negative_numbers = true
+    )]
+    pub total: Option<String>,
 }
 
 /// How much of a file is looked at to recognise it, in bytes.
@@ -35,6 +43,7 @@ const HEAD_BYTES: u64 = 1 << 16;
 pub struct TransactionOptions {
     level: Option<Level>,
     overdrafts: bool,
+    total: Option<String>,
     witness: bool,
     /// Whether the model comes from `--model`, and was not detected.
     is_named: bool,
@@ -100,6 +109,7 @@ impl TransactionOptions {
                 .transpose()
                 .map_err(|error| CommandError::Usage(error.to_string()))?,
             overdrafts: args.transactions.overdrafts,
+            total: args.transactions.total.clone(),
             witness: args.witness,
             is_named: args.model.is_some(),
         })
@@ -130,7 +140,15 @@ impl TransactionOptions {
                 total: None,
                 overdrafts: self.overdrafts,
             };
-            return Ok(TransactionResult::new(model, bank.check(history)));
+            let finding = match &self.total {
+                None => bank.check(history),
+                Some(total) => bank.check_decimal_total(history, total).ok_or_else(|| {
+                    CommandError::Usage(format!(
+                        "--total {total}: expected a number, such as 100 or 99.50"
+                    ))
+                })?,
+            };
+            return Ok(TransactionResult::new(model, finding));
         }
         let Ok(all) = Transactions::of(history) else {
             let malformed = model.check(history, self.level.unwrap_or_default());

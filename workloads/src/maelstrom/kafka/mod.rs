@@ -8,6 +8,7 @@
 //! | `committed` | | the committed offset, or nil |
 
 mod check;
+mod recorded;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,8 @@ use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
+
+pub(crate) use recorded::{FUNCTIONS, check_recorded, uses_log};
 
 /// The function that appends a message.
 pub const SEND: &str = "send";

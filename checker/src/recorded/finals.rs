@@ -1,0 +1,150 @@
+//! Final reads of eventually consistent sets and counters: only these have to be complete.
+//!
+//! The final reads of a key are, in this order of preference:
+//!
+//! 1. those that the recorder flagged (`:final? true`);
+//! 2. those after the last acknowledged change and a pause, in which Jepsen and Maelstrom let replicas converge;
+//! 3. the last read of each process after that change.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{is_flagged, mark_unknown, restore_operations};
+use crate::history::{Function, History, Key, Operation, Outcome, Value};
+use crate::verdict::{Finding, Verdict};
+use crate::{counter, sets};
+
+/// The shortest time without requests that counts as a wait for convergence. Maelstrom waits for 10 s.
+const PAUSE_NS: u64 = 5_000_000_000;
+
+fn is_read(operation: &Operation) -> bool {
+    operation.f == Function::Read
+}
+
+fn is_acknowledged_change(operation: &Operation) -> bool {
+    !is_read(operation) && operation.completion.outcome == Outcome::Ok
+}
+
+fn by_key(history: &History) -> impl Iterator<Item = Vec<&Operation>> {
+    let mut keys: BTreeMap<Option<&Key>, Vec<&Operation>> = BTreeMap::new();
+    for operation in &history.operations {
+        keys.entry(operation.key.as_ref()).or_default().push(operation);
+    }
+    keys.into_values()
+}
+
+/// The ids of one key's final reads; none if neither a flag nor a pause marks them, unless `or_last`.
+fn final_reads(operations: &[&Operation], or_last: bool) -> Option<BTreeSet<usize>> {
+    let flagged = operations.iter().filter(|one| is_read(one) && is_flagged(one));
+    let flagged: BTreeSet<usize> = flagged.map(|read| read.id).collect();
+    if !flagged.is_empty() {
+        return Some(flagged);
+    }
+    let changes = operations.iter().filter(|one| is_acknowledged_change(one));
+    let changed = changes.map(|change| change.returned()).max();
+    let (mut busy_until, mut after_pause) = (None, None::<BTreeSet<usize>>);
+    let mut last_of_process = BTreeMap::new();
+    for operation in operations {
+        let began = operation.invoked;
+        if is_read(operation) && Some(began.index) > changed {
+            if busy_until.is_some_and(|until| began.time.saturating_sub(until) >= PAUSE_NS) {
+                after_pause = Some(BTreeSet::new());
+            }
+            if let Some(reads) = &mut after_pause {
+                reads.insert(operation.id);
+            }
+            last_of_process.insert(operation.process, operation.id);
+        }
+        busy_until = busy_until.max(Some(operation.completion.at.unwrap_or(began).time));
+    }
+    after_pause.or_else(|| or_last.then(|| last_of_process.into_values().collect()))
+}
+
+/// Whether a flag or a pause marks the final reads of some key.
+pub(crate) fn has_marked_reads(history: &History) -> bool {
+    by_key(history).any(|operations| final_reads(&operations, false).is_some())
+}
+
+/// Moves the invocation of every read that is not final to the beginning, so that it may miss any change.
+fn allow_stale_reads(history: &History, or_last: bool) -> Cow<'_, History> {
+    let mut early = BTreeSet::new();
+    for operations in by_key(history) {
+        if let Some(finals) = final_reads(&operations, or_last) {
+            let reads = operations.iter().filter(|one| is_read(one)).map(|read| read.id);
+            early.extend(reads.filter(|id| !finals.contains(id)));
+        }
+    }
+    let mut relaxed = Cow::Borrowed(history);
+    if !early.is_empty() {
+        let operations = relaxed.to_mut().operations.iter_mut();
+        for read in operations.filter(|one| early.contains(&one.id)) {
+            read.invoked.index = 0;
+        }
+    }
+    relaxed
+}
+
+/// [`sets::check`] with the final reads that the history marks.
+pub(crate) fn check_set(history: &History) -> Finding {
+    match allow_stale_reads(history, false) {
+        Cow::Borrowed(_) => sets::check(history),
+        Cow::Owned(relaxed) => restore_operations(sets::check(&relaxed), history, |id| id),
+    }
+}
+
+/// Removes repeated elements from reads. As in Maelstrom, a read is a set: a node may list an element twice.
+pub fn remove_duplicates(history: &mut History) {
+    for read in history.operations.iter_mut().filter(|one| is_read(one)) {
+        if let Value::List(elements) = &read.completion.value {
+            let mut seen = BTreeSet::new();
+            let distinct = elements.iter().filter(|element| seen.insert(*element));
+            read.completion.value = Value::List(distinct.cloned().collect());
+        }
+    }
+}
+
+/// Checks Maelstrom's `g-set` and `broadcast`.
+pub fn check_eventual_set(history: &History) -> Finding {
+    let mut relaxed = allow_stale_reads(history, true).into_owned();
+    remove_duplicates(&mut relaxed);
+    for operation in &mut relaxed.operations {
+        if operation.f.name() == "broadcast" {
+            operation.f = Function::Add;
+        }
+    }
+    let finding = restore_operations(sets::check(&relaxed), history, |id| id);
+    if finding.verdict == Verdict::Valid && relaxed.operations.iter().all(is_read) {
+        return mark_unknown(finding, "nothing was added");
+    }
+    finding
+}
+
+/// Checks Maelstrom's `g-counter` and `pn-counter`: final reads count every acknowledged addition, and no read counts
+/// more than was added.
+pub fn check_eventual_counter(history: &History, initial: i64) -> Finding {
+    let mut relaxed = allow_stale_reads(history, true).into_owned();
+    let mut last = relaxed.clone();
+    last.operations
+        .retain(|operation| !is_read(operation) || operation.invoked.index > 0);
+    for read in relaxed.operations.iter_mut().filter(|one| is_read(one)) {
+        read.invoked.index = 0;
+    }
+    let mut finding = counter::check(&last, initial);
+    let is_unread = |operations: Vec<&Operation>| {
+        let succeeded = |one: &&Operation| is_read(one) && one.completion.outcome == Outcome::Ok;
+        !operations.iter().any(succeeded)
+    };
+    if finding.verdict != Verdict::Invalid && (last.operations.is_empty() || by_key(&last).any(is_unread)) {
+        finding = mark_unknown(finding, "no final read succeeded");
+    }
+    let bounds = counter::check_bounds(&relaxed, initial);
+    if bounds.verdict > finding.verdict {
+        finding = bounds;
+    } else if finding.verdict == Verdict::Valid {
+        finding.sentence =
+            "The final reads count every acknowledged addition, and no read counts more than was added."
+                .to_owned();
+    }
+    finding.operations = history.operations.len() as u64;
+    restore_operations(finding, history, |id| id)
+}

@@ -1,0 +1,46 @@
+//! Small histories with known exit codes. They lie outside the repository, in the folder that `PERJURY_HISTORIES` names.
+
+use std::path::PathBuf;
+
+use super::{perjury, told};
+
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn every_case_has_its_exit_code() {
+    let root = std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set");
+    let folder = PathBuf::from(root).join("verdicts");
+    let table = std::fs::read_to_string(folder.join("cases.tsv")).expect("cases.tsv");
+    let rows: Vec<&str> = table.lines().skip(1).filter(|row| !row.is_empty()).collect();
+    assert!(!rows.is_empty());
+    let mut failures = Vec::new();
+    for row in rows {
+        let [file, codes, options, ..] = row.split('\t').collect::<Vec<_>>()[..] else {
+            panic!("too few columns: {row}");
+        };
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        let check = |more: &str| {
+            let mut command = perjury(scratch.path(), &format!("check {options} {more}"));
+            command.arg(folder.join(file));
+            command
+        };
+        let plain = check("").output().expect("perjury runs");
+        let stored = check("--store runs")
+            .env("GITHUB_STEP_SUMMARY", "summary.md")
+            .output();
+        let code = plain.status.code().expect("an exit code").to_string();
+        let junit = std::fs::read_to_string(scratch.path().join("runs/latest/junit.xml")).unwrap_or_default();
+        if !codes.split(',').any(|allowed| allowed == code)
+            || stored.expect("perjury runs").status != plain.status
+            || told(&plain)
+                .lines()
+                .any(|line| line.trim_start().starts_with("::"))
+            || junit.contains(['\u{fffe}', '\u{ffff}'])
+        {
+            failures.push(format!(
+                "{file}: exit code {code}, expected {codes}\n{}",
+                told(&plain)
+            ));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}

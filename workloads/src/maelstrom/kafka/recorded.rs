@@ -1,0 +1,380 @@
+//! Histories of Jepsen's and Maelstrom's kafka tests, translated for the checker of logs.
+//!
+//! | function | value |
+//! |---|---|
+//! | `send`, `poll`, `txn` | steps: `[send key message]` completes as `[send key [offset message]]`, and `[poll]` as `[poll {key [[offset message] …]}]` |
+//! | `assign`, `subscribe` | the keys that the consumer polls from now on |
+//! | `crash`, `debug-topic-partitions` | nothing |
+//!
+//! A poll does not say which offset it asked for. A consumer continues after the last message that it got; on a newly
+//! assigned key, and after a rebalance, it may start anywhere.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::recorded::{is_flagged, mark_unknown, restore_operations};
+use perjury_checker::words::{describe_operation, sanitize, short_value};
+use perjury_checker::{Completion, Finding, History, Key, Operation, Outcome, Value, Verdict, Witness};
+
+use super::check::check;
+use super::{COMMIT, COMMITTED, POLL, SEND, poll, polled_records, requested_offsets};
+use crate::common::elements_of;
+
+/// How long Maelstrom lets nodes converge.
+const SETTLE_MS: u64 = 10_000;
+
+/// The functions of this workload in Jepsen's histories and in Perjury's.
+pub const FUNCTIONS: &[&str] = &[
+    SEND,
+    POLL,
+    "txn",
+    "assign",
+    "subscribe",
+    "crash",
+    "debug-topic-partitions",
+    COMMIT,
+    COMMITTED,
+];
+
+/// Whether the operation sends or polls, by itself or in a transaction.
+pub fn uses_log(operation: &Operation) -> bool {
+    let is_step = |step: &Value| matches!(elements_of(step).first(), Some(Value::Text(f)) if matches!(&**f, SEND | POLL));
+    match operation.f.name() {
+        SEND | POLL | "assign" | "subscribe" => true,
+        "txn" => elements_of(&operation.argument).iter().any(is_step),
+        _ => false,
+    }
+}
+
+/// Checks a history that any tool recorded.
+pub fn check_recorded(history: &History) -> Finding {
+    let undecided = |reason: String| {
+        let finding = Finding::new("log", Verdict::Unknown, String::new(), "");
+        mark_unknown(finding, &reason).with_evidence(history.operations.len() as u64, Vec::new())
+    };
+    if history.operations.iter().any(|operation| operation.key.is_some()) {
+        return match history.operations.iter().find(|one| !has_own_shape(one)) {
+            Some(other) => undecided(describe_shape(other)),
+            None => check(history, SETTLE_MS),
+        };
+    }
+    let log = match Translation::of(history) {
+        Ok(log) => log,
+        Err(reason) => return undecided(reason),
+    };
+    let mut finding = restore_operations(check(&log.steps, SETTLE_MS), history, |id| id);
+    finding.operations = history.operations.len() as u64;
+    if finding.verdict == Verdict::Invalid {
+        return finding;
+    }
+    if let Some(witness) = log.find_cycle(history) {
+        finding.verdict = Verdict::Invalid;
+        finding.sentence = witness.story.last().cloned().unwrap_or_default();
+        finding.witnesses = vec![witness];
+        return finding;
+    }
+    match log.describe_unseen(history) {
+        Some(reason) => mark_unknown(finding, &reason),
+        None => finding,
+    }
+}
+
+/// Whether it is an operation as `perjury test` records it.
+fn has_own_shape(operation: &Operation) -> bool {
+    let (argument, result) = (&operation.argument, &operation.completion.value);
+    let is_ok = operation.completion.outcome == Outcome::Ok;
+    match (operation.f.name(), result) {
+        (SEND | POLL | COMMIT | COMMITTED, _) if !is_ok => true,
+        (SEND, Value::Int(_)) | (COMMITTED, Value::Int(_) | Value::Nil) => true,
+        (COMMIT, _) => matches!(argument, Value::Int(_)),
+        (POLL, Value::List(logs)) => {
+            let returned = logs
+                .iter()
+                .map(|log| elements_of(log).get(1).map_or(1, |all| elements_of(all).len()));
+            let parsed = requested_offsets(argument).map(|(key, _)| polled_records(operation, key).len());
+            returned.sum::<usize>() == parsed.sum::<usize>()
+        }
+        _ => false,
+    }
+}
+
+fn describe_shape(operation: &Operation) -> String {
+    format!(
+        "operation {} is `{}` of {} and completed with {}, which the model kafka does not have",
+        operation.id,
+        sanitize(operation.f.name(), 40),
+        short_value(&operation.argument),
+        short_value(&operation.completion.value)
+    )
+}
+
+/// JSON has only strings as the keys of a map, so 7 and "7" are one key.
+fn key_of(name: &Value) -> Key {
+    match name {
+        Value::Text(text) => text.clone(),
+        other => other.to_string().into(),
+    }
+}
+
+/// A history with one operation for each send and for each key of a poll. These keep the id of their transaction.
+#[derive(Default)]
+struct Translation {
+    steps: History,
+    /// Process → key → the offset of its next poll.
+    positions: BTreeMap<u64, BTreeMap<Key, i64>>,
+    /// The polls that may have started anywhere: the place in `steps`, the key and the first offset.
+    first_polls: Vec<(usize, Key, i64)>,
+    /// Key and message → the operations that polled it.
+    polled: BTreeMap<(Key, Value), Vec<usize>>,
+    /// Whether a consumer may have got messages that the history does not show.
+    has_unknown_polls: bool,
+}
+
+impl Translation {
+    fn of(history: &History) -> Result<Self, String> {
+        let mut log = Translation::default();
+        let rebalances = history.operations.iter().any(|one| one.f.name() == "subscribe");
+        for operation in &history.operations {
+            if rebalances {
+                log.positions.clear();
+            }
+            log.add(operation).ok_or_else(|| describe_shape(operation))?;
+        }
+        let mut sent = BTreeSet::new();
+        let has_failed = |send: &Operation| send.completion.outcome == Outcome::Fail;
+        for (key, send) in log.sends().filter(|(_, send)| !has_failed(send)) {
+            if !sent.insert((key.clone(), send.argument.clone())) {
+                let (message, key) = (short_value(&send.argument), sanitize(key, 40));
+                return Err(format!(
+                    "{message} was sent to {key} twice, but the check needs unique messages"
+                ));
+            }
+        }
+        log.start_before_lost_messages();
+        // A failed send says nothing about a message that was sent again.
+        let is_resent = |one: &Operation| {
+            one.key
+                .clone()
+                .is_some_and(|key| sent.contains(&(key, one.argument.clone())))
+        };
+        log.steps
+            .operations
+            .retain(|step| !(has_failed(step) && is_resent(step)));
+        Ok(log)
+    }
+
+    fn sends(&self) -> impl Iterator<Item = (&Key, &Operation)> {
+        let sends = self.steps.operations.iter().filter(|step| step.f.name() == SEND);
+        sends.filter_map(|send| Some((send.key.as_ref()?, send)))
+    }
+
+    /// The acknowledged sends whose messages no poll returned.
+    fn unseen(&self) -> impl Iterator<Item = (&Key, &Operation)> {
+        self.sends().filter(|(key, send)| {
+            send.completion.outcome == Outcome::Ok
+                && !self
+                    .polled
+                    .contains_key(&(Key::clone(key), send.argument.clone()))
+        })
+    }
+
+    /// Adds an operation; none if it has the wrong shape.
+    fn add(&mut self, operation: &Operation) -> Option<()> {
+        let positions = self.positions.entry(operation.process).or_default();
+        match (operation.f.name(), operation.completion.outcome) {
+            ("assign", Outcome::Fail) | ("debug-topic-partitions", _) => {}
+            ("assign", Outcome::Ok) => {
+                let keys: BTreeSet<Key> = elements_of(&operation.argument).iter().map(key_of).collect();
+                positions.retain(|key, _| keys.contains(key));
+                if is_flagged(operation) {
+                    positions.extend(keys.into_iter().map(|key| (key, 0)));
+                }
+            }
+            ("assign" | "subscribe" | "crash", _) => positions.clear(),
+            (SEND | POLL | "txn", outcome) => {
+                let is_ok = outcome == Outcome::Ok;
+                let result = &operation.completion.value;
+                let Value::List(steps) = (if is_ok { result } else { &operation.argument }) else {
+                    return (!is_ok && operation.argument == Value::Nil).then_some(());
+                };
+                let asked = elements_of(&operation.argument);
+                if !asked.is_empty() && asked.len() != steps.len() {
+                    return None;
+                }
+                for (place, step) in steps.iter().enumerate() {
+                    let (Value::Text(f), rest) = elements_of(step).split_first()? else {
+                        return None;
+                    };
+                    match (&**f, rest) {
+                        (SEND, [key, sent]) => {
+                            let asked = asked.get(place).and_then(|step| elements_of(step).get(2));
+                            self.add_send(operation, key_of(key), asked, sent)?;
+                        }
+                        (POLL, _) if !is_ok => {
+                            self.has_unknown_polls = true;
+                            self.positions.remove(&operation.process);
+                        }
+                        (POLL, [] | [Value::Nil]) => {}
+                        (POLL, [Value::List(logs)]) => {
+                            logs.iter().try_for_each(|log| self.add_poll(operation, log))?
+                        }
+                        _ => return None,
+                    }
+                }
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn add_step(&mut self, whole: &Operation, f: &str, key: Key, argument: Value, result: Value) {
+        self.steps.operations.push(Operation {
+            f: f.into(),
+            key: Some(key),
+            argument,
+            completion: Completion {
+                value: result,
+                ..whole.completion.clone()
+            },
+            ..whole.clone()
+        });
+    }
+
+    fn add_send(
+        &mut self,
+        operation: &Operation,
+        key: Key,
+        asked: Option<&Value>,
+        sent: &Value,
+    ) -> Option<()> {
+        // Without invocations, the argument is a copy of the completion.
+        let fits = |message: &Value| asked.is_none_or(|asked| asked == message || asked == sent);
+        let (offset, message) = match elements_of(sent) {
+            _ if operation.completion.outcome != Outcome::Ok => (&Value::Nil, sent),
+            [offset @ (Value::Int(_) | Value::Nil), message] if fits(message) => (offset, message),
+            _ if asked == Some(sent) => (&Value::Nil, sent),
+            _ => return None,
+        };
+        self.add_step(operation, SEND, key, message.clone(), offset.clone());
+        Some(())
+    }
+
+    fn add_poll(&mut self, operation: &Operation, log: &Value) -> Option<()> {
+        let [key, records @ (Value::List(_) | Value::Nil)] = elements_of(log) else {
+            return None;
+        };
+        let key = key_of(key);
+        let mut offsets = Vec::new();
+        for record in elements_of(records) {
+            let [Value::Int(offset), message] = elements_of(record) else {
+                return None;
+            };
+            offsets.push(*offset);
+            let readers = self.polled.entry((key.clone(), message.clone())).or_default();
+            readers.push(operation.id);
+        }
+        let (Some(&first), Some(&last)) = (offsets.first(), offsets.last()) else {
+            return Some(());
+        };
+        let positions = self.positions.entry(operation.process).or_default();
+        let position = positions.insert(key.clone(), last.saturating_add(1));
+        if position.is_none() {
+            self.first_polls
+                .push((self.steps.operations.len(), key.clone(), first));
+        }
+        let argument = poll(&[(key.clone(), position.unwrap_or(first))]).value;
+        let result = vec![Value::from(vec![Value::Text(key.clone()), records.clone()])];
+        self.add_step(operation, POLL, key, argument, result.into());
+        Some(())
+    }
+
+    /// A consumer starts at the beginning or at a committed offset, so never beyond a message that nobody has polled.
+    fn start_before_lost_messages(&mut self) {
+        if self.has_unknown_polls {
+            return;
+        }
+        let mut lowest: BTreeMap<Key, i64> = BTreeMap::new();
+        for (key, send) in self.unseen() {
+            if let Value::Int(offset) = send.completion.value {
+                let known = lowest.entry(key.clone()).or_insert(offset);
+                *known = offset.min(*known);
+            }
+        }
+        for (place, key, first) in &self.first_polls {
+            if let Some(&offset) = lowest.get(key).filter(|offset| *offset < first) {
+                self.steps.operations[*place].argument = poll(&[(key.clone(), offset)]).value;
+            }
+        }
+    }
+
+    /// Describes the acknowledged messages that no poll returned, although consumers went on polling.
+    fn describe_unseen(&self, history: &History) -> Option<String> {
+        let polls = |operation: &&Operation| {
+            let is_poll = |step: &Value| elements_of(step).first() == Some(&Value::from(POLL));
+            elements_of(&operation.argument).iter().any(is_poll)
+        };
+        let last_poll = history.operations.iter().rfind(polls)?.invoked.index;
+        let mut unseen = self.unseen().filter(|(_, send)| send.returned() < last_poll);
+        let (key, send) = unseen.next()?;
+        Some(format!(
+            "no poll returned {} of the acknowledged messages, such as {} in {}, which is lost or very late",
+            unseen.count() + 1,
+            short_value(&send.argument),
+            sanitize(key, 40)
+        ))
+    }
+
+    /// Transactions that polled each other's messages, or one that polled its own: one of them read before the commit.
+    fn find_cycle(&self, history: &History) -> Option<Witness> {
+        let mut writers: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+        for (key, send) in self.sends() {
+            for reader in self
+                .polled
+                .get(&(key.clone(), send.argument.clone()))
+                .into_iter()
+                .flatten()
+            {
+                writers.entry(*reader).or_default().insert(send.id);
+            }
+        }
+        // What remains has read from another that remains.
+        let mut before = usize::MAX;
+        while writers.len() < before {
+            before = writers.len();
+            for reader in writers.keys().copied().collect::<Vec<_>>() {
+                if !writers[&reader].iter().any(|writer| writers.contains_key(writer)) {
+                    writers.remove(&reader);
+                }
+            }
+        }
+        let mut path = vec![*writers.keys().next()?];
+        let start = loop {
+            let next = *writers[path.last()?]
+                .iter()
+                .find(|writer| writers.contains_key(*writer))?;
+            match path.iter().position(|id| *id == next) {
+                Some(start) => break start,
+                None => path.push(next),
+            }
+        };
+        let cycle = history
+            .operations
+            .iter()
+            .filter(|one| path[start..].contains(&one.id));
+        let operations: Vec<Operation> = cycle.cloned().collect();
+        let conclusion = match operations.len() {
+            1 => "Read before commit: a transaction polled a message that it sent itself.".to_owned(),
+            count => format!("G1c: {count} transactions polled each other's messages in a cycle."),
+        };
+        Some(Witness {
+            key: None,
+            story: operations
+                .iter()
+                .map(describe_operation)
+                .chain([conclusion])
+                .collect(),
+            operations,
+            culprit: None,
+            orders: Vec::new(),
+        })
+    }
+}
