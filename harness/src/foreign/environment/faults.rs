@@ -148,8 +148,15 @@ impl ForeignCluster {
                 nodes,
                 crash: Crash::Kill,
             } => {
+                let targets = self.programs_of(nodes);
+                if targets.len() > 1 {
+                    // A kill waits for the exit. Meanwhile the other targets would notice it and flush their logs.
+                    for &place in &targets {
+                        let _ = self.programs.freeze_program(place);
+                    }
+                }
                 let mut killed = 0;
-                for place in self.programs_of(nodes) {
+                for place in targets {
                     killed += usize::from(self.kill_program(place));
                 }
                 Ok(FaultEffect::new(
