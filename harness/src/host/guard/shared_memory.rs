@@ -17,6 +17,11 @@ use crate::host::processes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
+/// Reading the maps of many processes is slow, and some servers create segments all the time. The watcher pauses this many times
+/// as long as it worked, so that it does not take processor time from the nodes.
+const PAUSE_FACTOR: u32 = 20;
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
 /// How often a new file is examined: it is created before it is mapped.
 const MAX_LOOKS: u32 = 40;
 
@@ -51,7 +56,9 @@ impl Watcher {
             list().into_keys().map(|segment| (segment, MAX_LOOKS)).collect();
         let thread = std::thread::spawn(move || {
             let mut ours = BTreeSet::new();
-            while stopped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let mut pause = POLL_INTERVAL;
+            while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                let began = Instant::now();
                 let present = list();
                 looks.retain(|segment, _| present.contains_key(segment));
                 ours.retain(|segment| present.contains_key(segment));
@@ -70,6 +77,7 @@ impl Watcher {
                         Segment::SystemV { creator, .. } => family.contains(creator),
                     }));
                 }
+                pause = (began.elapsed() * PAUSE_FACTOR).clamp(POLL_INTERVAL, MAX_PAUSE);
             }
             ours
         });
