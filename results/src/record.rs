@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use perjury_checker::quorum::{Promise, Visibility};
-use perjury_checker::transactions::{Level, Order};
+use perjury_checker::transactions::{IsolationLevel, Order};
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::paced::Wait;
 use perjury_nemesis::{Node, Plan};
@@ -129,7 +129,7 @@ impl TestRecord {
     }
 
     /// The isolation level that was asked for or that the system file states, if any.
-    pub fn isolation_level(&self) -> Option<Level> {
+    pub fn isolation_level(&self) -> Option<IsolationLevel> {
         let stated = self.description.as_ref().filter(|_| self.expected.is_none());
         self.isolation
             .as_ref()
@@ -231,9 +231,9 @@ impl TestRecord {
 
 /// The guarantee for single keys of a system that states only this isolation level. A level that does not respect real
 /// time allows stale reads.
-pub fn implied_promise(isolation: Option<Level>) -> Promise {
+pub fn implied_promise(isolation: Option<IsolationLevel>) -> Promise {
     match isolation {
-        Some(level) if level.order != Order::Realtime => Promise::Eventual,
+        Some(level) if level.order() != Order::Realtime => Promise::Eventual,
         _ => Promise::Linearizable,
     }
 }

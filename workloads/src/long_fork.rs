@@ -9,7 +9,7 @@
 //! shows without knowing any order.
 
 use perjury_checker::linearizability::Watch;
-use perjury_checker::transactions::{Level, Online, TransactionModel};
+use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
 use perjury_checker::{Finding, Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -38,7 +38,7 @@ pub struct LongFork {
     made: usize,
     size: usize,
     reads: u32,
-    isolation: Level,
+    isolation: IsolationLevel,
 }
 
 impl LongFork {
@@ -107,16 +107,16 @@ impl Workload for LongFork {
         true
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
+    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
         let judged = [TransactionModel::LongFork, TransactionModel::RwRegister];
         judged
             .into_iter()
-            .map(|model| model.check(history, self.isolation))
+            .map(|model| model.check_within(history, self.isolation, &options.budget))
             .collect()
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(self.isolation)))
+        Some(Box::new(Online::at(self.isolation)))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

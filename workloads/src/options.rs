@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 
 /// How a workload is to be shaped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Options {
     /// For `view`, `probe` and Maelstrom's workloads: how long the nodes may take to agree once nothing is written any more, in milliseconds.
     pub agrees_within_ms: u64,
     /// For transactions: the isolation level that is checked.
-    pub isolation: Level,
+    pub isolation: IsolationLevel,
     /// For an external system: how long its replicas may take to converge after the last write.
     pub convergence: Option<Duration>,
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use perjury_checker::linearizability::Watch;
-use perjury_checker::transactions::{Level, Online, TransactionModel};
+use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
 use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -40,7 +40,7 @@ pub struct TransactionsWorkload {
     values: ValueGenerator,
     length: u32,
     reads: u32,
-    isolation: Level,
+    isolation: IsolationLevel,
     convergence: Option<Duration>,
     /// The committed appends to each key; kept only if final reads may be repeated.
     committed: BTreeMap<Key, BTreeSet<Value>>,
@@ -162,8 +162,8 @@ impl Workload for TransactionsWorkload {
         true
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        let mut findings = vec![self.model.check(history, self.isolation)];
+    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+        let mut findings = vec![self.model.check_within(history, self.isolation, &options.budget)];
         if let Some(convergence) = self.convergence {
             findings.extend(replicated::check_durable_appends(
                 history,
@@ -175,7 +175,7 @@ impl Workload for TransactionsWorkload {
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(self.isolation)))
+        Some(Box::new(Online::at(self.isolation)))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

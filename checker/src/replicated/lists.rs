@@ -8,19 +8,23 @@ use super::set::{MAX_WITNESSES, Miss, Misses};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::quorum::Promise;
 use crate::sets::shown_elements;
-use crate::transactions::{Isolation, Level};
+use crate::transactions::IsolationLevel;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
 /// Checks that committed `["append", key, element]` steps of transactions reach every replica within `convergence`.
 /// Returns a finding only if they did not, or if that is undecided.
-pub fn check_durable_appends(history: &History, level: Level, convergence: Duration) -> Option<Finding> {
+pub fn check_durable_appends(
+    history: &History,
+    level: impl Into<IsolationLevel>,
+    convergence: Duration,
+) -> Option<Finding> {
     let steps = History {
         operations: history.operations.iter().flat_map(as_set_operations).collect(),
         faults: history.faults.clone(),
     };
     let mut found = Misses::of(&steps, Promise::Eventual, convergence);
-    if level.isolation < Isolation::ConsistentView {
+    if level.into().allows_lost_updates() {
         let adds = steps.operations.iter().filter(|step| step.f == Function::Add);
         let ends: BTreeMap<_, _> = adds
             .map(|add| ((&add.key, &add.argument), add.returned()))

@@ -2,20 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use crate::budget::Budget;
 use crate::history::Outcome;
-use crate::verdict::Verdict;
 use crate::words;
 
 use super::cycles::{CycleFamily, find_families};
+use super::decisions::Decisions;
 use super::evidence::{Evidence, Member, explain_cycle};
 use super::graph::{Graph, Order};
-use super::levels::{Anomaly, Isolation, Level};
+use super::isolation::{IsolationLevel, Rule};
+use super::levels::{Anomaly, Level};
 use super::losses::Losses;
 use super::read_anomalies::explain_read_anomaly;
 use super::reads::{ReadAnomalies, ReadAnomaly, find_disordered, find_read_anomalies};
 use super::record::{NONE, Object, Transactions};
 use super::registers::{Facts, Registers};
-use super::serial::{Gate, arrange, find_schedule, session_edges, verify, verify_snapshots};
+use super::serial::{arrange, session_edges, verify};
 use super::versions::{Edges, ListOrders, Writers};
 
 /// An anomaly that was found, and how often.
@@ -48,200 +50,178 @@ impl Phenomenon {
     }
 }
 
-/// The analysis of a history.
+/// The analysis of a history. Levels that need a search are decided when they are first asked for.
 #[derive(Debug)]
 pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
     pub(super) writers: Writers,
     /// The anomalies of single reads, each with the weakest level at which it follows.
-    pub(super) read_anomalies: Vec<(Anomaly, Level, ReadAnomalies)>,
+    pub(super) read_anomalies: Vec<(Anomaly, IsolationLevel, ReadAnomalies)>,
     /// Cycles, and the weakest level at which all their edges follow.
-    pub(super) families: Vec<(Level, CycleFamily)>,
+    pub(super) families: Vec<(IsolationLevel, CycleFamily)>,
     pub(super) losses: Losses,
-    /// Of each value of a list its place; empty if nothing is wrong.
-    places: Vec<u32>,
+    /// None for registers.
+    pub(super) lists: Option<ListOrders>,
     /// Versions of registers that would have to replace each other in a circle.
     pub(super) circles: Vec<Vec<u32>>,
-    /// Levels that are proven to hold.
-    holds: BTreeSet<Level>,
-    /// An order of all transactions that shows serializability, and which order it keeps.
-    pub(super) serial: Option<(Order, Vec<u32>)>,
+    /// Pairs of writers that the caller's facts order.
+    pub(super) known_order: Vec<(u32, u32)>,
+    pub(super) decisions: Decisions,
     /// Why nothing can be said.
     pub(super) fault: Option<String>,
 }
 
 /// The weakest of all levels: what follows from it is sure.
-const ANY: Level = Level {
-    isolation: Isolation::ReadUncommitted,
-    order: Order::Free,
-};
+const ANY: IsolationLevel = IsolationLevel::new(Rule::ReadUncommitted, Order::Free);
+const READ_COMMITTED: IsolationLevel = IsolationLevel::new(Rule::ReadCommitted, Order::Free);
 
-/// Analyses a history at every level. The order of a register's versions is concluded from the level that is looked at.
+/// Analyses a history at every level, within the default [`Budget`].
 pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
-    build_analysis(transactions, None, true)
+    analyse_within(transactions, &Budget::default())
+}
+
+/// The same within a budget. Its limits on time and memory hold for all levels together.
+pub fn analyse_within<'a>(transactions: &'a Transactions, budget: &Budget) -> Analysis<'a> {
+    build_analysis(transactions, None, true, budget)
 }
 
 /// The same for a history that is still growing, where a missing element may yet appear.
 pub(super) fn analyse_unfinished(transactions: &Transactions) -> Analysis<'_> {
-    build_analysis(transactions, None, false)
+    build_analysis(transactions, None, false, &Budget::default())
 }
 
 /// The same where it is known what orders the versions of registers, at every level.
 pub fn analyse_with(transactions: &Transactions, facts: Facts) -> Analysis<'_> {
-    build_analysis(transactions, Some(facts), true)
+    build_analysis(transactions, Some(facts), true, &Budget::default())
 }
 
-fn build_analysis(transactions: &Transactions, facts: Option<Facts>, finished: bool) -> Analysis<'_> {
+fn build_analysis<'a>(
+    transactions: &'a Transactions,
+    facts: Option<Facts>,
+    finished: bool,
+    budget: &Budget,
+) -> Analysis<'a> {
     let writers = Writers::of(transactions);
+    let needs_unique_values = facts.is_some() || transactions.object() == Object::Lists;
     let mut analysis = Analysis {
         transactions,
-        fault: find_defect(transactions, &writers),
+        fault: find_defect(transactions, &writers, needs_unique_values),
         writers,
         read_anomalies: Vec::new(),
         families: Vec::new(),
         losses: Losses::default(),
-        places: Vec::new(),
+        lists: None,
         circles: Vec::new(),
-        holds: BTreeSet::new(),
-        serial: None,
+        known_order: Vec::new(),
+        decisions: Decisions::default(),
     };
+    analysis.decisions.set_budget(budget);
     if analysis.fault.is_none() {
         match transactions.object() {
-            Object::Lists => analysis.analyse_lists(finished),
-            Object::Registers => analysis.analyse_registers(facts),
+            Object::Lists => analysis.analyse_lists(finished, budget),
+            Object::Registers => analysis.analyse_registers(facts, budget),
         }
     }
     analysis
 }
 
 /// The defect that makes a history useless.
-fn find_defect(transactions: &Transactions, writers: &Writers) -> Option<String> {
+fn find_defect(transactions: &Transactions, writers: &Writers, needs_unique_values: bool) -> Option<String> {
     if transactions.is_mixed() {
         return Some("some transactions append to lists, others write registers".to_owned());
     }
-    let (key, value) = writers.doubled?;
-    let name = transactions.key_names.get(key);
-    let value = transactions.keys[key as usize].values.get(value);
+    let (key, value) = writers.doubled.filter(|_| needs_unique_values)?;
+    let name = words::short_value(transactions.key_names.get(key));
+    let value = words::short_value(transactions.keys[key as usize].values.get(value));
     Some(format!(
         "{value} was written to {name} more than once, so nobody can tell which write a read saw"
     ))
 }
 
 impl Analysis<'_> {
-    fn analyse_lists(&mut self, finished: bool) {
+    fn analyse_lists(&mut self, finished: bool, budget: &Budget) {
         let transactions = self.transactions;
-        let committed = &self.writers.committed;
-        let mut orders = ListOrders::of(transactions, &self.writers);
-        let mut edges = orders.build_edges(transactions, &self.writers);
+        let orders = ListOrders::of(transactions, &self.writers);
+        let edges = orders.build_edges(transactions, &self.writers);
         let graph = Graph::new(edges.nodes, &edges.edges);
-        let placed = arrange(transactions, committed, &graph, Order::Realtime, &mut ());
-        if verify(transactions, &placed, Order::Realtime) {
-            self.holds = Level::all().collect();
-            self.serial = Some((Order::Realtime, placed));
-            return;
-        }
+        let placed = arrange(transactions, &self.writers.committed, &graph);
         drop(graph);
-        self.look_at_reads();
+        let reads_agree = transactions.keys.iter().all(|key| key.chains.len() <= 1);
+        if reads_agree && verify(transactions, &placed, Order::Realtime) {
+            return self.decisions.set_strictly_serializable(placed);
+        }
+        self.look_at_reads(Some(&orders));
         if finished {
             self.losses = Losses::find(transactions, &self.writers);
         }
-        let disordered = find_disordered(transactions, &self.writers, &orders);
-        if disordered.count > 0 {
-            self.read_anomalies
-                .push((Anomaly::CyclicVersions, ANY, disordered));
+        // A transaction of unknown outcome may have been rolled back in part while somebody read uncommitted data.
+        for (outcome, from) in [(Outcome::Ok, ANY), (Outcome::Info, READ_COMMITTED)] {
+            let disordered = find_disordered(transactions, &self.writers, &orders, outcome);
+            if disordered.count > 0 {
+                self.read_anomalies
+                    .push((Anomaly::CyclicVersions, from, disordered));
+            }
         }
-        edges
-            .edges
-            .extend(session_edges(transactions, &self.writers.committed));
-        let found = find_families(
-            transactions,
-            &placed,
-            &self.writers.committed,
-            edges.nodes,
-            &edges.edges,
-        );
+        let found = self.find_cycles(edges, &placed, budget);
         self.families
             .extend(found.into_iter().map(|family| (ANY, family)));
-        for order in [Order::Session, Order::Free] {
-            self.try_serial(&edges, order, &mut ());
-        }
-        for order in Order::ALL.into_iter().rev() {
-            self.try_snapshots(&edges, order);
-        }
-        // With the order of versions known, the lower levels are properties of the graph alone. Where several values of a key
-        // were never read, what is known of their order is all that counts for these, but for a view.
-        self.places = std::mem::take(&mut orders.place);
-        let sure = orders.unread.iter().all(|&unread| unread < 2);
-        self.add_implied_levels(|level| match level.isolation {
-            Isolation::ConsistentView => sure,
-            isolation => isolation <= Isolation::RepeatableRead,
-        });
+        self.lists = Some(orders);
     }
 
-    fn analyse_registers(&mut self, given: Option<Facts>) {
-        let (transactions, writers) = (self.transactions, self.writers.clone());
-        let registers = Registers::of(transactions, &writers);
-        let strict = Facts {
-            writes_follow_reads: true,
-            keys: Order::Realtime,
-            versions: false,
-        };
-        // Where the store tells the order of its changes, that shows at once whether it kept its promise; it accuses nobody.
-        let versions = given.is_none_or(|given| given.versions);
-        let (edges, _) = registers.build_edges(Facts { versions, ..strict });
-        let graph = Graph::new(edges.nodes, &edges.edges);
-        let placed = arrange(
-            transactions,
-            &writers.committed,
-            &graph,
-            Order::Realtime,
-            &mut registers.gate(),
+    fn find_cycles(&mut self, mut edges: Edges, placed: &[u32], budget: &Budget) -> Vec<CycleFamily> {
+        let committed = &self.writers.committed;
+        let numbers = (0..committed.len() as u32).filter(|&number| committed[number as usize]);
+        let nodes = numbers.map(|number| (number, number));
+        edges.edges.extend(session_edges(self.transactions, nodes));
+        let found = find_families(
+            self.transactions,
+            placed,
+            committed,
+            edges.nodes,
+            &edges.edges,
+            budget,
         );
-        if verify(transactions, &placed, Order::Realtime) {
-            self.holds = Level::all().collect();
-            self.serial = Some((Order::Realtime, placed));
+        self.decisions.cut_short = budget.exhausted_limit();
+        found
+    }
+
+    /// Concludes what it can about the order of versions, for counterexamples that are plain cycles. The search does the rest.
+    fn analyse_registers(&mut self, given: Option<Facts>, budget: &Budget) {
+        self.look_at_reads(None);
+        if self.writers.doubled.is_some()
+            || given.is_none() && self.is_quickly_valid(IsolationLevel::STRICT_SERIALIZABLE)
+        {
             return;
         }
-        drop(graph);
-        self.look_at_reads();
-        let level = |isolation, order| Level { isolation, order };
+        let writers = self.writers.clone();
+        let registers = Registers::of(self.transactions, &writers);
+        let facts = |writes_follow_reads, keys| Facts {
+            writes_follow_reads,
+            keys,
+            versions: false,
+        };
+        let snapshots = |order| {
+            (
+                IsolationLevel::new(Rule::SnapshotIsolation, order),
+                facts(true, order),
+            )
+        };
         let passes = match given {
-            Some(facts) => vec![(ANY, facts)],
+            Some(facts) => {
+                self.known_order = registers.ordered_writers(facts);
+                vec![(ANY, facts)]
+            }
             None => vec![
-                (
-                    ANY,
-                    Facts {
-                        writes_follow_reads: false,
-                        keys: Order::Free,
-                        versions: false,
-                    },
-                ),
-                (
-                    level(Isolation::ReadCommitted, Order::Free),
-                    Facts {
-                        writes_follow_reads: true,
-                        keys: Order::Free,
-                        versions: false,
-                    },
-                ),
-                (
-                    level(Isolation::SnapshotIsolation, Order::Session),
-                    Facts {
-                        writes_follow_reads: true,
-                        keys: Order::Session,
-                        versions: false,
-                    },
-                ),
-                (level(Isolation::SnapshotIsolation, Order::Realtime), strict),
+                (ANY, facts(false, Order::Free)),
+                (READ_COMMITTED, facts(true, Order::Free)),
+                snapshots(Order::Session),
+                snapshots(Order::Realtime),
             ],
         };
         let mut known_keys = BTreeSet::new();
-        for (from, facts) in passes {
-            let (mut edges, mut cyclic) = registers.build_edges(facts);
+        for (from, facts) in passes.into_iter().take_while(|_| !budget.expired()) {
+            let (edges, mut cyclic) = registers.build_edges(facts);
             cyclic.retain(|(key, _)| known_keys.insert(*key));
-            edges
-                .edges
-                .extend(session_edges(transactions, &writers.committed));
             if !cyclic.is_empty() {
                 let count = cyclic.len();
                 let first = cyclic.into_iter().take(MAX_WITNESSES).map(|(key, circle)| {
@@ -258,162 +238,93 @@ impl Analysis<'_> {
                 let found = ReadAnomalies { count, first };
                 self.read_anomalies.push((Anomaly::CyclicVersions, from, found));
             }
-            let found = find_families(transactions, &[], &writers.committed, edges.nodes, &edges.edges);
-            // What a weaker level shows already needs no more to be told.
-            let known = |family: &CycleFamily, known: &(Level, CycleFamily)| {
-                known.1.shape <= family.shape
-                    && known.1.order.max(known.0.order) <= family.order.max(from.order)
-            };
-            let new: Vec<CycleFamily> = found
-                .into_iter()
-                .filter(|family| !self.families.iter().any(|one| known(family, one)))
-                .collect();
-            self.families.extend(new.into_iter().map(|family| (from, family)));
-            if facts.writes_follow_reads || given.is_some() {
-                self.try_serial(&edges, facts.keys, &mut registers.gate());
-                self.try_snapshots(&edges, facts.keys);
-            }
+            let mut found = self.find_cycles(edges, &[], budget);
+            // What a weaker level already shows is not reported again.
+            found.retain(|family| {
+                !self.families.iter().any(|(level, known)| {
+                    known.shape <= family.shape
+                        && known.order.max(level.order) <= family.order.max(from.order)
+                })
+            });
+            self.families
+                .extend(found.into_iter().map(|family| (from, family)));
         }
-        // Below snapshots any order of the versions will do that the flow of information allows.
-        self.add_implied_levels(|level| level.isolation <= Isolation::ReadCommitted);
     }
 
-    fn look_at_reads(&mut self) {
-        let found = find_read_anomalies(self.transactions, &self.writers).0;
+    fn look_at_reads(&mut self, lists: Option<&ListOrders>) {
+        let found = find_read_anomalies(self.transactions, &self.writers, lists).0;
         self.read_anomalies
             .extend(found.into_iter().map(|(anomaly, found)| (anomaly, ANY, found)));
     }
 
-    /// Looks for a serial order, if nothing speaks against one.
-    fn try_serial(&mut self, edges: &Edges, order: Order, gate: &mut impl Gate) {
-        let level = Level {
-            isolation: Isolation::Serializable,
-            order,
-        };
-        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes_level(level) {
-            let graph = Graph::new(edges.nodes, &edges.edges);
-            let serial = arrange(self.transactions, &self.writers.committed, &graph, order, gate);
-            if verify(self.transactions, &serial, order) {
-                self.holds.insert(level);
-                self.serial.get_or_insert((order, serial));
-            }
-        }
+    /// Whether there are lost writes that refute every level.
+    pub(super) fn violates_durability(&self) -> bool {
+        self.losses.proven > 0 && self.transactions.describes_cluster()
     }
 
-    /// Looks for an order of snapshots and commits, if nothing speaks against one.
-    fn try_snapshots(&mut self, edges: &Edges, order: Order) {
-        let level = Level {
-            isolation: Isolation::SnapshotIsolation,
-            order,
-        };
-        if !self.holds.iter().any(|held| held.implies(level)) && !self.refutes_level(level) {
-            let schedule = find_schedule(
-                self.transactions,
-                &self.writers.committed,
-                edges.nodes,
-                &edges.edges,
-                order,
-            );
-            if verify_snapshots(self.transactions, &schedule, order) {
-                self.holds.insert(level);
-            }
-        }
+    /// Whether lost writes are the cause to report for a level.
+    pub(super) fn is_refuted_by_losses(&self, level: IsolationLevel) -> bool {
+        let is_a_symptom =
+            |found: Phenomenon| found.order == Order::Realtime || found.anomaly == Anomaly::IncompatibleOrder;
+        self.violates_durability()
+            || self.losses.proven > 0 && self.anomalies_against(level).any(is_a_symptom)
     }
 
-    /// Adds the levels that hold because a stronger one does, or because nothing refutes them where that is enough.
-    fn add_implied_levels(&mut self, enough: impl Fn(Level) -> bool) {
-        for level in Level::all() {
-            if enough(level) && !self.refutes_level(level)
-                || self.holds.iter().any(|held| held.implies(level))
-            {
-                self.holds.insert(level);
-            }
-        }
+    /// Whether an anomaly that needs no search refutes the level.
+    pub(super) fn has_anomaly_against(&self, level: IsolationLevel) -> bool {
+        self.violates_durability() || self.anomalies_against(level).next().is_some()
     }
 
-    /// Whether something that was found forbids the level.
-    fn refutes_level(&self, level: Level) -> bool {
-        self.losses.proven > 0
-            || self
-                .read_anomalies
-                .iter()
-                .any(|(anomaly, from, _)| level.forbids(*anomaly, Order::Free) && level.implies(*from))
-            || self
-                .families
-                .iter()
-                .any(|(from, family)| cycles_forbid(level, *from, family))
-    }
-
-    /// Whether the history has a level.
-    pub fn verdict(&self, level: Level) -> Verdict {
-        match () {
-            () if self.fault.is_some() => Verdict::Unknown,
-            () if self.refutes_level(level) => Verdict::Invalid,
-            () if self.holds.contains(&level) => Verdict::Valid,
-            () => Verdict::Unknown,
-        }
-    }
-
-    /// The strongest levels that hold.
-    pub fn strongest(&self) -> Vec<Level> {
-        let above = |level: &Level| {
-            self.holds
-                .iter()
-                .any(|other| other != level && other.implies(*level))
-        };
-        self.holds.iter().copied().filter(|level| !above(level)).collect()
-    }
-
-    /// The weakest levels that are refuted.
-    pub fn weakest_refuted(&self) -> Vec<Level> {
-        let refuted: Vec<Level> = Level::all()
-            .filter(|&level| self.verdict(level) == Verdict::Invalid)
-            .collect();
-        let below = |level: &Level| {
-            refuted
-                .iter()
-                .any(|other| other != level && level.implies(*other))
-        };
-        refuted.iter().copied().filter(|level| !below(level)).collect()
-    }
-
-    /// All anomalies.
-    pub fn phenomena(&self) -> Vec<Phenomenon> {
-        let single = self
-            .read_anomalies
-            .iter()
-            .map(|(anomaly, from, found)| Phenomenon {
-                anomaly: *anomaly,
-                order: from.order,
-                count: found.count,
-            });
-        let cycles = self.families.iter().map(|(from, family)| Phenomenon {
+    /// The anomalies of single reads and the cycles that refute a level.
+    pub(super) fn anomalies_against(&self, level: IsolationLevel) -> impl Iterator<Item = Phenomenon> {
+        let single = self.read_anomalies.iter();
+        let single = single.filter(move |(anomaly, from, _)| reads_forbid(level, *from, *anomaly));
+        let single = single.map(|(anomaly, from, found)| Phenomenon {
+            anomaly: *anomaly,
+            order: from.order,
+            count: found.count,
+        });
+        let cycles = self.families.iter();
+        let cycles = cycles.filter(move |(from, family)| cycles_forbid(level, *from, family));
+        single.chain(cycles.map(|(from, family)| Phenomenon {
             anomaly: Anomaly::of(family.shape),
             order: family.order.max(from.order),
             count: family.subgraph,
-        });
+        }))
+    }
+
+    /// All anomalies. Where only a search refutes strict serializability, the one that it found.
+    pub fn phenomena(&self) -> Vec<Phenomenon> {
         let lost = (self.losses.proven > 0).then_some(Phenomenon {
             anomaly: Anomaly::LostUpdate,
             order: Order::Realtime,
             count: self.losses.proven,
         });
-        lost.into_iter().chain(single).chain(cycles).collect()
+        let strict = IsolationLevel::STRICT_SERIALIZABLE;
+        let searched = self.searched_evidence(strict).map(Evidence::phenomenon);
+        lost.into_iter()
+            .chain(self.anomalies_against(strict))
+            .chain(searched)
+            .collect()
     }
 
     /// Where a value stands in its list; [`NONE`] if it was never read.
     pub(super) fn position_in_list(&self, key: u32, value: u32) -> u32 {
-        self.places
-            .get(self.writers.index_of(key, value))
-            .copied()
-            .unwrap_or(NONE)
+        let index = self.writers.index_of(key, value);
+        self.lists.as_ref().map_or(NONE, |lists| lists.place[index])
     }
 
     /// The evidence that refutes a level, or shows that it is not the strongest: the plainest first.
     pub fn evidence(&self, level: Level) -> Vec<Evidence> {
+        self.evidence_at(level.into())
+    }
+
+    /// The same for any level.
+    pub fn evidence_at(&self, level: IsolationLevel) -> Vec<Evidence> {
         let single = self
             .read_anomalies
             .iter()
-            .filter(|one| level.forbids(one.0, Order::Free) && level.implies(one.1));
+            .filter(|one| reads_forbid(level, one.1, one.0));
         let mut evidence: Vec<Evidence> = single
             .flat_map(|(.., found)| &found.first)
             .map(|read_anomaly| explain_read_anomaly(self, read_anomaly))
@@ -427,9 +338,10 @@ impl Analysis<'_> {
                 .flat_map(|(_, family)| &family.cycles)
                 .map(|cycle| explain_cycle(self, cycle)),
         );
+        evidence.extend(self.searched_evidence(level).cloned());
         // A lost update explains more than the orders that come of it.
         evidence.sort_by_key(|evidence| (evidence.members.len(), evidence.anomaly != Anomaly::LostUpdate));
-        if self.losses.proven > 0 {
+        if self.is_refuted_by_losses(level) {
             // A lost write also causes cycles and incompatible orders, which would mislead.
             let is_affected = |member: &Member| self.losses.affected[member.number as usize];
             evidence.retain(|evidence| !evidence.members.iter().any(is_affected));
@@ -440,7 +352,7 @@ impl Analysis<'_> {
 
     /// All transactions in an order that shows the strongest kind of serializability that holds, a line each; none if none does.
     pub fn serial_order(&self) -> Option<impl Iterator<Item = String>> {
-        let (_, serial) = self.serial.as_ref()?;
+        let serial = self.find_serial_order()?;
         Some(serial.iter().map(|&number| {
             let operation = self.transactions.to_operation(number);
             let did = if operation.completion.outcome == Outcome::Ok {
@@ -459,8 +371,12 @@ impl Analysis<'_> {
 }
 
 /// Whether cycles refute a level whose transactions have at least the edges that follow from another.
-fn cycles_forbid(level: Level, from: Level, family: &CycleFamily) -> bool {
+fn cycles_forbid(level: IsolationLevel, from: IsolationLevel, family: &CycleFamily) -> bool {
     level.implies(from) && level.forbids_cycle(family.shape, family.order)
+}
+
+fn reads_forbid(level: IsolationLevel, from: IsolationLevel, anomaly: Anomaly) -> bool {
+    level.implies(from) && level.forbids(anomaly, Order::Free)
 }
 
 /// How many findings are told in full.

@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use crate::budget::Budget;
 use crate::history::Outcome;
 
 use super::graph::{CycleShape, Edge, EdgeKind, Graph, Order, cyclic_components, is_base};
@@ -39,7 +40,12 @@ const MAX_EFFORT: usize = 2_000_000;
 
 /// Edges among the transactions that were not placed, with real time as a chain of barriers: everything that had ended leads
 /// to a barrier, and the barrier to what began after it. That is linear, however many run at the same time.
-fn with_barriers(transactions: &Transactions, left: &[u32], edges: &mut Vec<Edge>, mut nodes: u32) -> u32 {
+pub(super) fn with_barriers(
+    transactions: &Transactions,
+    left: &[u32],
+    edges: &mut Vec<Edge>,
+    mut nodes: u32,
+) -> u32 {
     let frame = |one: u32| &transactions.frames[left[one as usize] as usize];
     let began = |one: u32| frame(one).invoked.map_or(0, |at| at.index);
     let mut beginnings: Vec<u32> = (0..left.len() as u32).collect();
@@ -161,13 +167,15 @@ fn renumber_edges(edges: impl Iterator<Item = Edge>, numbers: &[u32]) -> Vec<Edg
 
 /// All kinds of cycles that exist. In each component only those are told that no other one there implies.
 ///
-/// `placed` are transactions that a serial order in real time begins with: these lie on no cycle.
+/// `placed` are transactions that a serial order in real time begins with: these lie on no cycle. The result is
+/// incomplete if the budget has expired.
 pub(super) fn find_families(
     transactions: &Transactions,
     placed: &[u32],
     committed: &[bool],
     nodes: usize,
     edges: &[Edge],
+    budget: &Budget,
 ) -> Vec<CycleFamily> {
     let subgraph = CyclicSubgraph::of(transactions, placed, committed, nodes, edges);
     let graph = Graph::new(subgraph.nodes, &subgraph.edges);
@@ -177,7 +185,7 @@ pub(super) fn find_families(
         for shape in CycleShape::ALL {
             let implied =
                 |known: &[(CycleShape, Order)]| known.iter().any(|&(s, o)| s <= shape && o <= order);
-            if known.iter().all(|known| implied(known)) {
+            if known.iter().all(|known| implied(known)) || budget.expired() {
                 continue;
             }
             let open = |edge: &Edge| !implied(&known[subgraph.scc[edge.from as usize] as usize]);
@@ -220,7 +228,7 @@ pub(super) fn find_families(
                     }
                 }
                 found.retain(|&scc| {
-                    by_component[scc] = returning_edges(&inside[scc], &by_component[scc]);
+                    by_component[scc] = returning_edges(&inside[scc], &by_component[scc], budget);
                     !by_component[scc].is_empty()
                 });
             }
@@ -269,7 +277,7 @@ fn share_component(component: &[Option<u32>], edge: Edge) -> bool {
 ///
 /// The edges that may be used have no cycle of their own. So one pass in topological order tells for 64 ends at a time whom
 /// they reach.
-fn returning_edges(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
+fn returning_edges(edges: &[Edge], anti: &[Edge], budget: &Budget) -> Vec<Edge> {
     let mut nodes: rustc_hash::FxHashMap<u32, u32> = rustc_hash::FxHashMap::default();
     for node in anti.iter().chain(edges).flat_map(|edge| [edge.to, edge.from]) {
         let next = nodes.len() as u32;
@@ -293,7 +301,10 @@ fn returning_edges(edges: &[Edge], anti: &[Edge]) -> Vec<Edge> {
     anti.sort_unstable();
     let mut reached = vec![0u64; nodes.len()];
     let batches = anti.chunk_by(|one, other| one.0 == other.0).collect::<Vec<_>>();
-    for batch in batches.chunks(64) {
+    for (number, batch) in batches.chunks(64).enumerate() {
+        if number % 16 == 15 && budget.expired() {
+            break;
+        }
         reached.fill(0);
         for (bit, from) in batch.iter().enumerate() {
             reached[from[0].0 as usize] |= 1 << bit;

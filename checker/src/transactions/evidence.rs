@@ -1,5 +1,7 @@
 //! The proof of an anomaly, in words: a few transactions, of each only what matters, and why each has to come before the next.
 
+use rustc_hash::{FxHashMap, FxHashSet};
+
 use crate::history::{Outcome, Value};
 use crate::words;
 
@@ -166,7 +168,7 @@ impl<'a> EvidenceBuilder<'a> {
     }
 
     /// Why one transaction has to come before another: a few words, and a sentence.
-    fn describe_reason(&mut self, from: u32, to: u32, kind: EdgeKind) -> (String, String) {
+    pub(super) fn describe_reason(&mut self, from: u32, to: u32, kind: EdgeKind) -> (String, String) {
         let transactions = self.analysis.transactions;
         let (one, other) = (self.name(from), self.name(to));
         let frame = |number: u32| &transactions.frames[number as usize];
@@ -229,19 +231,41 @@ impl<'a> EvidenceBuilder<'a> {
         fits: impl Fn(bool, u32) -> bool,
     ) -> Option<(Version, (u32, u32))> {
         let transactions = self.analysis.transactions;
-        let writes = transactions.steps(writer);
+        let writes = self.writes_by_key(writer);
         transactions.steps(reader).iter().find_map(|&step| {
             let MicroOp::Read { key, chain, len } = step else {
                 return None;
             };
-            let written = writes.iter().rev().find_map(|&step| match step {
-                MicroOp::Write { key: other, value } if other == key => {
-                    fits(self.holds(key, chain, len, value), value).then_some((key, value))
-                }
-                _ => None,
-            });
-            written.map(|written| ((key, chain, len), written))
+            let values = writes.get(&key)?;
+            let shown = self.values_shown(key, chain, len);
+            let value = values
+                .iter()
+                .rev()
+                .find(|&&value| fits(shown.contains(&value), value))?;
+            Some(((key, chain, len), (key, *value)))
         })
+    }
+
+    fn writes_by_key(&self, writer: u32) -> FxHashMap<u32, Vec<u32>> {
+        let mut writes: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
+        for &step in self.analysis.transactions.steps(writer) {
+            if let MicroOp::Write { key, value } = step {
+                writes.entry(key).or_default().push(value);
+            }
+        }
+        writes
+    }
+
+    fn values_shown(&self, key: u32, chain: u32, len: u32) -> FxHashSet<u32> {
+        let transactions = self.analysis.transactions;
+        match transactions.object() {
+            Object::Lists if len > 0 => FxHashSet::from_iter(
+                transactions.keys[key as usize].chains[chain as usize][..len as usize]
+                    .iter()
+                    .copied(),
+            ),
+            _ => FxHashSet::from_iter(len.checked_sub(1)),
+        }
     }
 
     fn holds(&self, key: u32, chain: u32, len: u32, value: u32) -> bool {
@@ -287,17 +311,17 @@ impl<'a> EvidenceBuilder<'a> {
     fn find_successive_writes(&self, from: u32, to: u32) -> Option<Version> {
         let transactions = self.analysis.transactions;
         let place = |key: u32, value: u32| self.analysis.position_in_list(key, value);
+        let mut later = self.writes_by_key(to);
+        for (&key, values) in &mut later {
+            values.sort_by_key(|&value| place(key, value));
+        }
         transactions.steps(from).iter().find_map(|&step| {
             let MicroOp::Write { key, value } = step else {
                 return None;
             };
-            let next = transactions.steps(to).iter().find_map(|&step| match step {
-                MicroOp::Write { key: k, value: v } if k == key && place(key, value) < place(key, v) => {
-                    Some(v)
-                }
-                _ => None,
-            });
-            next.map(|next| (key, value, next))
+            let values = later.get(&key)?;
+            let next = values.partition_point(|&next| place(key, next) <= place(key, value));
+            Some((key, value, *values.get(next)?))
         })
     }
 
@@ -390,7 +414,8 @@ impl<'a> EvidenceBuilder<'a> {
     ) -> Evidence {
         let transactions = self.analysis.transactions;
         let members = self.members.into_iter().enumerate().map(|(at, (number, noted))| {
-            let text_of = |step: &MicroOp| Some(noted.iter().find(|(known, _)| known == step)?.1.clone());
+            let noted: FxHashMap<MicroOp, String> = noted.into_iter().collect();
+            let text_of = |step: &MicroOp| noted.get(step).cloned();
             let mut steps: Vec<String> = transactions.steps(number).iter().filter_map(text_of).collect();
             steps.dedup();
             let operation = transactions.to_operation(number);
@@ -460,17 +485,21 @@ pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
         _ => None,
     };
     let is_whole = conclusion.is_some();
-    let next = if count == 2 {
-        "the other"
-    } else {
-        "the next, and the last before the first"
-    };
-    let conclusion =
-        conclusion.unwrap_or_else(|| format!("each would have to come before {next}, which is impossible"));
+    let conclusion = conclusion.unwrap_or_else(|| describe_cycle(count));
     Evidence {
         is_whole,
         ..teller.finish(Anomaly::of(cycle.shape), cycle.order, legs, conclusion)
     }
+}
+
+/// What follows from a cycle of this length.
+pub(super) fn describe_cycle(length: usize) -> String {
+    let next = if length == 2 {
+        "the other"
+    } else {
+        "the next, and the last before the first"
+    };
+    format!("each would have to come before {next}, which is impossible")
 }
 
 /// A read that missed what had been acknowledged before it began.

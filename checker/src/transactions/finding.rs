@@ -6,68 +6,59 @@ use crate::words;
 
 use super::analysis::{Analysis, MAX_WITNESSES};
 use super::evidence::Evidence;
+use super::isolation::IsolationLevel;
 use super::levels::Level;
 
 impl Analysis<'_> {
     /// The answer to whether the history has a level.
     pub fn finding(&self, level: Level) -> Finding {
-        let idle = self
-            .transactions
-            .frames
-            .iter()
-            .all(|frame| frame.outcome != Outcome::Ok);
-        let verdict = if idle {
-            Verdict::Unknown
+        self.finding_at(level.into())
+    }
+
+    /// The same for any level.
+    pub fn finding_at(&self, level: IsolationLevel) -> Finding {
+        let frames = &self.transactions.frames;
+        let (verdict, why_unknown) = if frames.iter().all(|frame| frame.outcome != Outcome::Ok) {
+            (
+                Verdict::Unknown,
+                "the history has no transaction that succeeded".to_owned(),
+            )
         } else {
-            self.verdict(level)
-        };
-        let names = |levels: &[Level]| {
-            levels
-                .iter()
-                .map(|level| level.name())
-                .collect::<Vec<_>>()
-                .join(" and ")
-        };
-        let strongest = match self.strongest() {
-            held if held.is_empty() => "no level that could be decided".to_owned(),
-            held => names(&held),
+            self.decide(level)
         };
         let evidence = if verdict == Verdict::Invalid {
-            self.evidence(level)
+            self.evidence_at(level)
         } else {
             Vec::new()
         };
         let mut sentence = match verdict {
-            Verdict::Valid if level == Level::STRICT_SERIALIZABLE => {
+            Verdict::Valid if level == IsolationLevel::STRICT_SERIALIZABLE => {
                 "One transaction after the other, in real time, explains all that was read.".to_owned()
             }
-            Verdict::Valid => format!("The history is {level}; the strongest that holds: {strongest}."),
-            Verdict::Unknown => match &self.fault {
-                Some(fault) => format!("Not decided: {fault}."),
-                None if idle => "Not decided: the history has no transaction that succeeded.".to_owned(),
-                None => format!(
-                    "Nothing refutes {level}, and no order was found that shows it; what holds: {strongest}."
-                ),
-            },
-            Verdict::Invalid if self.losses.proven > 0 => self.describe_losses(level, &evidence),
+            Verdict::Valid => format!(
+                "The history is {level}; the strongest that holds: {}.",
+                self.describe_strongest(level)
+            ),
+            Verdict::Unknown => format!("Not decided: {why_unknown}."),
+            Verdict::Invalid if self.is_refuted_by_losses(level) => self.describe_losses(level, &evidence),
             Verdict::Invalid => {
+                let searched = self.searched_evidence(level).map(Evidence::phenomenon);
                 let counted = self
-                    .phenomena()
-                    .into_iter()
-                    .filter(|one| one.order <= level.order && level.forbids(one.anomaly, one.order));
-                let counted = counted.map(|one| match one.count {
-                    1 => format!("{} ({})", one.anomaly.plain(), one.name()),
-                    count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
-                });
-                let counted: Vec<String> = counted.collect();
+                    .anomalies_against(level)
+                    .chain(searched)
+                    .map(|one| match one.count {
+                        1 => format!("{} ({})", one.anomaly.plain(), one.name()),
+                        count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
+                    });
+                let counted = counted.collect::<Vec<_>>().join("; ");
                 format!(
-                    "Not {level}: {}. What still holds: {strongest}.",
-                    counted.join("; ")
+                    "Not {level}: {counted}. What still holds: {}.",
+                    self.describe_strongest(level)
                 )
             }
         };
-        if self.losses.proven == 0 {
-            sentence += &self.losses.describe_unconfirmed();
+        if !self.is_refuted_by_losses(level) {
+            sentence += &self.losses.describe_tolerated();
         }
         let witnesses = evidence
             .iter()
@@ -83,7 +74,21 @@ impl Analysis<'_> {
         .with_evidence(self.transactions.len() as u64, witnesses)
     }
 
-    fn describe_losses(&self, level: Level, evidence: &[Evidence]) -> String {
+    /// Names Adya's levels, and the others too if one of them was asked for.
+    fn describe_strongest(&self, asked: IsolationLevel) -> String {
+        let is_of_interest =
+            |level: &IsolationLevel| level.as_level().is_some() || asked.as_level().is_none();
+        let (held, undecided) = self.find_strongest(IsolationLevel::all().filter(is_of_interest), false);
+        let names: Vec<&str> = held.iter().map(|level| level.name()).collect();
+        match (names.join(" and "), undecided) {
+            (names, false) if names.is_empty() => "no level".to_owned(),
+            (names, true) if names.is_empty() => "no level that could be decided".to_owned(),
+            (names, false) => names,
+            (names, true) => format!("{names} (some other levels were not decided)"),
+        }
+    }
+
+    fn describe_losses(&self, level: IsolationLevel, evidence: &[Evidence]) -> String {
         let lost = match self.losses.proven {
             1 => "a lost write (a committed append has disappeared)".to_owned(),
             count => format!("lost writes (at least {count} committed appends have disappeared)"),
@@ -95,10 +100,12 @@ impl Analysis<'_> {
                 kinds.push(kind);
             }
         }
-        format!(
-            "Not {level}: {}. No isolation level allows a lost write.",
-            kinds.join("; ")
-        )
+        let scope = if self.violates_durability() {
+            " No isolation level allows a lost write."
+        } else {
+            ""
+        };
+        format!("Not {level}: {}.{scope}", kinds.join("; "))
     }
 
     fn build_witness(&self, evidence: &Evidence) -> Witness {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::graph::{CycleShape, Order};
+use super::isolation::IsolationLevel;
 
 /// A phenomenon, in the words of Adya, Liskov and O'Neil ("Generalized Isolation Level Definitions", 2000) and of Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -154,7 +155,7 @@ pub enum Isolation {
     Serializable,
 }
 
-/// An isolation level, and the order among transactions that it has to keep.
+/// One of Adya's isolation levels, and the order among transactions that it has to keep. [`IsolationLevel`] has all levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level {
     /// Besides the order.
@@ -163,63 +164,6 @@ pub struct Level {
     pub order: Order,
 }
 
-/// The levels that may be asked for, weaker ones first.
-const LEVELS: [(&str, Isolation, Order); 14] = [
-    ("read-uncommitted", Isolation::ReadUncommitted, Order::Free),
-    (
-        "strong-session-read-uncommitted",
-        Isolation::ReadUncommitted,
-        Order::Session,
-    ),
-    (
-        "strong-read-uncommitted",
-        Isolation::ReadUncommitted,
-        Order::Realtime,
-    ),
-    ("read-committed", Isolation::ReadCommitted, Order::Free),
-    (
-        "strong-session-read-committed",
-        Isolation::ReadCommitted,
-        Order::Session,
-    ),
-    ("strong-read-committed", Isolation::ReadCommitted, Order::Realtime),
-    ("consistent-view", Isolation::ConsistentView, Order::Free),
-    ("repeatable-read", Isolation::RepeatableRead, Order::Free),
-    ("snapshot-isolation", Isolation::SnapshotIsolation, Order::Free),
-    (
-        "strong-session-snapshot-isolation",
-        Isolation::SnapshotIsolation,
-        Order::Session,
-    ),
-    (
-        "strong-snapshot-isolation",
-        Isolation::SnapshotIsolation,
-        Order::Realtime,
-    ),
-    ("serializable", Isolation::Serializable, Order::Free),
-    (
-        "strong-session-serializable",
-        Isolation::Serializable,
-        Order::Session,
-    ),
-    ("strict-serializable", Isolation::Serializable, Order::Realtime),
-];
-
-/// Other names of the same.
-const ALIASES: [(&str, &str); 11] = [
-    ("pl-1", "read-uncommitted"),
-    ("pl-2", "read-committed"),
-    ("pl-2+", "consistent-view"),
-    ("pl-2.99", "repeatable-read"),
-    ("pl-3", "serializable"),
-    ("pl-si", "snapshot-isolation"),
-    ("pl-ss", "strict-serializable"),
-    ("strong-serializable", "strict-serializable"),
-    ("strict-serializability", "strict-serializable"),
-    ("serializability", "serializable"),
-    ("conflict-serializable", "serializable"),
-];
-
 impl Level {
     /// The strongest: one after the other, in real time.
     pub const STRICT_SERIALIZABLE: Level = Level {
@@ -227,61 +171,25 @@ impl Level {
         order: Order::Realtime,
     };
 
-    /// All levels, weaker ones first.
+    /// All levels of this type, weaker ones first. [`IsolationLevel::all`] has more.
     pub fn all() -> impl DoubleEndedIterator<Item = Level> {
-        LEVELS
-            .into_iter()
-            .map(|(_, isolation, order)| Level { isolation, order })
+        IsolationLevel::all().filter_map(IsolationLevel::as_level)
     }
 
     /// The name as it is written on a command line.
     pub fn name(self) -> &'static str {
-        let own = LEVELS
-            .iter()
-            .find(|(_, isolation, order)| (*isolation, *order) == (self.isolation, self.order));
-        own.map_or("no level", |level| level.0)
+        IsolationLevel::from(self).name()
     }
 
     /// Whether everything that has this level has the other one, too.
     pub fn implies(self, other: Level) -> bool {
-        let stronger = match (self.isolation, other.isolation) {
-            (Isolation::SnapshotIsolation, Isolation::RepeatableRead) => false,
-            (one, other) => one >= other,
-        };
-        stronger && self.order >= other.order
-    }
-
-    /// Whether a cycle of this kind refutes it.
-    pub(super) fn forbids_cycle(self, shape: CycleShape, order: Order) -> bool {
-        let worst = match self.isolation {
-            Isolation::ReadUncommitted => CycleShape::Writes,
-            Isolation::ReadCommitted => CycleShape::Information,
-            Isolation::ConsistentView => CycleShape::OneAnti,
-            Isolation::SnapshotIsolation => CycleShape::Apart,
-            Isolation::RepeatableRead | Isolation::Serializable => CycleShape::Any,
-        };
-        shape <= worst && order <= self.order
+        IsolationLevel::from(self).implies(other.into())
     }
 
     /// Whether the anomaly refutes it; a cycle that needs an order refutes only levels that keep that. A lost update in real
     /// time is a lost write, which refutes every level.
     pub fn forbids(self, anomaly: Anomaly, order: Order) -> bool {
-        match anomaly {
-            Anomaly::GarbageRead | Anomaly::DuplicateElements | Anomaly::CyclicVersions => true,
-            Anomaly::AbortedRead
-            | Anomaly::DirtyUpdate
-            | Anomaly::IncompatibleOrder
-            | Anomaly::IntermediateRead
-            | Anomaly::FutureRead => self.isolation >= Isolation::ReadCommitted,
-            Anomaly::LostUpdate if order == Order::Realtime => true,
-            Anomaly::LostUpdate => self.isolation >= Isolation::ConsistentView,
-            Anomaly::Internal => self.isolation >= Isolation::SnapshotIsolation,
-            Anomaly::DirtyWrite => self.forbids_cycle(CycleShape::Writes, order),
-            Anomaly::CircularInformation => self.forbids_cycle(CycleShape::Information, order),
-            Anomaly::ReadSkew => self.forbids_cycle(CycleShape::OneAnti, order),
-            Anomaly::LongFork => self.forbids_cycle(CycleShape::Apart, order),
-            Anomaly::WriteSkew => self.forbids_cycle(CycleShape::Any, order),
-        }
+        IsolationLevel::from(self).forbids(anomaly, order)
     }
 }
 
@@ -301,31 +209,11 @@ impl fmt::Display for Level {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownLevel(pub String);
 
-impl fmt::Display for UnknownLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = LEVELS.iter().map(|level| level.0).collect();
-        write!(
-            f,
-            "there is no isolation level {:?}; the levels are {}",
-            self.0,
-            names.join(", ")
-        )
-    }
-}
-
-impl std::error::Error for UnknownLevel {}
-
 impl FromStr for Level {
     type Err = UnknownLevel;
 
     fn from_str(text: &str) -> Result<Self, UnknownLevel> {
-        let name = text.trim().to_lowercase().replace([' ', '_'], "-");
-        let name = ALIASES
-            .iter()
-            .find(|alias| alias.0 == name)
-            .map_or(name.as_str(), |alias| alias.1);
-        Level::all()
-            .find(|level| level.name() == name)
-            .ok_or_else(|| UnknownLevel(text.to_owned()))
+        let level = text.parse::<IsolationLevel>()?.as_level();
+        level.ok_or_else(|| UnknownLevel(text.to_owned()))
     }
 }

@@ -7,11 +7,13 @@
 //!    after all writes had ended. Before that, another node may not have received the element yet.
 //! 3. No concurrent transaction can have overwritten the element. That would be a lost update, which weak levels allow.
 //!
-//! This violates durability, so it refutes every isolation level.
+//! In a history of a cluster this violates durability, so it refutes every isolation level. A history that names no nodes and no
+//! faults is checked by the definition of its level alone, which may order the transaction after all others.
 
 use rustc_hash::FxHashMap;
 
 use crate::history::Outcome;
+use crate::words;
 
 use super::analysis::Analysis;
 use super::evidence::{Evidence, EvidenceBuilder};
@@ -127,8 +129,14 @@ impl Losses {
         losses
     }
 
-    /// A sentence about the unconfirmed losses, with a leading space.
-    pub(super) fn describe_unconfirmed(&self) -> String {
+    /// A sentence about losses that the verdict does not rest on, with a leading space.
+    pub(super) fn describe_tolerated(&self) -> String {
+        if self.proven > 0 {
+            let appends = words::count(self.proven, "committed append");
+            return format!(
+                " Later reads lack {appends}, which strong-read-committed reports as lost writes."
+            );
+        }
         match self.unconfirmed {
             0 => String::new(),
             1 => {

@@ -25,23 +25,27 @@
 //! (wr, ww and rw; Adya, Liskov and O'Neil, 2000). A list that is read as a whole shows the order in which it was written, so
 //! these dependencies are known, and isolation levels are properties of the graph that they make.
 //!
-//! 1. If transactions can be put in a row that respects all dependencies and real time, the history is strictly
-//!    serializable. That takes one pass, and the row is replayed by a function that knows nothing of graphs.
-//! 2. Otherwise the transactions that could not be placed are on cycles or behind them. What kinds of cycles there are is
-//!    decided by further passes, and for each kind a short one is looked for.
-//! 3. A level that no cycle refutes is said to hold only if an order of transactions, or of snapshots and commits, shows it.
+//! 1. If lists can be put in an order that respects all dependencies and real time, the history is strictly serializable. That
+//!    takes one pass.
+//! 2. Otherwise further passes find the anomalies of single reads and the kinds of cycles, and a short cycle of each kind.
+//! 3. A level that none of these refutes is decided by a search for a commit order, which also settles the order of a register's
+//!    versions. Serial orders and snapshot schedules are then replayed by a function that knows nothing of graphs.
 //!
-//! A committed append that has disappeared from its list is a *lost write*, and refutes every level
-//! ([`Phenomenon::is_lost_write`]).
+//! The search is exact, and exponential in the worst case. If its [`Budget`](crate::budget::Budget) runs out, the verdict is
+//! `unknown`.
 //!
-//! Nothing here enumerates paths, so nothing runs out of time. What is not certain is left `unknown`.
+//! A committed append that has disappeared from its list is a *lost write* ([`Phenomenon::is_lost_write`]). It refutes every level
+//! if the history names nodes or records a fault.
 
 mod analysis;
 mod bank;
 mod cycles;
+mod decisions;
 mod evidence;
+mod exact;
 mod finding;
 mod graph;
+mod isolation;
 mod levels;
 pub mod long_fork;
 mod losses;
@@ -54,10 +58,11 @@ mod registers;
 mod serial;
 mod versions;
 
-pub use analysis::{Analysis, Phenomenon, analyse, analyse_with};
+pub use analysis::{Analysis, Phenomenon, analyse, analyse_with, analyse_within};
 pub use bank::Bank;
 pub use evidence::{Evidence, Leg, Member};
 pub use graph::Order;
+pub use isolation::IsolationLevel;
 pub use levels::{Anomaly, Isolation, Level, UnknownLevel};
 pub use model::{TransactionModel, UnknownTransactionModel};
 pub use online::Online;

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::budget::Budget;
 use crate::history::History;
 use crate::verdict::{Finding, Verdict};
 
 use super::record::MicroOp;
-use super::{Bank, Level, Transactions, analyse, long_fork};
+use super::{Bank, IsolationLevel, Level, Transactions, analyse, analyse_within, long_fork};
 
 /// The kind of data that transactions work on, which decides how they are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -57,6 +58,11 @@ impl TransactionModel {
 
     /// Judges the transactions of a history; a level matters to lists and registers alone.
     pub fn check(self, history: &History, level: Level) -> Finding {
+        self.check_within(history, level.into(), &Budget::default())
+    }
+
+    /// The same for any level, within a budget.
+    pub fn check_within(self, history: &History, level: IsolationLevel, budget: &Budget) -> Finding {
         if self == TransactionModel::Bank {
             return Bank {
                 total: None,
@@ -65,7 +71,8 @@ impl TransactionModel {
             .check(history);
         }
         match Transactions::of(history) {
-            Ok(transactions) => self.judge(&transactions, level),
+            Ok(transactions) if self == TransactionModel::LongFork => long_fork::check(&transactions),
+            Ok(transactions) => analyse_within(&transactions, budget).finding_at(level),
             Err(problem) => Finding::new(
                 self.name().to_owned(),
                 Verdict::Unknown,

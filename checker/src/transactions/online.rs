@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use crate::history::{Event, EventKind, Function, Moment, Outcome, Process, Value};
 use crate::linearizability::{Proven, Watch};
-use crate::verdict::Verdict;
 
 use super::analysis::analyse_unfinished;
-use super::{Level, Transactions};
+use super::{IsolationLevel, Level, Transactions};
 
 /// Looks at everything again when it has grown by one part in so many: all looks together cost that many times the last.
 const GROWTH: usize = 16;
@@ -28,7 +27,7 @@ struct OpenInvocation {
 /// than transactions of lists and registers.
 #[derive(Debug)]
 pub struct Online {
-    level: Level,
+    level: IsolationLevel,
     transactions: Transactions,
     pending: BTreeMap<u64, OpenInvocation>,
     invoked: usize,
@@ -40,6 +39,11 @@ pub struct Online {
 impl Online {
     /// Watches for violations of a level.
     pub fn new(level: Level) -> Self {
+        Self::at(level.into())
+    }
+
+    /// The same for any level.
+    pub fn at(level: IsolationLevel) -> Self {
         Online {
             level,
             transactions: Transactions::default(),
@@ -91,7 +95,7 @@ impl Online {
                 self.transactions.forget();
             }
         }
-        let refuted = analyse_unfinished(&self.transactions).verdict(self.level) == Verdict::Invalid;
+        let refuted = analyse_unfinished(&self.transactions).is_quickly_refuted(self.level);
         while self.transactions.len() > before {
             self.transactions.forget();
         }

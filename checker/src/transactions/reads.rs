@@ -58,67 +58,168 @@ impl FoundReadAnomalies {
     }
 }
 
-/// Looks at every read on its own.
-pub(super) fn find_read_anomalies(transactions: &Transactions, writers: &Writers) -> FoundReadAnomalies {
-    let mut found = FoundReadAnomalies::default();
-    if transactions.object() == Object::Lists {
-        check_chains(transactions, writers, &mut found);
-    }
-    let mut own = OwnView {
-        last: vec![(NONE, 0, 0); transactions.keys.len()],
+/// Looks at every read on its own. `lists` is none for registers.
+pub(super) fn find_read_anomalies(
+    transactions: &Transactions,
+    writers: &Writers,
+    lists: Option<&ListOrders>,
+) -> FoundReadAnomalies {
+    let mut search = ReadSearch {
+        transactions,
+        writers,
+        lists,
+        found: FoundReadAnomalies::default(),
+        views: vec![OwnView::default(); transactions.keys.len()],
+        written_by: vec![NONE; writers.values()],
+        replaced: FxHashMap::default(),
     };
-    // By key and version read: the first transaction that replaced it.
-    let mut replaced: FxHashMap<(u32, u32, u32), u32> = FxHashMap::default();
-    for number in 0..transactions.len() as u32 {
-        if transactions.frames[number as usize].outcome != Outcome::Ok {
-            continue;
-        }
-        let steps = transactions.steps(number);
-        for (at, &step) in steps.iter().enumerate() {
+    if lists.is_some() {
+        check_chains(transactions, writers, &mut search.found);
+    }
+    for (number, frame) in (0..).zip(&transactions.frames) {
+        for &step in transactions
+            .steps(number)
+            .iter()
+            .filter(|_| frame.outcome == Outcome::Ok)
+        {
+            let (MicroOp::Read { key, .. } | MicroOp::Write { key, .. }) = step;
+            let view = &mut search.views[key as usize];
+            if view.owner.replace(number) != Some(number) {
+                (view.last_read, view.longest_read) = (None, (0, 0));
+                view.writes.clear();
+            }
             match step {
-                MicroOp::Write { key, value } => {
-                    let before = own.before(number, key);
-                    own.last[key as usize] = (number, before.map_or(NONE, |(read, _)| read), at as u32 + 1);
-                    let Some((read, written)) = before else { continue };
-                    let Some(MicroOp::Read { chain, len, .. }) = steps.get(read as usize).copied() else {
-                        continue;
-                    };
-                    if contains_value(transactions, key, chain, len, value) {
-                        found.add(Anomaly::FutureRead, key, value, number, NONE);
-                    } else if written == 0 {
-                        let chain = if len == 0 { 0 } else { chain };
-                        let other = *replaced.entry((key, chain, len)).or_insert(number);
-                        if other != number {
-                            found.add(Anomaly::LostUpdate, key, NONE, number, other);
-                        }
-                    }
-                }
-                MicroOp::Read { key, chain, len } => {
-                    if !own.agrees_with_own_steps(transactions, steps, number, at, key, chain, len) {
-                        found.add(Anomaly::Internal, key, NONE, number, NONE);
-                    }
-                    own.last[key as usize] = (number, at as u32, 0);
-                    let Some(value) = newest_value(transactions, key, chain, len) else {
-                        continue;
-                    };
-                    let writer = writers.find_writer(key, value);
-                    if transactions.object() == Object::Registers {
-                        if writer == NONE {
-                            found.add(Anomaly::GarbageRead, key, value, number, NONE);
-                            continue;
-                        }
-                        if transactions.frames[writer as usize].outcome == Outcome::Fail {
-                            found.add(Anomaly::AbortedRead, key, value, number, writer);
-                        }
-                    }
-                    if writer != NONE && writer != number && writers.is_replaced(key, value) {
-                        found.add(Anomaly::IntermediateRead, key, value, number, writer);
-                    }
-                }
+                MicroOp::Write { value, .. } => search.check_write(number, key, value),
+                MicroOp::Read { chain, len, .. } => search.check_read(number, key, chain, len),
             }
         }
     }
-    found
+    search.found
+}
+
+/// What the current transaction has done with a key. Reads are a chain and a length.
+#[derive(Clone, Default)]
+struct OwnView {
+    owner: Option<u32>,
+    last_read: Option<(u32, u32)>,
+    longest_read: (u32, u32),
+    /// The values that it wrote since its last read.
+    writes: Vec<u32>,
+}
+
+struct ReadSearch<'a> {
+    transactions: &'a Transactions,
+    writers: &'a Writers,
+    lists: Option<&'a ListOrders>,
+    found: FoundReadAnomalies,
+    /// By key.
+    views: Vec<OwnView>,
+    /// By value: the last transaction so far that wrote it.
+    written_by: Vec<u32>,
+    /// By key and version read: the first transaction that replaced it.
+    replaced: FxHashMap<(u32, u32, u32), u32>,
+}
+
+impl ReadSearch<'_> {
+    fn check_write(&mut self, number: u32, key: u32, value: u32) {
+        let index = self.writers.index_of(key, value);
+        self.written_by[index] = number;
+        let view = &mut self.views[key as usize];
+        view.writes.push(value);
+        let Some((chain, len)) = view.last_read else {
+            return;
+        };
+        let (longest, length) = view.longest_read;
+        let was_read = match self.lists {
+            Some(lists) if lists.chain[key as usize] == longest => lists.place[index] < length,
+            Some(lists) if lists.place[index] == NONE && !lists.stray[index] => false,
+            Some(_) => contains_value(self.transactions, key, longest, length, value),
+            None => false,
+        };
+        if was_read {
+            self.found.add(Anomaly::FutureRead, key, value, number, NONE);
+        } else if view.writes.len() == 1 && self.writers.shared_sources(key, len).is_none() {
+            let chain = if len == 0 { 0 } else { chain };
+            let other = *self.replaced.entry((key, chain, len)).or_insert(number);
+            if other != number {
+                self.found.add(Anomaly::LostUpdate, key, NONE, number, other);
+            }
+        }
+    }
+
+    fn check_read(&mut self, number: u32, key: u32, chain: u32, len: u32) {
+        let (transactions, writers) = (self.transactions, self.writers);
+        if !self.agrees_with_own_steps(key, chain, len) {
+            self.found.add(Anomaly::Internal, key, NONE, number, NONE);
+        }
+        let view = &mut self.views[key as usize];
+        view.last_read = Some((chain, len));
+        view.writes.clear();
+        if len > view.longest_read.1 {
+            view.longest_read = (chain, len);
+        }
+        let Some(value) = transactions.newest_value(key, chain, len) else {
+            return;
+        };
+        if self.written_by[writers.index_of(key, value)] == number {
+            return;
+        }
+        let writer = writers.find_writer(key, value);
+        if let Some(sources) = writers.shared_sources(key, len) {
+            match sources {
+                [] if writer != number => {
+                    self.found
+                        .add(Anomaly::IntermediateRead, key, value, number, writer)
+                }
+                [] | [_] if sources.iter().all(|&source| source == number) => {
+                    self.found.add(Anomaly::FutureRead, key, value, number, NONE)
+                }
+                _ => {}
+            }
+            return;
+        }
+        if self.lists.is_none() {
+            match transactions
+                .frames
+                .get(writer as usize)
+                .map(|frame| frame.outcome)
+            {
+                None => self.found.add(Anomaly::GarbageRead, key, value, number, NONE),
+                Some(Outcome::Fail) => self.found.add(Anomaly::AbortedRead, key, value, number, writer),
+                Some(_) if writer == number => self.found.add(Anomaly::FutureRead, key, value, number, NONE),
+                Some(_) => {}
+            }
+        }
+        if writer != NONE && writer != number && writers.is_replaced(key, value) {
+            self.found
+                .add(Anomaly::IntermediateRead, key, value, number, writer);
+        }
+    }
+
+    /// Whether a read shows what the transaction read and wrote before.
+    fn agrees_with_own_steps(&self, key: u32, chain: u32, len: u32) -> bool {
+        let view = &self.views[key as usize];
+        if self.lists.is_none() {
+            let written = view
+                .writes
+                .last()
+                .map(|&value| self.transactions.version_of(key, value));
+            let expected = written.or(view.last_read.map(|read| read.1));
+            return expected.is_none_or(|expected| expected == len);
+        }
+        let chains = &self.transactions.keys[key as usize].chains;
+        let list = |chain: u32, len: u32| match len {
+            0 => &[][..],
+            len => &chains[chain as usize][..len as usize],
+        };
+        list(chain, len)
+            .strip_suffix(&view.writes[..])
+            .is_some_and(|rest| {
+                view.last_read.is_none_or(|(before, length)| {
+                    rest.len() == length as usize && (chain == before || rest == list(before, length))
+                })
+            })
+    }
 }
 
 /// Whether a value was there when a version was read.
@@ -135,81 +236,6 @@ pub(super) fn contains_value(
             transactions.keys[key as usize].chains[chain as usize][..len as usize].contains(&value)
         }
         Object::Registers => len == value + 1,
-    }
-}
-
-/// The last element of a list, or a register's value.
-fn newest_value(transactions: &Transactions, key: u32, chain: u32, len: u32) -> Option<u32> {
-    let last = len.checked_sub(1)?;
-    Some(match transactions.object() {
-        Object::Lists => transactions.keys[key as usize].chains[chain as usize][last as usize],
-        Object::Registers => last,
-    })
-}
-
-/// The current transaction's view of each key: its own number, the step of its last read of it, and one more than that of
-/// its last write after it.
-struct OwnView {
-    last: Vec<(u32, u32, u32)>,
-}
-
-impl OwnView {
-    fn before(&self, number: u32, key: u32) -> Option<(u32, u32)> {
-        let (by, read, written) = self.last[key as usize];
-        (by == number).then_some((read, written))
-    }
-
-    /// Whether a read shows what the transaction read and wrote before.
-    #[allow(clippy::too_many_arguments)]
-    fn agrees_with_own_steps(
-        &self,
-        transactions: &Transactions,
-        steps: &[MicroOp],
-        number: u32,
-        at: usize,
-        key: u32,
-        chain: u32,
-        len: u32,
-    ) -> bool {
-        let Some((read, written)) = self.before(number, key) else {
-            return true;
-        };
-        let known = match steps.get(read as usize) {
-            Some(&MicroOp::Read { chain, len, .. }) => Some((chain, len)),
-            _ => None,
-        };
-        if transactions.object() == Object::Registers {
-            let last = (written > 0).then(|| steps[written as usize - 1]);
-            return match last {
-                Some(MicroOp::Write { value, .. }) => len == value + 1,
-                _ => known.is_none_or(|(_, before)| before == len),
-            };
-        }
-        let chains = &transactions.keys[key as usize].chains;
-        let list = |chain: u32, len: u32| {
-            if len == 0 {
-                &[][..]
-            } else {
-                &chains[chain as usize][..len as usize]
-            }
-        };
-        let mut rest = list(chain, len);
-        if written > 0 {
-            let from = known.map_or(0, |_| read as usize + 1);
-            let own = steps[from..at].iter().rev().filter_map(|step| match step {
-                MicroOp::Write { key: other, value } if *other == key => Some(value),
-                _ => None,
-            });
-            for value in own {
-                match rest.split_last() {
-                    Some((last, before)) if last == value => rest = before,
-                    _ => return false,
-                }
-            }
-        }
-        known.is_none_or(|(before, length)| {
-            rest.len() == length as usize && (chain == before || rest == list(before, length))
-        })
     }
 }
 
@@ -259,16 +285,18 @@ fn check_chains(transactions: &Transactions, writers: &Writers, found: &mut Foun
     }
 }
 
-/// Transactions that appended to a list in another order than reads show, or of whose elements only a later one was kept.
+/// Transactions with this outcome that appended to a list in another order than reads show, or of whose elements only a later one
+/// was kept.
 pub(super) fn find_disordered(
     transactions: &Transactions,
     writers: &Writers,
     orders: &ListOrders,
+    outcome: Outcome,
 ) -> ReadAnomalies {
     let mut found = FoundReadAnomalies::default();
     let mut last = vec![(NONE, 0); transactions.keys.len()];
     for number in 0..transactions.len() as u32 {
-        if transactions.frames[number as usize].outcome != Outcome::Ok {
+        if transactions.frames[number as usize].outcome != outcome {
             continue;
         }
         for &step in transactions.steps(number) {

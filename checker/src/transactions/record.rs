@@ -90,7 +90,7 @@ pub(super) struct KeyRecord {
 }
 
 /// One thing that a transaction did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum MicroOp {
     /// It wrote or appended the value.
     Write { key: u32, value: u32 },
@@ -142,6 +142,10 @@ pub struct Transactions {
     object: Option<Object>,
     /// Writes whose function was of the other kind of object.
     mixed: bool,
+    /// The value of every register before its first write.
+    initial: Value,
+    /// Whether the history records a fault.
+    has_faults: bool,
 }
 
 impl Transactions {
@@ -163,6 +167,65 @@ impl Transactions {
     /// Whether some append to lists while others write registers.
     pub(super) fn is_mixed(&self) -> bool {
         self.mixed
+    }
+
+    /// The history records a fault.
+    pub(crate) fn note_fault(&mut self) {
+        self.has_faults = true;
+    }
+
+    /// Whether the history says anything about the cluster that it ran on. Only then can a write have been lost by it, rather
+    /// than ordered late by a level that ignores real time.
+    pub(super) fn describes_cluster(&self) -> bool {
+        self.has_faults || !self.nodes.is_empty()
+    }
+
+    /// Sets the value that every register has before its first write, instead of null.
+    ///
+    /// # Errors
+    /// If the transactions append to lists, which always start empty, or if the value is a list.
+    pub fn set_initial(&mut self, initial: &Value) -> Result<(), String> {
+        let is_empty_list = matches!(initial, Value::List(elements) if elements.is_empty());
+        if *initial == self.initial || is_empty_list && self.object != Some(Object::Registers) {
+            return Ok(());
+        }
+        if self.object == Some(Object::Lists) {
+            return Err("these transactions append to lists, which start empty".to_owned());
+        }
+        if matches!(initial, Value::List(_)) {
+            return Err("the initial value of a register cannot be a list".to_owned());
+        }
+        self.object = Some(Object::Registers);
+        let old = std::mem::replace(&mut self.initial, initial.clone());
+        for step in &mut self.steps {
+            let MicroOp::Read { key, len, .. } = step else {
+                continue;
+            };
+            let values = &mut self.keys[*key as usize].values;
+            *len = match len.checked_sub(1) {
+                None => values.value(&old) + 1,
+                Some(value) if values.get(value) == initial => 0,
+                Some(_) => *len,
+            };
+        }
+        Ok(())
+    }
+
+    /// The version of a register after a write, numbered as in [`MicroOp::Read`]. Writing the initial value, as a delete does,
+    /// restores version 0.
+    pub(super) fn version_of(&self, key: u32, value: u32) -> u32 {
+        let resets =
+            self.object() == Object::Registers && *self.keys[key as usize].values.get(value) == self.initial;
+        if resets { 0 } else { value + 1 }
+    }
+
+    /// The last element of a list that was read, or a register's value; none for the initial state.
+    pub(super) fn newest_value(&self, key: u32, chain: u32, len: u32) -> Option<u32> {
+        let last = len.checked_sub(1)?;
+        Some(match self.object() {
+            Object::Lists => self.keys[key as usize].chains[chain as usize][last as usize],
+            Object::Registers => last,
+        })
     }
 
     pub(super) fn steps(&self, transaction: u32) -> &[MicroOp] {
@@ -328,7 +391,10 @@ impl Transactions {
     /// # Errors
     /// What is not a transaction's step, in words.
     pub fn of(history: &History) -> Result<Self, String> {
-        let mut transactions = Transactions::default();
+        let mut transactions = Transactions {
+            has_faults: !history.faults.is_empty(),
+            ..Transactions::default()
+        };
         let mut ended: Vec<&Operation> = history
             .operations
             .iter()
@@ -373,7 +439,7 @@ impl Transactions {
                     .collect::<Vec<_>>()
                     .into()
             }
-            (Object::Registers, 0) => Value::Nil,
+            (Object::Registers, 0) => self.initial.clone(),
             (Object::Registers, len) => record.values.get(len - 1).clone(),
         }
     }

@@ -11,7 +11,6 @@ use crate::history::Outcome;
 
 use super::graph::{EdgeKind, Order, strong_components};
 use super::record::{MicroOp, NONE, Transactions};
-use super::serial::Gate;
 use super::versions::{Edges, Writers};
 
 /// The facts that order the versions of a register.
@@ -52,7 +51,7 @@ pub(super) struct Registers<'a> {
     writers: &'a Writers,
     /// By key, in the order in which the transactions ended.
     touches: Vec<KeyAccess>,
-    /// Key, version and reader of all reads before the reader's own writes, sorted.
+    /// Key, version and reader of all reads, except those of the reader's own earlier writes; sorted.
     reads: Vec<(u32, u32, u32)>,
     /// Key and versions that one transaction wrote one after the other.
     rewrites: Vec<(u32, u32, u32)>,
@@ -86,7 +85,11 @@ impl<'a> Registers<'a> {
                             touch.read = len;
                         }
                     }
-                    MicroOp::Read { .. } => {}
+                    MicroOp::Read { len, .. } => {
+                        if len == 0 || writers.find_writer(key, len - 1) != by {
+                            reads.push((key, len, by));
+                        }
+                    }
                     MicroOp::Write { value, .. } => {
                         if touch.wrote != NONE {
                             rewrites.push((key, touch.wrote, value + 1));
@@ -143,8 +146,12 @@ impl<'a> Registers<'a> {
     fn order_by_session(&self, touches: &[KeyAccess], pairs: &mut Vec<(u32, u32, u32)>) {
         let mut last: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
         for touch in touches {
-            let process = self.transactions.frames[touch.by as usize].process;
-            if let Some(before) = last.insert(process, touch.last()) {
+            let frame = &self.transactions.frames[touch.by as usize];
+            let before = match frame.outcome {
+                Outcome::Ok => last.insert(frame.process, touch.last()),
+                _ => last.get(&frame.process).copied(),
+            };
+            if let Some(before) = before {
                 pairs.push((touch.key, before, touch.first()));
             }
         }
@@ -212,9 +219,9 @@ impl<'a> Registers<'a> {
         pairs.retain(|pair| !circular(pair));
         // The initial state comes before all that nothing else comes before.
         let mut follows = vec![false; nodes];
-        pairs
-            .iter()
-            .for_each(|&(key, _, other)| follows[node(key, other)] = true);
+        for &(key, one, other) in &pairs {
+            follows[node(key, other)] |= self.writer(key, one) != self.writer(key, other);
+        }
         for touch in self.touches.iter().filter(|touch| touch.wrote != NONE) {
             if !std::mem::replace(&mut follows[node(touch.key, touch.wrote)], true) {
                 pairs.push((touch.key, 0, touch.wrote));
@@ -253,35 +260,12 @@ impl<'a> Registers<'a> {
         self.writers.committed_writer(key, version.checked_sub(1)?)
     }
 
-    /// Lets a write come only when all have read what it replaces.
-    pub(super) fn gate(&self) -> Readers {
-        let keys = self.transactions.keys.len();
-        let first: Vec<usize> = (0..keys as u32)
-            .map(|key| self.writers.index_of(key, 0) + key as usize)
-            .collect();
-        let mut readers = Readers {
-            unread: vec![0; self.writers.values() + keys],
-            first,
-            now: vec![0; keys],
-            parked: vec![Vec::new(); keys],
-            touches: self.touches.clone(),
-            turn: (0..self.transactions.len() as u32).collect(),
-            from: Vec::new(),
-        };
-        for touch in &self.touches {
-            if touch.read != NONE {
-                let node = readers.first[touch.key as usize] + touch.read as usize;
-                readers.unread[node] += 1;
-                if let Some(writer) = self.writer(touch.key, touch.read) {
-                    let turn = &mut readers.turn[writer as usize];
-                    *turn = touch.by.min(*turn);
-                }
-            }
-        }
-        readers.touches.sort_by_key(|touch| touch.by);
-        let from = |by: u32| readers.touches.partition_point(|touch| touch.by < by);
-        readers.from = (0..=self.transactions.len() as u32).map(from).collect();
-        readers
+    /// Pairs of transactions of which the first wrote a key before the second did.
+    pub(super) fn ordered_writers(&self, facts: Facts) -> Vec<(u32, u32)> {
+        let pairs = self.ordered_pairs(facts).into_iter();
+        let writers =
+            pairs.filter_map(|(key, one, other)| self.writer(key, one).zip(self.writer(key, other)));
+        writers.filter(|(one, other)| one != other).collect()
     }
 }
 
@@ -309,52 +293,4 @@ fn find_circle(pairs: &[(u32, u32, u32)], (key, first, second): (u32, u32, u32))
     }
     circle.reverse();
     circle
-}
-
-/// The state of all registers while transactions are put in a row.
-pub(super) struct Readers {
-    /// Of each version how many that read it are still to come.
-    unread: Vec<u32>,
-    /// Where the versions of each key begin.
-    first: Vec<usize>,
-    now: Vec<u32>,
-    /// Transactions that wait for readers of a key.
-    parked: Vec<Vec<u32>>,
-    /// By transaction.
-    touches: Vec<KeyAccess>,
-    from: Vec<usize>,
-    /// A writer is as urgent as the first that read what it wrote.
-    turn: Vec<u32>,
-}
-
-impl Gate for Readers {
-    fn priority(&self, transaction: u32) -> u32 {
-        self.turn[transaction as usize]
-    }
-
-    fn holds_back(&mut self, transaction: u32) -> bool {
-        let own = self.from[transaction as usize]..self.from[transaction as usize + 1];
-        let waits = self.touches[own].iter().find(|touch| {
-            let now = self.now[touch.key as usize];
-            let open = self.unread[self.first[touch.key as usize] + now as usize];
-            touch.wrote != NONE && open > u32::from(touch.read == now)
-        });
-        if let Some(touch) = waits {
-            self.parked[touch.key as usize].push(transaction);
-        }
-        waits.is_some()
-    }
-
-    fn on_placed(&mut self, transaction: u32, again: &mut Vec<u32>) {
-        let own = self.from[transaction as usize]..self.from[transaction as usize + 1];
-        for touch in &self.touches[own] {
-            if touch.read != NONE {
-                self.unread[self.first[touch.key as usize] + touch.read as usize] -= 1;
-            }
-            if touch.wrote != NONE {
-                self.now[touch.key as usize] = touch.wrote;
-            }
-            again.append(&mut self.parked[touch.key as usize]);
-        }
-    }
 }

@@ -3,45 +3,23 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use rustc_hash::FxHashMap;
+
 use crate::history::Outcome;
 
 use super::Object;
-use super::graph::{CycleShape, Edge, EdgeKind, Graph, Order, is_base};
-use super::record::{MicroOp, NONE, Transactions};
+use super::graph::{Edge, EdgeKind, Graph, Order};
+use super::record::{MicroOp, Transactions};
 
-/// A further condition for a transaction to come next.
-pub(super) trait Gate {
-    /// The transaction with the smallest number comes first.
-    fn priority(&self, transaction: u32) -> u32 {
-        transaction
-    }
-    /// Whether it has to wait. Then [`Gate::on_placed`] says when it may be tried again.
-    fn holds_back(&mut self, _transaction: u32) -> bool {
-        false
-    }
-    /// A transaction took its place: adds those that may be tried again.
-    fn on_placed(&mut self, _transaction: u32, _again: &mut Vec<u32>) {}
-}
-
-/// Dependencies alone decide.
-impl Gate for () {}
-
-/// Puts transactions in an order that respects all edges, and real time if it counts. Gives those that could be placed: all,
-/// unless there is a cycle, or the gate kept some back.
+/// Puts transactions in an order that respects all edges and real time. Returns those that could be placed: all, unless there is
+/// a cycle.
 ///
 /// Real time needs no edges. A transaction may come next only if none that had ended before it began is still missing:
 /// so it has to have begun before the first end among those that are missing.
-pub(super) fn arrange(
-    transactions: &Transactions,
-    committed: &[bool],
-    graph: &Graph,
-    order: Order,
-    gate: &mut impl Gate,
-) -> Vec<u32> {
-    let counts = |kind| kind == EdgeKind::Rw || is_base(kind, CycleShape::Any, order);
+pub(super) fn arrange(transactions: &Transactions, committed: &[bool], graph: &Graph) -> Vec<u32> {
     let mut waits = vec![0u32; graph.nodes()];
     for node in 0..graph.nodes() as u32 {
-        for &(to, _) in graph.edges_from(node).iter().filter(|(_, kind)| counts(*kind)) {
+        for &(to, _) in graph.edges_from(node) {
             waits[to as usize] += 1;
         }
     }
@@ -54,79 +32,64 @@ pub(super) fn arrange(
     let mut by_beginning: Vec<u32> = (0..count as u32).filter(|&one| committed[one as usize]).collect();
     by_beginning.sort_unstable_by_key(|&one| (began(one), one));
     // Transactions are numbered by their ends; one whose end is unknown is before nothing.
-    let ends = |number: u32| {
-        committed[number as usize] && transactions.frames[number as usize].outcome == Outcome::Ok
-    };
+    let ends = |number: u32| transactions.frames[number as usize].outcome == Outcome::Ok;
     let (mut missing, mut begun, mut horizon) = (0u32, 0, 0);
     let mut placed = vec![false; graph.nodes()];
     let mut result = Vec::with_capacity(by_beginning.len());
-    let mut again = Vec::new();
-    let mut ready: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
-    ready.extend(
-        (count as u32..graph.nodes() as u32)
-            .filter(|&hub| waits[hub as usize] == 0)
-            .map(|hub| Reverse((0, hub))),
-    );
+    let hubs = count as u32..graph.nodes() as u32;
+    let mut ready: BinaryHeap<_> = hubs
+        .filter(|&hub| waits[hub as usize] == 0)
+        .map(Reverse)
+        .collect();
     loop {
-        while let Some(Reverse((_, next))) = ready.pop() {
+        while let Some(Reverse(next)) = ready.pop() {
             if (next as usize) < count {
-                if gate.holds_back(next) {
-                    continue;
-                }
                 result.push(next);
-                gate.on_placed(next, &mut again);
-                ready.extend(again.drain(..).map(|one| Reverse((gate.priority(one), one))));
             }
             placed[next as usize] = true;
-            for &(to, _) in graph.edges_from(next).iter().filter(|(_, kind)| counts(*kind)) {
+            for &(to, _) in graph.edges_from(next) {
                 waits[to as usize] -= 1;
-                if waits[to as usize] == 0 {
-                    if to as usize >= count {
-                        ready.push(Reverse((0, to)));
-                    } else if began(to) < horizon {
-                        ready.push(Reverse((gate.priority(to), to)));
-                    }
+                if waits[to as usize] == 0 && (to as usize >= count || began(to) < horizon) {
+                    ready.push(Reverse(to));
                 }
             }
         }
-        let before = horizon;
-        horizon = u64::MAX;
-        if order == Order::Realtime {
-            while (missing as usize) < count && (placed[missing as usize] || !ends(missing)) {
-                missing += 1;
-            }
-            let first = transactions
-                .frames
-                .get(missing as usize)
-                .and_then(|frame| frame.ended);
-            horizon = first.map_or(u64::MAX, |at| at.index);
+        while (missing as usize) < count && (placed[missing as usize] || !ends(missing)) {
+            missing += 1;
         }
+        let first = transactions
+            .frames
+            .get(missing as usize)
+            .and_then(|frame| frame.ended);
+        let before = std::mem::replace(&mut horizon, first.map_or(u64::MAX, |at| at.index));
         if horizon == before {
             return result;
         }
         while let Some(&one) = by_beginning.get(begun).filter(|&&one| began(one) < horizon) {
             if waits[one as usize] == 0 {
-                ready.push(Reverse((gate.priority(one), one)));
+                ready.push(Reverse(one));
             }
             begun += 1;
         }
     }
 }
 
-/// Edges from each transaction to the next of its process.
-pub(super) fn session_edges(transactions: &Transactions, committed: &[bool]) -> Vec<Edge> {
-    let mut last: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
+/// Edges to each transaction from the last acknowledged one of its process. One of unknown outcome may take effect after its
+/// successors. `nodes` are pairs of a node and its transaction, in the order of the transactions.
+pub(super) fn session_edges(
+    transactions: &Transactions,
+    nodes: impl Iterator<Item = (u32, u32)>,
+) -> Vec<Edge> {
+    let mut last: FxHashMap<u64, u32> = FxHashMap::default();
     let mut edges = Vec::new();
-    for (number, frame) in transactions.frames.iter().enumerate() {
-        if committed[number]
-            && let Some(from) = last.insert(frame.process, number as u32)
-        {
-            edges.push(Edge {
-                from,
-                to: number as u32,
-                kind: EdgeKind::Session,
-            });
-        }
+    for (to, number) in nodes {
+        let frame = &transactions.frames[number as usize];
+        let from = match frame.outcome {
+            Outcome::Ok => last.insert(frame.process, to),
+            _ => last.get(&frame.process).copied(),
+        };
+        let kind = EdgeKind::Session;
+        edges.extend(from.map(|from| Edge { from, to, kind }));
     }
     edges
 }
@@ -167,7 +130,7 @@ impl<'a> ReplayState<'a> {
                 true
             }
             MicroOp::Write { key, value } => {
-                self.now[key as usize] = value + 1;
+                self.now[key as usize] = self.transactions.version_of(key, value);
                 true
             }
             MicroOp::Read { key, chain, len } => {
@@ -186,7 +149,10 @@ pub(super) fn verify(transactions: &Transactions, serial: &[u32], order: Order) 
     let replayed = serial
         .iter()
         .all(|&one| transactions.steps(one).iter().all(|&step| store.apply_step(step)));
-    replayed && complete(transactions, serial) && respects_edges(transactions, serial, order)
+    let points = |&one: &u32| [TransactionPoint::Snapshot(one), TransactionPoint::Commit(one)];
+    replayed
+        && complete(transactions, serial)
+        && is_in_order(transactions, serial.iter().flat_map(points), order)
 }
 
 /// Whether all that were acknowledged are there, none that failed, and none twice.
@@ -203,85 +169,11 @@ fn complete(transactions: &Transactions, serial: &[u32]) -> bool {
     once && transactions.frames.iter().zip(there).all(right)
 }
 
-/// Whether nothing comes before what it has to come after.
-fn respects_edges(transactions: &Transactions, serial: &[u32], order: Order) -> bool {
-    let frame = |one: u32| &transactions.frames[one as usize];
-    let mut first_end = u64::MAX;
-    let mut later: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
-    serial.iter().rev().all(|&one| {
-        let began = frame(one).invoked.map_or(0, |at| at.index);
-        let in_time = order != Order::Realtime || began <= first_end;
-        if frame(one).outcome == Outcome::Ok {
-            first_end = first_end.min(frame(one).ended.map_or(u64::MAX, |at| at.index));
-        }
-        let next = later.insert(frame(one).process, one).unwrap_or(NONE);
-        in_time && (order != Order::Session || one < next)
-    })
-}
-
 /// When a transaction takes its snapshot, or commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TransactionPoint {
     Snapshot(u32),
     Commit(u32),
-}
-
-/// Puts snapshots and commits in an order that respects all edges. What depends on another transaction takes its snapshot after
-/// that one's commit; what overwrites something that another one read commits after that one's snapshot.
-pub(super) fn find_schedule(
-    transactions: &Transactions,
-    committed: &[bool],
-    nodes: usize,
-    edges: &[Edge],
-    order: Order,
-) -> Vec<TransactionPoint> {
-    let count = transactions.len() as u32;
-    let mut halves = Vec::with_capacity(edges.len() + committed.len());
-    let mut add = |from: u32, to: u32| {
-        halves.push(Edge {
-            from,
-            to,
-            kind: EdgeKind::Ww,
-        })
-    };
-    (0..count).for_each(|one| add(2 * one, 2 * one + 1));
-    for edge in edges {
-        // The commit of a transaction; the half of a hub that commits lead to, or the one that snapshots lead to.
-        match edge.kind {
-            EdgeKind::Rw => add(2 * edge.from, 2 * edge.to + 1),
-            EdgeKind::Link => {
-                add(2 * edge.from, 2 * edge.to);
-                add(2 * edge.from + 1, 2 * edge.to + 1);
-            }
-            kind if is_base(kind, CycleShape::Apart, order) => {
-                add(2 * edge.from + u32::from(edge.from < count), 2 * edge.to);
-            }
-            _ => {}
-        }
-    }
-    let graph = Graph::new(2 * nodes, &halves);
-    let mut waits = vec![0u32; 2 * nodes];
-    halves.iter().for_each(|edge| waits[edge.to as usize] += 1);
-    let mut ready: std::collections::BTreeSet<u32> = (0..2 * nodes as u32)
-        .filter(|&half| waits[half as usize] == 0)
-        .collect();
-    let mut result = Vec::new();
-    while let Some(half) = ready.pop_first() {
-        if half < 2 * count && committed[half as usize / 2] {
-            result.push(if half % 2 == 0 {
-                TransactionPoint::Snapshot(half / 2)
-            } else {
-                TransactionPoint::Commit(half / 2)
-            });
-        }
-        for &(to, _) in graph.edges_from(half) {
-            waits[to as usize] -= 1;
-            if waits[to as usize] == 0 {
-                ready.insert(to);
-            }
-        }
-    }
-    result
 }
 
 /// Verifies snapshot isolation by its definition: a transaction sees what had been committed when it took its snapshot, and
@@ -332,28 +224,32 @@ pub(super) fn verify_snapshots(
             }
         }
     }
-    complete(transactions, &commits) && is_in_order(transactions, schedule, order)
+    complete(transactions, &commits) && is_in_order(transactions, schedule.iter().copied(), order)
 }
 
 /// Whether whatever has to come later takes its snapshot after the commit.
-fn is_in_order(transactions: &Transactions, schedule: &[TransactionPoint], order: Order) -> bool {
+fn is_in_order(
+    transactions: &Transactions,
+    schedule: impl DoubleEndedIterator<Item = TransactionPoint>,
+    order: Order,
+) -> bool {
     let frame = |one: u32| &transactions.frames[one as usize];
-    // Seen from the end: the first end of those that commit later, and of each process its last transaction that does.
+    // Of the acknowledged transactions that commit later: the first end, and the first of each process.
     let mut first_end = u64::MAX;
-    let mut open: rustc_hash::FxHashMap<u64, u32> = rustc_hash::FxHashMap::default();
-    schedule.iter().rev().all(|&moment| match moment {
+    let mut open: FxHashMap<u64, u32> = FxHashMap::default();
+    schedule.rev().all(|point| match point {
         TransactionPoint::Commit(one) => {
             if frame(one).outcome == Outcome::Ok {
                 first_end = first_end.min(frame(one).ended.map_or(u64::MAX, |at| at.index));
+                let first = open.entry(frame(one).process).or_insert(one);
+                *first = one.min(*first);
             }
-            let first = open.entry(frame(one).process).or_insert(one);
-            *first = one.min(*first);
             true
         }
-        TransactionPoint::Snapshot(one) => match order {
-            Order::Free => true,
-            Order::Session => open.get(&frame(one).process).is_none_or(|&first| first >= one),
-            Order::Realtime => frame(one).invoked.map_or(0, |at| at.index) <= first_end,
-        },
+        TransactionPoint::Snapshot(one) => {
+            let in_session = || open.get(&frame(one).process).is_none_or(|&first| first >= one);
+            let in_time = || frame(one).invoked.map_or(0, |at| at.index) <= first_end;
+            (order == Order::Free || in_session()) && (order != Order::Realtime || in_time())
+        }
     })
 }

@@ -1,9 +1,11 @@
 //! The writers of values, the transactions that count, and the order of a list's versions.
 
+use rustc_hash::FxHashMap;
+
 use crate::history::Outcome;
 
 use super::graph::{Edge, EdgeKind};
-use super::record::{MicroOp, NONE, Transactions};
+use super::record::{MicroOp, NONE, Object, Transactions};
 
 /// Writers of all values, and the transactions that took effect.
 #[derive(Clone, Debug)]
@@ -17,6 +19,9 @@ pub(super) struct Writers {
     pub committed: Vec<bool>,
     /// A key and value that two transactions wrote, or one did twice.
     pub doubled: Option<(u32, u32)>,
+    /// Versions of registers that were written more than once, or that equal the initial state. Each has the transactions that
+    /// may have installed it, sorted.
+    shared: FxHashMap<(u32, u32), Vec<u32>>,
 }
 
 impl Writers {
@@ -37,33 +42,63 @@ impl Writers {
                 .map(|frame| frame.outcome == Outcome::Ok)
                 .collect(),
             doubled: None,
+            shared: FxHashMap::default(),
         };
         let failed = |number: u32| transactions.frames[number as usize].outcome == Outcome::Fail;
-        let mut last = vec![(NONE, 0usize); transactions.keys.len()];
-        for number in 0..transactions.len() as u32 {
-            for &step in transactions.steps(number) {
-                let MicroOp::Write { key, value } = step else {
-                    continue;
-                };
-                let at = writers.index_of(key, value);
-                match writers.writer[at] {
-                    NONE => writers.writer[at] = number,
-                    // What failed may have been tried again.
-                    other if failed(number) && other != number => continue,
-                    other if failed(other) && other != number => writers.writer[at] = number,
-                    _ => {
-                        writers.doubled.get_or_insert((key, value));
-                    }
-                }
-                let (writer, before) = last[key as usize];
-                if writer == number && before != at {
-                    writers.replaced[before] = true;
-                }
-                last[key as usize] = (number, at);
+        let writes = || {
+            (0..transactions.len() as u32).flat_map(|number| {
+                transactions
+                    .steps(number)
+                    .iter()
+                    .filter_map(move |step| match *step {
+                        MicroOp::Write { key, value } => Some((number, key, value)),
+                        MicroOp::Read { .. } => None,
+                    })
+            })
+        };
+        for (number, key, value) in writes() {
+            let at = writers.index_of(key, value);
+            let other = writers.writer[at];
+            // What failed may have been tried again.
+            if other == NONE || failed(other) && !failed(number) {
+                writers.writer[at] = number;
+            }
+            let version = transactions.version_of(key, value);
+            if !failed(number) && (version == 0 || other != NONE && !failed(other)) {
+                writers.doubled.get_or_insert((key, value));
+                writers.shared.entry((key, version)).or_default();
+            }
+        }
+        let mut last = vec![(NONE, 0); transactions.keys.len()];
+        for (number, key, value) in writes() {
+            let (writer, before) = std::mem::replace(&mut last[key as usize], (number, value));
+            if writer == number {
+                let at = writers.index_of(key, before);
+                writers.replaced[at] |= writers.writer[at] == number && before != value;
+            }
+            if failed(number) || writers.shared.is_empty() {
+                continue;
+            }
+            if let Some(sources) = writers
+                .shared
+                .get_mut(&(key, transactions.version_of(key, before)))
+            {
+                sources.pop_if(|source| *source == number);
+            }
+            if let Some(sources) = writers
+                .shared
+                .get_mut(&(key, transactions.version_of(key, value)))
+            {
+                sources.push(number);
             }
         }
         writers.mark_observed(transactions);
         writers
+    }
+
+    /// The transactions whose last write is this version of a register; none if its value identifies its writer.
+    pub(super) fn shared_sources(&self, key: u32, version: u32) -> Option<&[u32]> {
+        self.shared.get(&(key, version)).map(Vec::as_slice)
     }
 
     /// Marks the transactions of unknown outcome that were seen.
@@ -85,11 +120,12 @@ impl Writers {
                 }
             }
         }
-        if transactions.object() == super::Object::Registers {
+        if transactions.object() == Object::Registers {
             for number in 0..transactions.len() as u32 {
                 for &step in transactions.steps(number) {
                     if let MicroOp::Read { key, len, .. } = step
                         && len > 0
+                        && self.shared_sources(key, len).is_none()
                         && unknown(self.find_writer(key, len - 1))
                     {
                         let writer = self.find_writer(key, len - 1);
@@ -181,8 +217,6 @@ pub(super) struct ListOrders {
     pub place: Vec<u32>,
     /// Values that were read only in lists that contradict that chain: nobody knows their place.
     pub stray: Vec<bool>,
-    /// Of each key how many values are acknowledged, or known to be there, and were never read.
-    pub unread: Vec<u32>,
 }
 
 impl ListOrders {
@@ -213,7 +247,6 @@ impl ListOrders {
             chain: chains,
             place,
             stray,
-            unread: vec![0; transactions.keys.len()],
         }
     }
 
@@ -234,7 +267,7 @@ impl ListOrders {
 
     /// All dependencies among transactions that took effect. What was appended and never read comes after everything that
     /// was read.
-    pub(super) fn build_edges(&mut self, transactions: &Transactions, writers: &Writers) -> Edges {
+    pub(super) fn build_edges(&self, transactions: &Transactions, writers: &Writers) -> Edges {
         let mut edges = Edges {
             edges: Vec::new(),
             nodes: transactions.len(),
@@ -270,7 +303,6 @@ impl ListOrders {
                             let unread = &mut unread[key as usize];
                             if unread.last() != Some(&number) {
                                 unread.push(number);
-                                self.unread[key as usize] += 1;
                             }
                         }
                     }

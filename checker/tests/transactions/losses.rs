@@ -25,8 +25,13 @@ fn sequence(transactions: &[&[Step]]) -> Vec<Txn> {
         .collect()
 }
 
+/// Every process has its own node.
 fn finding(txns: &[Txn], level: &str) -> Finding {
-    let transactions = Transactions::of(&history(txns, Object::Lists)).unwrap();
+    let mut history = history(txns, Object::Lists);
+    for operation in &mut history.operations {
+        operation.node = Some(format!("n{}", operation.process).into());
+    }
+    let transactions = Transactions::of(&history).unwrap();
     analyse(&transactions).finding(level.parse().unwrap())
 }
 
@@ -74,6 +79,27 @@ fn a_list_that_continues_without_its_tail_refutes_every_level() {
             );
         }
     }
+}
+
+#[test]
+fn a_history_without_nodes_or_faults_is_checked_by_the_definition_of_its_level() {
+    let txns = sequence(&[&[Append(0, 1)], &[Append(0, 2)], &[Read(0, vec![2])]]);
+    assert_eq!(finding(&txns, "serializable").verdict, Verdict::Invalid);
+    let transactions = Transactions::of(&history(&txns, Object::Lists)).unwrap();
+    let analysis = analyse(&transactions);
+    let weak = analysis.finding("serializable".parse().unwrap());
+    assert_eq!(weak.verdict, Verdict::Valid);
+    assert!(
+        weak.sentence.contains("lack 1 committed append"),
+        "{}",
+        weak.sentence
+    );
+    let strong = analysis.finding("strong-read-committed".parse().unwrap());
+    assert!(
+        strong.sentence.contains(": a lost write ("),
+        "{}",
+        strong.sentence
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 use perjury_simulator::Scheduler;
 use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
@@ -57,7 +57,7 @@ pub struct TestArgs {
     /// Isolation level to check transactions against, such as read-committed, snapshot-isolation or serializable. Default:
     /// the one that the system declares, or strict-serializable.
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
-    pub isolation: Option<Level>,
+    pub isolation: Option<IsolationLevel>,
     /// Faults to inject while clients run, comma-separated; `perjury list nemeses` names them.
     #[arg(
         long,

@@ -1,7 +1,7 @@
 //! `--expect` and `--isolation`: checking another guarantee than the one that the system declares.
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::{Isolation, Level};
+use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Order};
 
 use super::CommandError;
 use crate::foreign::description::Guarantee;
@@ -10,11 +10,11 @@ use crate::foreign::description::Guarantee;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Expectation {
     pub registers: Option<Promise>,
-    pub isolation: Option<Level>,
+    pub isolation: Option<IsolationLevel>,
 }
 
 impl Expectation {
-    pub fn new(expect: Option<Guarantee>, isolation: Option<Level>) -> Result<Self, CommandError> {
+    pub fn new(expect: Option<Guarantee>, isolation: Option<IsolationLevel>) -> Result<Self, CommandError> {
         match (expect, isolation) {
             (Some(expect), Some(level)) if expect != Guarantee::Isolation(level) => {
                 Err(CommandError::Usage(format!(
@@ -59,7 +59,7 @@ pub fn has_transactions(workload: &str) -> bool {
 }
 
 /// Rejects a level under which the workload checks nothing, or fails a correct system.
-pub fn validate_isolation(workload: &str, level: Level) -> Result<(), CommandError> {
+pub fn validate_isolation(workload: &str, level: IsolationLevel) -> Result<(), CommandError> {
     let least = match workload {
         "bank" => Isolation::ConsistentView,
         "long-fork" => Isolation::RepeatableRead,
@@ -70,7 +70,16 @@ pub fn validate_isolation(workload: &str, level: Level) -> Result<(), CommandErr
             )));
         }
     };
-    if level.isolation >= least {
+    let is_enough = |isolation| {
+        level.implies(
+            Level {
+                isolation,
+                order: Order::Free,
+            }
+            .into(),
+        )
+    };
+    if is_enough(least) || is_enough(Isolation::SnapshotIsolation) {
         return Ok(());
     }
     Err(CommandError::Usage(format!(

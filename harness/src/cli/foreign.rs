@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 use perjury_results::{DescriptionRecord, TestRecord, implied_promise};
 use perjury_runner::{Action, Input, Notice, Runner, exit};
 use perjury_systems::registry;
@@ -104,7 +104,7 @@ fn serves_workload(description: &Description, workload: &str) -> bool {
 }
 
 /// Whether a workload checks no more than is guaranteed: some know nothing weaker than linearizability.
-fn is_fair(workload: &str, promise: Promise, isolation: Option<Level>) -> bool {
+fn is_fair(workload: &str, promise: Promise, isolation: Option<IsolationLevel>) -> bool {
     match workload {
         _ if isolation.is_some() && has_transactions(workload) => true,
         "set" | "counter" => true,

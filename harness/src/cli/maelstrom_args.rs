@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 
 use super::parse::seconds_or_duration;
 
@@ -35,7 +35,7 @@ pub struct MaelstromArgs {
     pub nemesis_interval: Option<Duration>,
     /// Isolation levels to check transactions against, comma-separated.
     #[arg(long, value_name = "MODELS", help_heading = HEADING, value_delimiter = ',', conflicts_with = "isolation")]
-    pub consistency_models: Vec<Level>,
+    pub consistency_models: Vec<IsolationLevel>,
     /// Fraction of requests that must succeed: `total`, or a number from 0 to 1. Clients then wait 5s by default.
     #[arg(long, value_name = "FRACTION", help_heading = HEADING, value_parser = availability)]
     pub availability: Option<String>,
@@ -110,7 +110,7 @@ impl MaelstromArgs {
         Ok(given.collect())
     }
 
-    fn strongest_model(&self) -> Result<Option<Level>, String> {
+    fn strongest_model(&self) -> Result<Option<IsolationLevel>, String> {
         let models = &self.consistency_models;
         let strongest = models
             .iter()

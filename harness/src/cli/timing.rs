@@ -121,7 +121,7 @@ pub fn external(record: &TestRecord, description: &Description) -> External {
         },
         always_available: promise == Promise::Eventual,
         pins_clients: level.map_or(promise == Promise::Sequential, |level| {
-            level.order == Order::Session
+            level.order() == Order::Session
         }),
         convergence_ms: convergence(record).unwrap_or_default().as_millis() as u64,
         waits: record.waits.clone(),

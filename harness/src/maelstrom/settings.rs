@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 
 use super::dialect::Dialect;
 use super::network::Latency;
@@ -20,7 +20,7 @@ pub struct Settings {
     /// How long nodes are left alone before the final reads.
     pub settle: Duration,
     /// The level that transactions are judged at.
-    pub isolation: Level,
+    pub isolation: IsolationLevel,
     /// The least share of operations that has to be served.
     pub availability: Option<f64>,
     /// Whom `topology` names as neighbours, in the workload `broadcast`.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use perjury_checker::budget::Budget;
 pub(super) use perjury_checker::transactions::Evidence as Proof;
-use perjury_checker::transactions::{Leg, Level, Transactions, analyse};
+use perjury_checker::transactions::{IsolationLevel, Leg, Transactions, analyse_within};
 use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
@@ -57,6 +58,9 @@ pub(crate) struct Arrow {
     pub label: String,
 }
 
+/// Limits the search that is repeated for a drawing. Without its result the report shows the counterexample as text.
+const MAX_STATES: u64 = 10_000_000;
+
 /// The proofs of anomalies in a run, by the operations that are part of them.
 pub(crate) struct Proofs(BTreeMap<(String, Vec<usize>), Vec<Proof>>);
 
@@ -68,14 +72,15 @@ impl Proofs {
         let levels = findings
             .filter(|finding| finding.verdict == Verdict::Invalid)
             .filter_map(|finding| {
-                let level: Level = finding.property.parse().ok()?;
+                let level: IsolationLevel = finding.property.parse().ok()?;
                 Some((finding, level))
             });
         for (finding, level) in levels {
             let Ok(transactions) = Transactions::of(&evidence.history) else {
                 continue;
             };
-            for proof in analyse(&transactions).evidence(level) {
+            let analysis = analyse_within(&transactions, &Budget::default().with_states(MAX_STATES));
+            for proof in analysis.evidence_at(level) {
                 let proof = with_client_names(proof, evidence);
                 let mut members: Vec<usize> = proof.members.iter().map(|member| member.operation).collect();
                 members.sort_unstable();
@@ -104,7 +109,12 @@ impl Proofs {
             .filter(|other| other.operations == witness.operations)
             .count();
         let proof = self.0.get(&(finding.property.clone(), members))?.get(place)?;
-        (proof.legs.len() <= MAX_DRAWN_TRANSACTIONS).then_some(proof)
+        // The verdict may rest on options that the history lacks, such as an initial value.
+        let is_same = witness
+            .story
+            .first()
+            .is_some_and(|title| title.starts_with(&proof.title()));
+        (is_same && proof.legs.len() <= MAX_DRAWN_TRANSACTIONS).then_some(proof)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `txn-list-append` and `txn-rw-register`: the usual transactions, sent once, and judged at the level that was asked for.
 
 use perjury_checker::linearizability::Watch;
-use perjury_checker::transactions::{Level, Online, TransactionModel};
+use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
 use perjury_checker::{Finding, History};
 use rand_chacha::ChaCha8Rng;
 
@@ -14,7 +14,7 @@ use crate::workload::{Call, MinimumCoverage, Workload};
 pub struct Txn {
     model: TransactionModel,
     generator: TransactionsWorkload,
-    isolation: Level,
+    isolation: IsolationLevel,
 }
 
 impl Txn {
@@ -57,12 +57,12 @@ impl Workload for Txn {
         true
     }
 
-    fn judge(&self, history: &History, _options: &perjury_checker::Options) -> Vec<Finding> {
-        vec![self.model.check(history, self.isolation)]
+    fn judge(&self, history: &History, options: &perjury_checker::Options) -> Vec<Finding> {
+        vec![self.model.check_within(history, self.isolation, &options.budget)]
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::new(self.isolation)))
+        Some(Box::new(Online::at(self.isolation)))
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {

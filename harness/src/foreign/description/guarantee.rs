@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 
 const MODELS: [(&str, Promise); 4] = [
     ("linearizable", Promise::Linearizable),
@@ -19,7 +19,7 @@ pub enum Guarantee {
     /// Of operations on one key.
     Registers(Promise),
     /// Of transactions.
-    Isolation(Level),
+    Isolation(IsolationLevel),
 }
 
 impl Guarantee {
@@ -49,7 +49,7 @@ impl FromStr for Guarantee {
             return Ok(Guarantee::Registers(*promise));
         }
         text.parse().map(Guarantee::Isolation).map_err(|_| {
-            let levels: Vec<&str> = Level::all().map(Level::name).collect();
+            let levels: Vec<&str> = IsolationLevel::all().map(IsolationLevel::name).collect();
             format!(
                 "unknown guarantee {text:?}; expected one of: {}; or an isolation level: {}",
                 MODELS.map(|model| model.0).join(", "),

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 use perjury_runner::Failover;
 
 pub use guarantee::Guarantee;
@@ -162,7 +162,7 @@ pub struct Description {
     /// The promise that the file states, if any.
     pub promise: Option<Promise>,
     /// The isolation level that the file states, if any.
-    pub isolation: Option<Level>,
+    pub isolation: Option<IsolationLevel>,
     /// How long it takes to replace its leader.
     pub failover: Failover,
     /// Whether everything that nodes write before the clients start survives a power failure.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
-use perjury_checker::transactions::Level;
+use perjury_checker::transactions::IsolationLevel;
 use perjury_runner::Failover;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
@@ -17,7 +17,7 @@ use super::{
 };
 
 type Key<'a, 'i> = &'a Spanned<DeString<'i>>;
-type Promises = (Option<Promise>, Option<Level>);
+type Promises = (Option<Promise>, Option<IsolationLevel>);
 type Item<'a, 'i> = &'a Spanned<DeValue<'i>>;
 
 const TOP: &[&str] = &["about", "install", "node", "client"];

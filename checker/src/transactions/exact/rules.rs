@@ -1,0 +1,324 @@
+//! What each level requires of a commit order, as clauses for the solver.
+//!
+//! The writers of a key install their versions in commit order. If T read W's version and another writer U lies between them,
+//! T missed U. Serializability and snapshot isolation never allow that. Weaker levels allow it unless U is visible to T
+//! (Biswas and Enea, "On the Complexity of Checking Transactional Consistency", 2019).
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashMap;
+
+use crate::history::Outcome;
+
+use super::super::graph::{EdgeKind, Order};
+use super::super::isolation::Rule;
+use super::super::record::NONE;
+use super::Effort;
+use super::accesses::Source;
+use super::problem::{LocalRead, Problem};
+use super::sequence::Sequence;
+use super::solver::{Constraints, Literal};
+
+pub(super) struct Rules<'a> {
+    problem: &'a Problem<'a>,
+    /// By key, in commit order.
+    writers: Vec<Vec<u32>>,
+    /// By key: the transactions that read its initial state.
+    initial_readers: Vec<Vec<u32>>,
+    /// By node: the search that reached it last, the node that it came from, and whether that step needs the current order.
+    reached: Vec<(u64, u32, bool)>,
+    searches: u64,
+}
+
+/// By key: the reads that missed a writer, with their steps.
+type Stale = FxHashMap<u32, Vec<(u32, Option<u32>)>>;
+
+impl<'a> Rules<'a> {
+    pub(super) fn new(problem: &'a Problem<'a>, order: &Sequence) -> Self {
+        let mut writers = problem.writers.clone();
+        for writers in &mut writers {
+            writers.sort_unstable_by_key(|&writer| order.label(problem.commit(writer)));
+        }
+        let mut initial_readers = vec![Vec::new(); writers.len()];
+        for member in 0..problem.members.len() as u32 {
+            for read in problem.reads.get(member) {
+                if read.source == Source::Initial {
+                    initial_readers[read.key as usize].push(member);
+                }
+            }
+        }
+        Rules {
+            problem,
+            writers,
+            initial_readers,
+            reached: vec![(0, NONE, false); problem.forwards.nodes()],
+            searches: 0,
+        }
+    }
+
+    /// The number of a key's writers that commit before a node.
+    fn writers_before(&self, key: u32, node: u32, order: &Sequence) -> usize {
+        self.writers[key as usize]
+            .partition_point(|&writer| order.precedes(self.problem.commit(writer), node))
+    }
+
+    fn last_writer_before(&self, key: u32, node: u32, order: &Sequence) -> Option<u32> {
+        let last = self.writers_before(key, node, order).checked_sub(1)?;
+        Some(self.writers[key as usize][last])
+    }
+
+    /// The writer that replaced a version, if it commits before the reader begins.
+    fn first_missed(&self, reader: u32, key: u32, source: Option<u32>, order: &Sequence) -> Option<u32> {
+        let problem = self.problem;
+        let next = source.map_or(0, |writer| {
+            self.writers_before(key, problem.commit(writer), order) + 1
+        });
+        let missed = self.writers[key as usize].get(next).copied();
+        missed.filter(|&missed| order.precedes(problem.commit(missed), problem.begin(reader)))
+    }
+
+    fn check_reads(&mut self, reader: u32, order: &Sequence, effort: &mut Effort) -> Option<Vec<Literal>> {
+        let problem = self.problem;
+        let (mut stale, mut floor) = (Stale::default(), u64::MAX);
+        for read in problem.reads.get(reader) {
+            effort.spend(1);
+            let source = match read.source {
+                Source::Own => continue,
+                Source::Ambiguous => match self.check_ambiguous(reader, read, order) {
+                    None => continue,
+                    clause => return clause,
+                },
+                Source::Initial => None,
+                Source::Writer(writer) => Some(writer),
+            };
+            let Some(missed) = self.first_missed(reader, read.key, source, order) else {
+                continue;
+            };
+            if problem.must_read_latest(reader, read) {
+                let mut clause = vec![(problem.begin(reader), problem.commit(missed))];
+                clause.extend(source.map(|source| (problem.commit(missed), problem.begin(source))));
+                return Some(clause);
+            }
+            if problem.level.rule >= Rule::MonotonicAtomicView {
+                stale.entry(read.key).or_default().push((read.index, source));
+                floor = floor.min(order.label(missed));
+            }
+        }
+        if stale.is_empty() {
+            return None;
+        }
+        self.find_visible(reader, &stale, floor, order, effort)
+    }
+
+    /// A read of a value that several transactions wrote needs one of them as the last writer before it, or at the weaker
+    /// levels, anywhere before it.
+    fn check_ambiguous(&self, reader: u32, read: &LocalRead, order: &Sequence) -> Option<Vec<Literal>> {
+        let problem = self.problem;
+        let (input, number) = (problem.input, problem.members[reader as usize]);
+        let (key, version) = {
+            let read = input.accesses.reads(number)[read.index as usize];
+            (read.key, read.version)
+        };
+        let sources = input.writers.shared_sources(key, version).unwrap_or_default();
+        let last = self.last_writer_before(read.key, problem.begin(reader), order);
+        let last = last.filter(|_| problem.must_read_latest(reader, read));
+        match last {
+            Some(last) if sources.binary_search(&problem.members[last as usize]).is_ok() => return None,
+            None if version == 0 => return None,
+            _ => {}
+        }
+        let mut clause = Vec::from_iter(last.map(|last| (problem.begin(reader), problem.commit(last))));
+        let others = sources.iter().filter(|&&source| source != number);
+        for source in others.filter_map(|&source| problem.local(source)) {
+            let literal = match last {
+                _ if order.precedes(problem.begin(reader), problem.commit(source)) => (source, reader),
+                Some(last) => (last, source),
+                None => return None,
+            };
+            if !self.ended_before(literal.1, literal.0) {
+                clause.push((problem.commit(literal.0), problem.begin(literal.1)));
+            }
+        }
+        Some(clause)
+    }
+
+    /// Whether real time counts and orders two transactions.
+    fn ended_before(&self, one: u32, other: u32) -> bool {
+        let problem = self.problem;
+        let frame =
+            |member: u32| &problem.input.transactions.frames[problem.members[member as usize] as usize];
+        let times = frame(one).ended.zip(frame(other).invoked);
+        problem.level.order == Order::Realtime
+            && frame(one).outcome == Outcome::Ok
+            && times.is_some_and(|(end, start)| end.index < start.index)
+    }
+
+    /// Searches the transactions that are visible to a reader, back to the label `floor`, for one whose write it missed.
+    /// At these levels a transaction is one node.
+    fn find_visible(
+        &mut self,
+        reader: u32,
+        stale: &Stale,
+        floor: u64,
+        order: &Sequence,
+        effort: &mut Effort,
+    ) -> Option<Vec<Literal>> {
+        let problem = self.problem;
+        let rule = problem.level.rule;
+        self.searches += 1;
+        self.reached[reader as usize] = (self.searches, NONE, false);
+        // A node, and the first of the reader's steps to which it is visible.
+        let mut queue = VecDeque::from([(reader, 0)]);
+        let mut parents = Vec::new();
+        while let Some((node, from_step)) = queue.pop_front() {
+            let member = problem.member_at(node);
+            let written = member.map_or(&[][..], |member| problem.written.get(member));
+            effort.spend(1 + written.len());
+            for key in written.iter().filter(|_| node != reader) {
+                let missed = stale.get(key).into_iter().flatten().find(|(step, source)| {
+                    *step >= from_step && source.is_none_or(|source| order.precedes(source, node))
+                });
+                if let Some((_, source)) = missed {
+                    let mut clause = Vec::from_iter(source.map(|source| (node, source)));
+                    clause.extend(self.reverse_choices_from(node));
+                    return Some(clause);
+                }
+            }
+            if rule == Rule::ConsistentView {
+                let given = problem.backwards.edges_from(node);
+                parents.extend(given.iter().map(|&(parent, _)| (parent, 0, false)));
+                let replaced = written
+                    .iter()
+                    .filter_map(|&key| self.last_writer_before(key, node, order));
+                parents.extend(replaced.map(|parent| (parent, 0, true)));
+            } else if node == reader || rule == Rule::Causal {
+                self.add_observed(node, floor, order, &mut parents);
+            }
+            effort.spend(parents.len());
+            for (parent, step, chosen) in parents.drain(..) {
+                if order.label(parent) >= floor && self.reached[parent as usize].0 != self.searches {
+                    self.reached[parent as usize] = (self.searches, node, chosen);
+                    if chosen {
+                        queue.push_back((parent, step));
+                    } else {
+                        queue.push_front((parent, step));
+                    }
+                }
+            }
+        }
+        None
+    }
+
+    /// Adds the transactions that are directly visible to one, with the step from which they are.
+    fn add_observed(&self, member: u32, floor: u64, order: &Sequence, found: &mut Vec<(u32, u32, bool)>) {
+        let problem = self.problem;
+        let rule = problem.level.rule;
+        let is_recent = |&other: &u32| order.label(other) >= floor;
+        for read in problem.reads.get(member) {
+            let step = if rule == Rule::MonotonicAtomicView {
+                read.index + 1
+            } else {
+                0
+            };
+            if let Source::Writer(writer) = read.source {
+                found.push((writer, step, false));
+            }
+            let elements = problem.writers[read.key as usize][..read.shown as usize].iter();
+            found.extend(
+                elements
+                    .rev()
+                    .copied()
+                    .take_while(is_recent)
+                    .map(|writer| (writer, step, false)),
+            );
+        }
+        let previous = |&member: &u32| Some(problem.previous[member as usize]).filter(|&one| one != NONE);
+        let earlier = std::iter::successors(previous(&member), previous).take_while(is_recent);
+        let depth = match rule {
+            Rule::MonotonicAtomicView => 0,
+            Rule::ReadAtomic => usize::MAX,
+            _ => 1,
+        };
+        found.extend(earlier.take(depth).map(|earlier| (earlier, 0, false)));
+    }
+
+    /// The opposites of the overwrites on the path from a node to the reader.
+    fn reverse_choices_from(&self, node: u32) -> impl Iterator<Item = Literal> {
+        let next = |&node: &u32| Some(self.reached[node as usize].1).filter(|&next| next != NONE);
+        std::iter::successors(Some(node), next).filter_map(|node| {
+            let (_, next, chosen) = self.reached[node as usize];
+            chosen.then_some((next, node))
+        })
+    }
+
+    /// Under snapshot isolation, writers of one key do not overlap.
+    fn check_conflicts(&self, writer: u32, order: &Sequence) -> Option<Vec<Literal>> {
+        let problem = self.problem;
+        let (begin, commit) = (problem.begin(writer), problem.commit(writer));
+        problem.written.get(writer).iter().find_map(|&key| {
+            let other = self.last_writer_before(key, commit, order)?;
+            let overlaps = order.precedes(begin, problem.commit(other));
+            overlaps.then(|| vec![(problem.commit(other), begin), (commit, problem.begin(other))])
+        })
+    }
+
+    fn committing(&self, node: u32) -> Option<u32> {
+        let member = self.problem.member_at(node);
+        member.filter(|&member| self.problem.commit(member) == node)
+    }
+
+    fn add_readers(&self, writer: u32, affected: &mut Vec<u32>) {
+        let edges = self.problem.forwards.edges_from(self.problem.commit(writer));
+        let reads = edges.iter().filter(|edge| edge.1 == EdgeKind::Wr);
+        affected.extend(reads.map(|edge| edge.0));
+    }
+}
+
+impl Constraints for Rules<'_> {
+    fn find_violation(&mut self, node: u32, order: &Sequence, effort: &mut Effort) -> Option<Vec<Literal>> {
+        let member = self.problem.member_at(node);
+        let member = member.filter(|&member| self.problem.begin(member) == node)?;
+        let clause = self.check_reads(member, order, effort);
+        if clause.is_none() && self.problem.level.rule == Rule::SnapshotIsolation {
+            return self.check_conflicts(member, order);
+        }
+        clause
+    }
+
+    fn before_move(&mut self, nodes: &[u32], order: &Sequence) {
+        for &node in nodes {
+            for &key in self
+                .committing(node)
+                .map_or(&[][..], |one| self.problem.written.get(one))
+            {
+                let at = self.writers_before(key, node, order);
+                self.writers[key as usize].remove(at);
+            }
+        }
+    }
+
+    fn after_move(&mut self, nodes: &[u32], order: &Sequence, affected: &mut Vec<u32>) {
+        let problem = self.problem;
+        for &node in nodes {
+            affected.extend(problem.member_at(node).map(|member| problem.begin(member)));
+            let Some(writer) = self.committing(node) else {
+                continue;
+            };
+            self.add_readers(writer, affected);
+            for &key in problem.written.get(writer) {
+                let at = self.writers_before(key, node, order);
+                let writers = &self.writers[key as usize];
+                affected.extend(writers.get(at).map(|&next| problem.begin(next)));
+                match at.checked_sub(1) {
+                    Some(last) => self.add_readers(writers[last], affected),
+                    None => affected.extend(
+                        self.initial_readers[key as usize]
+                            .iter()
+                            .map(|&one| problem.begin(one)),
+                    ),
+                }
+                self.writers[key as usize].insert(at, writer);
+            }
+        }
+    }
+}
