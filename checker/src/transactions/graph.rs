@@ -135,6 +135,15 @@ impl Graph {
         sorted
     }
 
+    pub(super) fn edges(&self) -> impl Iterator<Item = Edge> {
+        let leaving = |from| {
+            self.edges_from(from)
+                .iter()
+                .map(move |&(to, kind)| Edge { from, to, kind })
+        };
+        (0..self.nodes() as u32).flat_map(leaving)
+    }
+
     pub(super) fn edges_from(&self, node: u32) -> &[(u32, EdgeKind)] {
         let at = node as usize;
         &self.edges[self.offsets[at] as usize..self.offsets[at + 1] as usize]

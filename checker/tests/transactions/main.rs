@@ -38,32 +38,29 @@ const DELETED: i64 = 0;
 
 type Lists = [Vec<i64>; KEYS];
 
-/// The history of these transactions. A register has the last element of what would be its list.
-fn history(txns: &[Txn], object: Object) -> History {
+/// A register has the last element of what would be its list.
+fn steps_value(steps: &[Step], object: Object, with_results: bool) -> Value {
     let lists = object == Object::Lists;
-    let element = |value: i64| {
+    let element = |&value: &i64| {
         if value == DELETED {
             Value::Nil
         } else {
             Value::Int(value)
         }
     };
-    let value = |steps: &[Step], ended: bool| {
-        let list = |list: &[i64]| match list.last() {
-            _ if lists => Value::from(list.iter().map(|&value| Value::Int(value)).collect::<Vec<_>>()),
-            last => last.map_or(Value::Nil, |&value| element(value)),
+    let step = |step: &Step| {
+        let (name, key, value) = match step {
+            Step::Append(key, value) => (if lists { "append" } else { "w" }, key, element(value)),
+            Step::Read(key, _) if !with_results => ("r", key, Value::Nil),
+            Step::Read(key, saw) if lists => ("r", key, saw.iter().map(element).collect::<Vec<_>>().into()),
+            Step::Read(key, saw) => ("r", key, saw.last().map_or(Value::Nil, element)),
         };
-        let write = if lists { "append" } else { "w" };
-        let step = |step: &Step| match step {
-            Step::Append(key, value) => vec![write.into(), (*key as i64).into(), element(*value)],
-            Step::Read(key, saw) => vec![
-                "r".into(),
-                (*key as i64).into(),
-                if ended { list(saw) } else { Value::Nil },
-            ],
-        };
-        Value::from(steps.iter().map(|one| Value::from(step(one))).collect::<Vec<_>>())
+        Value::from(vec![name.into(), (*key as i64).into(), value])
     };
+    Value::from(steps.iter().map(step).collect::<Vec<_>>())
+}
+
+fn history(txns: &[Txn], object: Object) -> History {
     let mut events = Vec::new();
     for txn in txns {
         events.push((txn.began, txn, EventKind::Invoke));
@@ -86,7 +83,7 @@ fn history(txns: &[Txn], object: Object) -> History {
             kind,
             f: Function::Txn,
             key: None,
-            value: value(&txn.steps, kind == EventKind::Ok),
+            value: steps_value(&txn.steps, object, kind == EventKind::Ok),
             error: None,
             observed: None,
             version: None,

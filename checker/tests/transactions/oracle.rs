@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use perjury_checker::transactions::read;
+
 use super::*;
 
 /// `PERJURY_ORACLE_HISTORIES=1000000` asks for more histories, and `2000000..3000000` for others.
@@ -408,6 +410,39 @@ fn compare(object: Object, repeats: bool, rounds: impl Iterator<Item = u64>) {
 
 fn show(txns: &[Txn]) -> String {
     txns.iter().map(|txn| format!("{txn:?}\n")).collect()
+}
+
+#[test]
+fn histories_without_invocations_get_the_same_verdicts_where_real_time_does_not_count() {
+    for round in rounds().step_by(3) {
+        let object = [Object::Lists, Object::Registers][round as usize % 2];
+        let mut txns = generator::generate(&mut Rng(Rng(28 << 48 ^ round).next()), false);
+        txns.retain(|txn| txn.ended.is_some());
+        txns.sort_by_key(|txn| txn.ended);
+        let completion = |txn: &Txn| {
+            let steps = steps_value(&txn.steps, object, txn.outcome == Outcome::Ok);
+            let kind = format!("{:?}", txn.outcome).to_lowercase();
+            serde_json::json!({"process": txn.process, "type": kind, "f": "txn", "value": steps}).to_string()
+        };
+        let text: Vec<String> = txns.iter().map(completion).collect();
+        let transactions = read(text.join("\n").as_bytes()).unwrap().transactions;
+        let (analysis, holds) = (analyse(&transactions), Oracle::levels_of(&txns, object));
+        for level in IsolationLevel::all()
+            .filter(|level| level.order() != Order::Realtime && !level.name().ends_with("uncommitted"))
+        {
+            let expected = if holds.contains(level.name()) {
+                Verdict::Valid
+            } else {
+                Verdict::Invalid
+            };
+            assert_eq!(
+                analysis.verdict_at(level),
+                expected,
+                "round {round}: {level}\n{}",
+                show(&txns)
+            );
+        }
+    }
 }
 
 #[test]

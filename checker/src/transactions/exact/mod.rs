@@ -1,13 +1,14 @@
 //! The exact decision of a level from read committed upwards: is there a commit order that satisfies it?
 //!
 //! Registers do not show the order of their versions, nor do lists for elements that were never read. `problem` builds the graph
-//! of what is known, `rules` states the level as clauses, and `solver` orders the graph or proves that impossible. `shrink` and
-//! `proof` then turn a refutation into a few transactions and the reasons why they cannot be ordered.
+//! of what is known, `rules` states the level as clauses, and `solver` orders the graph or proves that impossible. `saturation` gives
+//! it a head start where the history has no times. `shrink` and `proof` turn a refutation into a few transactions and the reasons why they cannot be ordered.
 
 mod accesses;
 mod problem;
 mod proof;
 mod rules;
+mod saturation;
 mod sequence;
 mod shrink;
 mod solver;
@@ -16,6 +17,7 @@ use std::collections::BTreeMap;
 
 use crate::budget::{Budget, Spent};
 
+use super::graph::Order;
 use super::isolation::{IsolationLevel, Rule};
 use super::record::Transactions;
 use super::serial::{TransactionPoint, verify, verify_snapshots};
@@ -143,8 +145,17 @@ pub(super) fn decide(input: &Input, level: IsolationLevel, effort: &mut Effort) 
     if let Err(spent) = effort.check() {
         return Decision::Open(spent.to_string());
     }
-    let problem = Problem::new(input, level, &everything);
-    match solve(&problem, effort) {
+    let mut problem = Problem::new(input, level, &everything);
+    let has_times = input
+        .transactions
+        .frames
+        .iter()
+        .any(|frame| frame.invoked.is_some());
+    let mut prepared = Ok(());
+    if !has_times && level.rule >= Rule::RepeatableRead && level.order >= Order::Session {
+        prepared = saturation::saturate(&mut problem, effort);
+    }
+    match prepared.and_then(|()| solve(&problem, effort)) {
         Err(spent) => Decision::Open(spent.to_string()),
         Ok(None) => Decision::Refuted(everything.transactions),
         Ok(Some(Solution::Conflict(nodes, order))) => {

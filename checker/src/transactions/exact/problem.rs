@@ -67,6 +67,8 @@ pub(super) struct Problem<'a> {
     pub writers: Vec<Vec<u32>>,
     /// By transaction: the previous one of its session that committed, if the level counts sessions.
     pub previous: Vec<u32>,
+    /// By transaction: smaller for those that probably took effect earlier.
+    pub ranks: Vec<u32>,
     pub forwards: Graph,
     pub backwards: Graph,
 }
@@ -82,6 +84,10 @@ impl<'a> Problem<'a> {
             written: Rows::new(),
             writers: Vec::new(),
             previous: vec![NONE; members.len()],
+            ranks: members
+                .iter()
+                .map(|&number| input.ranks[number as usize])
+                .collect(),
             members,
             forwards: Graph::default(),
             backwards: Graph::default(),
@@ -124,13 +130,18 @@ impl<'a> Problem<'a> {
             to: problem.commit(member),
             kind: EdgeKind::Link,
         }));
-        let nodes = (with_time + shift) as usize;
-        problem.forwards = Graph::new(nodes, &edges);
-        edges
-            .iter_mut()
-            .for_each(|edge| std::mem::swap(&mut edge.from, &mut edge.to));
-        problem.backwards = Graph::new(nodes, &edges);
+        problem.set_edges((with_time + shift) as usize, &edges);
         problem
+    }
+
+    pub(super) fn set_edges(&mut self, nodes: usize, edges: &[Edge]) {
+        let reverse = |&Edge { from, to, kind }: &Edge| Edge {
+            from: to,
+            to: from,
+            kind,
+        };
+        self.forwards = Graph::new(nodes, edges);
+        self.backwards = Graph::new(nodes, &edges.iter().map(reverse).collect::<Vec<_>>());
     }
 
     fn add_accesses(&mut self, selection: &Selection, edges: &mut Vec<Edge>) {
@@ -228,6 +239,10 @@ impl<'a> Problem<'a> {
         Some(node / self.nodes_each).filter(|&member| (member as usize) < self.members.len())
     }
 
+    pub(super) fn committing_at(&self, node: u32) -> Option<u32> {
+        self.member_at(node).filter(|&member| self.commit(member) == node)
+    }
+
     /// Whether a read has to return the last version before its transaction.
     pub(super) fn must_read_latest(&self, member: u32, read: &LocalRead) -> bool {
         let number = self.members[member as usize];
@@ -240,7 +255,7 @@ impl<'a> Problem<'a> {
     /// A topological order that is close to the order in which the transactions probably took effect; none if there is a cycle.
     pub(super) fn guess_order(&self) -> Option<Vec<u32>> {
         let mut members: Vec<u32> = (0..self.members.len() as u32).collect();
-        members.sort_by_key(|&member| self.input.ranks[self.members[member as usize] as usize]);
+        members.sort_by_key(|&member| self.ranks[member as usize]);
         let nodes = self.forwards.nodes();
         let mut order = Vec::with_capacity(nodes);
         let (mut entered, mut placed) = (vec![false; nodes], vec![false; nodes]);

@@ -262,11 +262,6 @@ impl<'a> Rules<'a> {
         })
     }
 
-    fn committing(&self, node: u32) -> Option<u32> {
-        let member = self.problem.member_at(node);
-        member.filter(|&member| self.problem.commit(member) == node)
-    }
-
     fn add_readers(&self, writer: u32, affected: &mut Vec<u32>) {
         let edges = self.problem.forwards.edges_from(self.problem.commit(writer));
         let reads = edges.iter().filter(|edge| edge.1 == EdgeKind::Wr);
@@ -288,7 +283,8 @@ impl Constraints for Rules<'_> {
     fn before_move(&mut self, nodes: &[u32], order: &Sequence) {
         for &node in nodes {
             for &key in self
-                .committing(node)
+                .problem
+                .committing_at(node)
                 .map_or(&[][..], |one| self.problem.written.get(one))
             {
                 let at = self.writers_before(key, node, order);
@@ -301,7 +297,7 @@ impl Constraints for Rules<'_> {
         let problem = self.problem;
         for &node in nodes {
             affected.extend(problem.member_at(node).map(|member| problem.begin(member)));
-            let Some(writer) = self.committing(node) else {
+            let Some(writer) = self.problem.committing_at(node) else {
                 continue;
             };
             self.add_readers(writer, affected);
