@@ -21,7 +21,8 @@ pub fn judge(bytes: &[u8], format: Option<FileFormat>) -> bool {
             // What is read as its recorder meant it is no less of a history.
             if let Ok(reading) = open(bytes, format) {
                 let events = reading.history.into_events();
-                assert!(History::from_events(events).is_ok());
+                let paired = History::from_events(events).map(drop);
+                assert_eq!(paired, Ok(()), "{}", String::from_utf8_lossy(bytes));
             }
             let events = parsed.history.clone().into_events();
             if events.iter().all(shallow) {

@@ -16,7 +16,7 @@ fn files() -> u64 {
     std::env::var("PERJURY_MUTATIONS").map_or(4_000, |number| number.parse().unwrap())
 }
 
-const BY_HAND: [&str; 13] = [
+const BY_HAND: [&str; 15] = [
     "; a comment\n[{:process 0, :type :invoke, :f :write, :value 1}\n {:f :write :type :ok :process 0 :value 1, :time 5}\n \
      {:process :nemesis, :type :info, :f :start, :value #{\"a\" \\newline}}]",
     "#jepsen.history.Op{:process 0, :type :invoke, :f :read, :value [7 nil]} #_ {:x}\n\
@@ -41,10 +41,15 @@ const BY_HAND: [&str; 13] = [
      \"Value\":{\"Value\":\"7\"},\"ModRevision\":2}]}},\"Return\":5}\n",
     "client,op,key,value,start,end,status\n0,write,x,\"[1, 2]\",100,200,ok\n1,read,x,1.0,300,,info\n",
     "time;type;f;process;value\n3;invoke;read;0;\n1.5;ok;read;0;NaN\n0;invoke;write;1;7\n",
+    "w(0,1,0,0)\nr(0,1,1,1)\nw(1,2,1,-1)\n",
+    "[[{\"events\":[{\"Write\":{\"variable\":0,\"version\":1}},[\"r\",0,null]],\"committed\":true}]]",
 ];
 
 fn corpus(format: FileFormat) -> Vec<Vec<u8>> {
     let mut files: Vec<Vec<u8>> = BY_HAND.iter().map(|text| text.as_bytes().to_vec()).collect();
+    // Formats that cannot be written need more of their own files among the others.
+    let own = files.iter().filter(|file| format.read(&file[..]).is_ok());
+    files.extend(vec![own.cloned().collect::<Vec<_>>(); 4].concat());
     for load in Load::ALL {
         let recipe = Recipe {
             load,

@@ -82,7 +82,7 @@ fn what_no_key_value_log_holds_is_refused_with_its_line_wherever_it_comes() {
 }
 
 #[test]
-fn only_the_nemesis_is_a_process_with_a_name() {
+fn a_process_with_a_name_is_a_client_unless_it_is_the_nemesis() {
     let text = edn(&[(0, "write", ":value 1", "ok", ":value 1")]);
     assert_eq!(
         parsed(&text.replace(":process 0", ":process \"0\""))
@@ -92,9 +92,8 @@ fn only_the_nemesis_is_a_process_with_a_name() {
         0
     );
     for name in ["\"c1\"", ":c1"] {
-        let error = refused(&text.replace(":process 0", &format!(":process {name}")));
-        assert_eq!(error.line, 1, "{error}");
-        assert!(error.mend.contains("number"), "{error}");
+        let history = parsed(&text.replace(":process 0", &format!(":process {name}"))).history;
+        assert_eq!(history.operations[0].process, 1);
     }
     for name in [":nemesis", "\"nemesis\""] {
         let history = parsed(&text.replace(":process 0", &format!(":process {name}"))).history;

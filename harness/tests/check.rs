@@ -1,5 +1,7 @@
 //! `perjury check` as a user meets it: files, folders, several at once, reports, limits.
 
+#[path = "check/fields.rs"]
+mod fields;
 #[path = "check/models.rs"]
 mod models;
 #[path = "check/shared.rs"]

@@ -4,7 +4,8 @@ use jiff::tz::Offset;
 use jiff::{Timestamp, civil};
 
 use super::FormatError;
-use super::edn::Edn;
+use super::scan::Datum;
+use super::values::{quote, spelling};
 use crate::history::History;
 
 /// Nanoseconds in a second, a millisecond and a microsecond.
@@ -22,21 +23,17 @@ impl TimeUnit {
     ///
     /// # Errors
     /// If it is no time. Ignoring it would put events in an order in which they did not happen.
-    pub(super) fn read(&mut self, datum: &Edn, line: u64) -> Result<Option<u64>, FormatError> {
+    #[inline]
+    pub(super) fn read(&mut self, datum: Datum, line: u64) -> Result<Option<u64>, FormatError> {
         let time = match datum {
-            Edn::Nil | Edn::Int(-1) => return Ok(None),
-            Edn::Int(number) => {
-                let time = u64::try_from(*number)
-                    .ok()
-                    .and_then(|whole| self.to_nanoseconds(whole));
-                time.ok_or_else(|| unreadable_time(&number.to_string(), line))
-            }
-            Edn::Number(text) | Edn::Text(text) | Edn::Symbol(text) => {
-                self.parse(text.trim()).ok_or_else(|| unreadable_time(text, line))
-            }
-            _ => Err(unreadable_time("…", line)),
+            Datum::Nil | Datum::Int(-1) => return Ok(None),
+            Datum::Int(number) => u64::try_from(number)
+                .ok()
+                .and_then(|whole| self.to_nanoseconds(whole)),
+            other => self.parse(spelling(other).trim()),
         };
         time.map(Some)
+            .ok_or_else(|| unreadable_time(&spelling(datum), line))
     }
 
     /// A whole number of this clock's units in nanoseconds; none if that is too large.
@@ -97,7 +94,7 @@ fn parse_date(text: &str) -> Option<u64> {
 fn unreadable_time(text: &str, line: u64) -> FormatError {
     FormatError::new(
         line,
-        format!("the time {text:?} cannot be read, or is out of range"),
+        format!("the time {} cannot be read, or is out of range", quote(text)),
         "write nanoseconds from 0 up without separators, seconds as 12.5, or 2026-01-31T12:00:00.125Z",
     )
 }

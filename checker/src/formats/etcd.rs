@@ -6,51 +6,39 @@
 
 use std::io::BufRead;
 
-use super::edn::{Edn, Notation};
-use super::maps::{Pairs, for_each_map};
+use super::maps::{Syntax, for_each_map};
 use super::operations::OperationCollector;
-use super::record::{to_text, whole_number};
+use super::values::{Values, elements, entry as find_field, quote, to_text};
 use super::{FormatError, RawHistory};
 use crate::history::{Completion, Function, Key, Moment, Operation, Outcome, Value};
 
-/// The field of a map, in whichever case.
-fn find_field<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Edn> {
-    pairs.iter().find_map(|(name, datum)| match name {
-        Edn::Text(name) if name.eq_ignore_ascii_case(wanted) && *datum != Edn::Nil => Some(datum),
-        _ => None,
-    })
+/// Requests that read and write no key. The deletions that a lease causes are added with the puts.
+const WITHOUT_KEYS: [&str; 4] = ["leaseGrant", "leaseRevoke", "defragment", "compact"];
+
+fn find_map<'e>(pairs: &'e Value, wanted: &str) -> Option<&'e Value> {
+    find_field(pairs, wanted).filter(|value| matches!(value, Value::List(_)))
 }
 
-fn find_map<'e>(pairs: &'e Pairs, wanted: &str) -> Option<&'e Pairs> {
+fn find_maps<'e>(pairs: &'e Value, wanted: &str) -> &'e [Value] {
+    find_field(pairs, wanted).map_or(&[], elements)
+}
+
+fn name(pairs: &Value, wanted: &str) -> String {
+    find_field(pairs, wanted)
+        .map(to_text)
+        .unwrap_or_default()
+        .into_owned()
+}
+
+fn find_number(pairs: &Value, wanted: &str) -> Option<u64> {
     match find_field(pairs, wanted)? {
-        Edn::Map(pairs) => Some(pairs),
-        _ => None,
+        Value::Int(number) => u64::try_from(*number).ok(),
+        other => to_text(other).parse().ok(),
     }
 }
 
-fn find_maps<'e>(pairs: &'e Pairs, wanted: &str) -> Vec<&'e Pairs> {
-    let Some(Edn::Items(items)) = find_field(pairs, wanted) else {
-        return Vec::new();
-    };
-    items
-        .iter()
-        .filter_map(|item| match item {
-            Edn::Map(pairs) => Some(pairs),
-            _ => None,
-        })
-        .collect()
-}
-
-fn name(pairs: &Pairs, wanted: &str) -> String {
-    find_field(pairs, wanted).map(to_text).unwrap_or_default()
-}
-
-fn find_number(pairs: &Pairs, wanted: &str) -> Option<u64> {
-    whole_number(find_field(pairs, wanted)?).and_then(|number| u64::try_from(number).ok())
-}
-
 /// Whether a map is such an operation.
-pub(super) fn is_operation(pairs: &Pairs) -> bool {
+pub(super) fn is_operation(pairs: &Value) -> bool {
     let request = find_map(pairs, "input");
     request.is_some_and(|request| find_field(request, "type").is_some())
         && ["call", "output", "return"]
@@ -59,7 +47,7 @@ pub(super) fn is_operation(pairs: &Pairs) -> bool {
 }
 
 /// A value, or the hash that stands for a long one.
-fn value_or_hash(pairs: &Pairs) -> Value {
+fn value_or_hash(pairs: &Value) -> Value {
     let Some(inner) = find_map(pairs, "value") else {
         return Value::from(&*name(pairs, "value"));
     };
@@ -75,21 +63,22 @@ fn value_or_hash(pairs: &Pairs) -> Value {
 /// The first that is none.
 pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
     let mut operations = OperationCollector::default();
-    let torn = for_each_map(input, Notation::Json, |pairs, line| {
-        EtcdOperation::new(&pairs, line)?.add_request(&mut operations);
+    let (mut values, mut unused) = (Values::default(), 0);
+    let torn = for_each_map(input, Syntax::Json, |scanner, line| {
+        let map = values.read(scanner)?;
+        unused += u64::from(!EtcdOperation::new(&map, line)?.add_request(&mut operations)?);
         Ok(())
     })?;
-    Ok(RawHistory {
-        torn,
-        ..operations.finish()
-    })
+    let mut raw = operations.finish();
+    (raw.torn, raw.notes.unused_records) = (torn, unused);
+    Ok(raw)
 }
 
 /// One request with its response.
 struct EtcdOperation<'e> {
     client: u64,
-    request: &'e Pairs,
-    response: &'e Pairs,
+    request: &'e Value,
+    response: &'e Value,
     call: u64,
     end: u64,
     /// Whether a client saw the response.
@@ -98,7 +87,7 @@ struct EtcdOperation<'e> {
 }
 
 impl<'e> EtcdOperation<'e> {
-    fn new(pairs: &'e Pairs, line: u64) -> Result<Self, FormatError> {
+    fn new(pairs: &'e Value, line: u64) -> Result<Self, FormatError> {
         let parts = || {
             let (request, response) = (find_map(pairs, "input")?, find_map(pairs, "output")?);
             Some(EtcdOperation {
@@ -110,11 +99,23 @@ impl<'e> EtcdOperation<'e> {
                 answered: name(response, "error").is_empty()
                     && name(response, "clienterror").is_empty()
                     && find_field(response, "persisted")
-                        .is_none_or(|persisted| *persisted == Edn::Bool(false)),
+                        .is_none_or(|persisted| *persisted == Value::Bool(false)),
                 line,
             })
         };
-        parts().ok_or_else(|| {
+        let parts = parts();
+        if parts
+            .as_ref()
+            .is_some_and(|parts| parts.answered && parts.end < parts.call)
+        {
+            let mend = "Return must not be less than Call";
+            return Err(FormatError::new(
+                line,
+                "this operation ended before it began",
+                mend,
+            ));
+        }
+        parts.ok_or_else(|| {
             FormatError::new(
                 line,
                 "this is no operation of etcd's robustness tests",
@@ -124,28 +125,39 @@ impl<'e> EtcdOperation<'e> {
     }
 
     /// Makes one operation for each key that the request touched. Each alone says less than all together, never more.
-    fn add_request(&self, operations: &mut OperationCollector) {
-        match &*name(self.request, "type") {
-            "range" => {
-                if let Some(range) = find_map(self.request, "range") {
-                    // A read of an older revision says nothing of the present.
-                    if find_number(range, "revision").unwrap_or(0) == 0 {
-                        let found = find_map(self.response, "range").unwrap_or(self.response);
-                        self.read(range, found, operations);
-                    }
-                }
+    /// Returns whether the request was used.
+    fn add_request(&self, operations: &mut OperationCollector) -> Result<bool, FormatError> {
+        let kind = name(self.request, "type");
+        match (&*kind, find_map(self.request, &kind)) {
+            // A read of an older revision says nothing of the present.
+            ("range", Some(range)) if find_number(range, "revision").unwrap_or(0) > 0 => return Ok(false),
+            ("range", Some(range)) => {
+                let found = find_map(self.response, "range").unwrap_or(self.response);
+                self.read(range, found, operations);
             }
-            "txn" => self.add_transaction(operations),
-            _ => {}
+            ("txn", Some(request)) => self.add_transaction(request, operations)?,
+            _ if WITHOUT_KEYS.contains(&&*kind) => return Ok(false),
+            _ => return Err(self.unsupported(&kind)),
         }
+        Ok(true)
     }
 
-    fn add_transaction(&self, operations: &mut OperationCollector) {
-        let Some(request) = find_map(self.request, "txn") else {
-            return;
-        };
+    fn unsupported(&self, kind: &str) -> FormatError {
+        FormatError::new(
+            self.line,
+            format!("cannot read a request of type {}", quote(kind)),
+            "ranges and transactions of puts, deletes and ranges are supported; remove it if it changes no key",
+        )
+    }
+
+    fn add_transaction(
+        &self,
+        request: &Value,
+        operations: &mut OperationCollector,
+    ) -> Result<(), FormatError> {
         let response = find_map(self.response, "txn");
-        let failed = response.and_then(|response| find_field(response, "failure")) == Some(&Edn::Bool(true));
+        let failed =
+            response.and_then(|response| find_field(response, "failure")) == Some(&Value::Bool(true));
         let branches: &[&str] = match (self.answered, failed) {
             (true, false) => &["operationsonsuccess"],
             (true, true) => &["operationsonfailure"],
@@ -156,7 +168,7 @@ impl<'e> EtcdOperation<'e> {
             .map(|response| find_maps(response, "results"))
             .unwrap_or_default();
         for branch in branches {
-            for (place, step) in find_maps(request, branch).into_iter().enumerate() {
+            for (place, step) in find_maps(request, branch).iter().enumerate() {
                 let part = |name| find_map(step, name).unwrap_or(step);
                 match &*name(step, "type") {
                     "put-operation" | "put" => {
@@ -170,15 +182,16 @@ impl<'e> EtcdOperation<'e> {
                         let key = name(part("delete"), "key");
                         self.add_effect(Function::Delete, &key, Value::Nil, operations);
                     }
-                    "range-operation" | "range" if branches.len() == 1 => {
+                    "range-operation" | "range" => {
                         if let Some(found) = results.get(place) {
                             self.read(part("range"), found, operations);
                         }
                     }
-                    _ => {}
+                    other => return Err(self.unsupported(other)),
                 }
             }
         }
+        Ok(())
     }
 
     /// A deletion that nobody asked for, at some time or never.
@@ -190,18 +203,18 @@ impl<'e> EtcdOperation<'e> {
         unanswered.add_effect(Function::Delete, key, Value::Nil, operations);
     }
 
-    fn read(&self, range: &Pairs, found: &Pairs, operations: &mut OperationCollector) {
+    fn read(&self, range: &Value, found: &Value, operations: &mut OperationCollector) {
         if !self.answered {
             return;
         }
         let start = match find_field(range, "start") {
-            Some(start) => to_text(start),
+            Some(start) => to_text(start).into_owned(),
             None => name(range, "key"),
         };
-        let one = name(range, "end").is_empty() && find_field(range, "withprefix") != Some(&Edn::Bool(true));
-        let mut seen = find_maps(found, "kvs");
+        let one =
+            name(range, "end").is_empty() && find_field(range, "withprefix") != Some(&Value::Bool(true));
         // A response may hold the key and its value side by side, or the value and its revision in one.
-        for pair in seen.drain(..) {
+        for pair in find_maps(found, "kvs") {
             let version = find_number(pair, "modrevision");
             self.operation(
                 Function::Read,

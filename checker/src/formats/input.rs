@@ -4,13 +4,13 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-use super::{FileFormat, FormatError, RawHistory};
+use super::{FileFormat, FormatError, ReadOptions, dbcop};
 
 /// How much of an input is looked at to tell its format, in bytes.
-const HEAD_BYTES: usize = 1 << 16;
+pub(super) const HEAD_BYTES: usize = 1 << 16;
 
 /// The mark that some editors put at the beginning of UTF-8.
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The first bytes of a gzip file.
 pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
@@ -18,52 +18,45 @@ pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
 /// The first bytes of Jepsen's own files.
 pub(super) const JEPSEN: &[u8] = b"JEPSEN";
 
-/// Reads in the format that is given, or else the one that the beginning shows.
-pub(super) fn read(
-    mut input: impl BufRead,
-    format: Option<FileFormat>,
-) -> Result<(FileFormat, RawHistory), FormatError> {
-    let head = head_of(&mut input)?;
-    let Some(encoding) = detect_utf16(&head) else {
-        return decode_to_utf8(head, input, format);
-    };
-    let text = DecodeReaderBytesBuilder::new()
-        .encoding(Some(encoding))
-        .build(io::Cursor::new(head).chain(input));
-    let mut text = BufReader::new(text);
-    let head = head_of(&mut text)?;
-    decode_to_utf8(head, text, format)
-}
-
-fn decode_to_utf8(
-    head: Vec<u8>,
-    rest: impl BufRead,
-    format: Option<FileFormat>,
-) -> Result<(FileFormat, RawHistory), FormatError> {
-    let start = if head.starts_with(BYTE_ORDER_MARK) {
-        BYTE_ORDER_MARK.len()
-    } else {
-        0
-    };
+/// The input as UTF-8 with line feeds, and its format: the one that is given, or else the one that its beginning shows.
+pub(super) fn prepare<'i>(
+    mut input: impl BufRead + 'i,
+    options: &ReadOptions,
+) -> Result<(FileFormat, Box<dyn BufRead + 'i>), FormatError> {
+    let mut head = head_of(&mut input)?;
+    if dbcop::is_binary(&head) && options.format.is_none_or(|format| format == FileFormat::Dbcop) {
+        return Ok((FileFormat::Dbcop, Box::new(io::Cursor::new(head).chain(input))));
+    }
+    let mut rest: Box<dyn BufRead> = Box::new(input);
+    if let Some(encoding) = detect_utf16(&head) {
+        let text = DecodeReaderBytesBuilder::new()
+            .encoding(Some(encoding))
+            .build(io::Cursor::new(head).chain(rest));
+        rest = Box::new(BufReader::new(text));
+        head = head_of(&mut rest)?;
+    }
+    if head.starts_with(BYTE_ORDER_MARK) {
+        head.drain(..BYTE_ORDER_MARK.len());
+    }
     let binary = head.starts_with(JEPSEN) && head.contains(&0);
-    let shown = String::from_utf8_lossy(&head[start..]);
-    let shown = match shown.contains('\n') {
-        true => shown,
-        false => shown.replace('\r', "\n").into(),
-    };
-    let format = match format.or_else(|| FileFormat::detect(&shown)) {
-        Some(format) if !binary => format,
-        _ => return Err(FormatError::undetected_format(&head[start..])),
-    };
     let returns = !head.contains(&b'\n') && head.contains(&b'\r');
-    let mut text = io::Cursor::new(head);
-    text.set_position(start as u64);
-    let text = text.chain(rest);
-    let raw = match returns {
-        true => format.read_raw(BufReader::new(CarriageReturnReader(text))),
-        false => format.read_raw(text),
+    let shown = String::from_utf8_lossy(&head);
+    let shown = match returns {
+        true => shown.replace('\r', "\n").into(),
+        false => shown,
     };
-    Ok((format, raw?))
+    let format = match options
+        .format
+        .or_else(|| FileFormat::detect_with(&shown, options))
+    {
+        Some(format) if !binary => format,
+        _ => return Err(FormatError::undetected_format(&head)),
+    };
+    let text = io::Cursor::new(head).chain(rest);
+    Ok(match returns {
+        true => (format, Box::new(BufReader::new(CarriageReturnReader(text)))),
+        false => (format, Box::new(text)),
+    })
 }
 
 /// A text whose lines end with a carriage return alone, as those of old Macs and of some spreadsheets do.
@@ -79,7 +72,7 @@ impl<R: Read> Read for CarriageReturnReader<R> {
     }
 }
 
-fn head_of(input: &mut impl BufRead) -> Result<Vec<u8>, FormatError> {
+pub(super) fn head_of(input: &mut impl BufRead) -> Result<Vec<u8>, FormatError> {
     let mut head = Vec::new();
     input
         .take(HEAD_BYTES as u64)

@@ -1,103 +1,13 @@
 //! Perjury's own format: one JSON object a line.
 
-use std::io::BufRead;
-
-use super::edn::{Edn, EdnReader, NextItem, Notation};
-use super::lines::LineReader;
-use super::maps::map_to_event;
-use super::order::{EventCollector, RawEvent};
-use super::record::{Record, parse_function};
-use super::{FormatError, RawHistory};
-use crate::history::{Event, EventKind, Function, Process, Value};
-
-/// The field of the first event that says that a file is Perjury's own.
-const MARK: &[u8] = b"\"perjury\":";
-
-/// Reads a `history.jsonl`. A last line that was cut short, as a killed recorder leaves it, is dropped and noted
-/// as torn; the operation that it would have completed stays `info`.
-///
-/// # Errors
-/// The first line that is not an event, or that is at odds with others.
-pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
-    let mut sequence = EventCollector::default();
-    let mut record = Record::default();
-    let mut torn = None;
-    let mut asked = false;
-    let mut lines = LineReader::new(input);
-    while lines.advance()? {
-        let line = lines.bytes().trim_ascii();
-        if line.is_empty() {
-            continue;
-        }
-        if sequence.is_empty() {
-            record.own = line.windows(MARK.len()).any(|bytes| bytes == MARK);
-        }
-        let error = match serde_json::from_slice::<Event>(line) {
-            Ok(event) => {
-                if !asked && event.process != Process::Nemesis {
-                    asked = true;
-                    record.own |= is_of_run(&event, line);
-                }
-                sequence.push(parse_own_event(event, lines.number(), &mut record));
-                continue;
-            }
-            Err(error) => error,
-        };
-        // What is whole was not cut short, whatever ends it. It may be an event in other words.
-        if serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok() {
-            let number = lines.number();
-            let mut reader = EdnReader::new(line, Notation::Json);
-            let next = reader.next().map_err(|error| FormatError {
-                line: number,
-                ..error
-            })?;
-            if let NextItem::Datum(Edn::Map(pairs)) = next {
-                let entry = map_to_event(&mut record, &mut sequence, pairs, number)?;
-                sequence.push(entry);
-                continue;
-            }
-        } else if (error.is_eof() || !lines.has_line_break()) && lines.is_last()? {
-            torn = Some(lines.number());
-            break;
-        }
-        lines.text()?;
-        return Err(FormatError::new(
-            lines.number(),
-            format!("this is not an event: {error}"),
-            "each line must be an object with process, type and f",
-        ));
-    }
-    Ok(RawHistory {
-        torn,
-        is_native: record.own,
-        ..RawHistory::of(sequence.finish()?)
-    })
-}
+use crate::history::{Event, EventKind, Process, Value};
 
 /// Whether the first event of a client is one that a run of Perjury wrote: it tells the node, and each byte is as
 /// [`write_event`] puts it. So a run's history is known wherever it was copied to.
-fn is_of_run(event: &Event, line: &[u8]) -> bool {
+pub(super) fn is_of_run(event: &Event, line: &[u8]) -> bool {
     let mut written = Vec::new();
     write_event(event, &mut written);
     event.node.is_some() && written.trim_ascii_end() == line
-}
-
-/// An event that has everything, as Perjury writes it.
-fn parse_own_event(mut event: Event, line: u64, record: &mut Record) -> RawEvent {
-    for name in [&mut event.key, &mut event.node, &mut event.error] {
-        record.intern_text(name);
-    }
-    if let (Function::Other(name), Process::Client(_)) = (&event.f, event.process) {
-        event.f = parse_function(name);
-    }
-    RawEvent {
-        event,
-        indexed: true,
-        timed: true,
-        owned: true,
-        named: true,
-        line,
-    }
 }
 
 /// Marks a line that [`write_event`] or [`FileFormat::write`](super::FileFormat::write) made as the first of a file of Perjury's
@@ -234,7 +144,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::formats::{FileFormat, Parsed};
+    use crate::formats::{FileFormat, FormatError, Parsed};
     use crate::history::{Function, Outcome, Quorum, Tag};
 
     fn event(index: u64, kind: EventKind) -> Event {
@@ -361,7 +271,7 @@ mod tests {
             (format!("{text}{text}"), 3),
             (text.replace("-7", "oh"), 1),
             (format!("{text}{{\"index\":2}}"), 3),
-            (text.replace("\"process\":3", "\"process\":\"someone\""), 1),
+            (text.replace("\"process\":3", "\"process\":-3"), 1),
         ] {
             let error = read(text.as_bytes()).expect_err(&text);
             assert_eq!(error.line, line, "{error}");

@@ -5,26 +5,26 @@
 
 use std::io::BufRead;
 
-use super::edn::Notation;
-use super::maps::{self, Odd};
-use super::{FormatError, RawHistory};
+use super::maps::Syntax;
+use super::record::{Odd, read_events};
+use super::{FormatError, RawHistory, ReadOptions};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
 /// Whether a text begins as such a log does. The end of the text may be missing.
-pub(super) fn detect(text: &str) -> bool {
+pub(super) fn detect(text: &str, options: &ReadOptions) -> bool {
     let first = text.lines().next().unwrap_or_default();
     let names = |line: &str, names: [&str; 3]| names.iter().any(|name| line.contains(name));
     names(first, [":get", ":put", ":append"])
         && !names(text, [":read", ":write", ":cas"])
-        && read(text.as_bytes()).is_ok()
+        && read(text.as_bytes(), options).is_ok()
 }
 
 /// Reads such a log.
 ///
 /// # Errors
 /// The first line that is not an event, that cannot follow those before it, or that Porcupine does not write.
-pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
-    maps::read_events(input, Notation::Edn, can_hold)
+pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
+    read_events(input, Syntax::Edn, options, can_hold)
 }
 
 /// Whether the log can hold the event; otherwise what is odd about it.

@@ -66,12 +66,4 @@ impl<R: BufRead> LineReader<R> {
     pub(super) fn has_line_break(&self) -> bool {
         self.buffer.ends_with(b"\n")
     }
-
-    /// Whether nothing follows.
-    pub(super) fn is_last(&mut self) -> Result<bool, FormatError> {
-        match self.input.fill_buf() {
-            Ok(rest) => Ok(rest.is_empty()),
-            Err(error) => Err(FormatError::input(self.number, &error)),
-        }
-    }
 }

@@ -7,14 +7,18 @@
 //! 2021-…{GMT}    INFO    [jepsen worker 0] jepsen.util: 0    :invoke    :write    4
 //! ```
 //!
-//! An error stands behind the value, or in its place. Other lines of a log are skipped.
+//! An error stands behind the value, or in its place. Other lines of a log are counted in the notes, unless they look
+//! like events: then they are errors.
 
 use std::io::BufRead;
 
-use super::edn::{Edn, EdnReader, NextItem, Notation};
 use super::lines::LineReader;
+use super::maps::syntax_error;
 use super::order::{EventCollector, RawEvent};
-use super::record::{Record, parse_function, to_text, to_value};
+use super::processes::Processes;
+use super::record::parse_function;
+use super::scan::{Datum, Notation, ScanError, Scanner};
+use super::values::{Values, quote};
 use super::{FormatError, RawHistory};
 use crate::history::{Event, EventKind, Function, PRECONDITION_FAILED, Process, Value};
 
@@ -30,14 +34,53 @@ const BLOCK_BYTES: u64 = 4096;
 
 /// A line's parts.
 struct LogLine<'l> {
-    process: Process,
-    kind: EventKind,
+    /// What the logger put before the event.
+    prefix: &'l str,
+    process: &'l str,
+    kind: &'l str,
     f: &'l str,
     /// The value and the error.
     rest: &'l str,
-    /// Whether it is of Jepsen's first etcd tests, in which a compare-and-set that failed had compared and differed.
-    of_etcd: bool,
 }
+
+impl LogLine<'_> {
+    /// The type; none if the line is not an event.
+    fn event_kind(&self) -> Option<EventKind> {
+        let logged = ["jepsen.util", "jepsen.print"]
+            .iter()
+            .any(|logger| self.prefix.contains(logger));
+        let known = TYPES
+            .iter()
+            .find(|(word, _)| word.eq_ignore_ascii_case(self.kind));
+        known
+            .map(|(_, kind)| *kind)
+            .filter(|_| logged || self.prefix.is_empty())
+    }
+
+    /// Whether it is of Jepsen's first etcd tests, in which a compare-and-set that failed had compared and differed.
+    fn is_of_etcd(&self) -> bool {
+        self.prefix.ends_with("jepsen.util -")
+    }
+
+    /// The error for a line that is not read, although a client may have written it.
+    fn reject(&self, line: u64) -> Option<FormatError> {
+        self.process.parse::<u64>().ok()?;
+        let known = TYPES.iter().any(|(word, _)| word.eq_ignore_ascii_case(self.kind));
+        let problem = if !known && (self.prefix.is_empty() || self.prefix.contains("jepsen.util")) {
+            format!(
+                "the type is {}, not :invoke, :ok, :fail or :info",
+                quote(self.kind)
+            )
+        } else if known && !self.prefix.contains("jepsen") {
+            format!("this looks like an event, but begins with {}", quote(self.prefix))
+        } else {
+            return None;
+        };
+        Some(FormatError::new(line, problem, MEND))
+    }
+}
+
+const MEND: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as Jepsen's history.txt has them";
 
 /// Reads the events of a log. A last line without a line break is left out if it may be half of one.
 ///
@@ -45,27 +88,37 @@ struct LogLine<'l> {
 /// The first event that is at odds with others, or whose value cannot be read; the first line of a text of which every
 /// line is skipped.
 pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
-    let mut record = Record::default();
+    let (mut values, mut processes) = (Values::default(), Processes::default());
     let mut sequence = EventCollector::default();
     let mut lines = LineReader::new(input);
     let mut torn = None;
-    let mut skipped = None;
+    let (mut first_unused, mut unused) = (None, 0);
     let mut of_etcd = false;
     while lines.advance()? {
         let (line, whole) = (lines.number(), lines.has_line_break());
         let in_blocks = lines.total().is_multiple_of(BLOCK_BYTES);
-        let Some(parts) = split_line(lines.text()?) else {
-            if !lines.bytes().trim_ascii().is_empty() {
-                if !whole {
-                    torn = Some(line);
-                    break;
-                }
-                skipped = skipped.or(Some(line));
+        let parts = split_line(lines.text()?);
+        let Some((parts, kind)) = parts
+            .as_ref()
+            .and_then(|parts| Some((parts, parts.event_kind()?)))
+        else {
+            if lines.bytes().trim_ascii().is_empty() {
+                continue;
             }
+            if !whole {
+                torn = Some(line);
+                break;
+            }
+            if let Some(error) = parts.and_then(|parts| parts.reject(line)) {
+                return Err(error);
+            }
+            (first_unused, unused) = (first_unused.or(Some(line)), unused + 1);
             continue;
         };
-        of_etcd |= parts.of_etcd;
-        match parse_event(&parts, &mut record) {
+        of_etcd |= parts.is_of_etcd();
+        let name = Datum::Text(parts.process.trim_start_matches(':').as_bytes());
+        let process = processes.identify(name, line)?.unwrap_or(Process::Nemesis);
+        match parse_event(parts, process, kind, &mut values) {
             Ok((_, false)) if !whole => torn = Some(line),
             Ok(_) if !whole && in_blocks => torn = Some(line),
             Err(_) if !whole => torn = Some(line),
@@ -77,51 +130,54 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
                 named: true,
                 line,
             }),
-            Err(error) => return Err(FormatError { line, ..error }),
+            Err(error) => return Err(syntax_error(line, error)),
         }
     }
-    if let Some(line) = skipped.filter(|_| sequence.is_empty()) {
+    if let Some(line) = first_unused.filter(|_| sequence.is_empty()) {
         return Err(FormatError::new(
             line,
             "neither this line nor any other is an event",
-            "write events as PROCESS :TYPE :FUNCTION VALUE, as Jepsen's history.txt has them",
+            MEND,
         ));
     }
-    Ok(RawHistory {
-        torn,
-        certain: of_etcd,
-        ..RawHistory::of(sequence.finish()?)
-    })
+    let mut raw = RawHistory::of(sequence.finish(&processes)?);
+    (raw.torn, raw.certain) = (torn, of_etcd);
+    (raw.notes.unused_records, raw.notes.processes) = (unused, processes.into_names());
+    Ok(raw)
 }
 
 /// The event, and whether a value or an error ended it.
-fn parse_event(line: &LogLine<'_>, record: &mut Record) -> Result<(Event, bool), FormatError> {
-    let mut reader = EdnReader::new(line.rest.as_bytes(), Notation::Edn);
+fn parse_event(
+    line: &LogLine<'_>,
+    process: Process,
+    kind: EventKind,
+    values: &mut Values,
+) -> Result<(Event, bool), ScanError> {
+    let mut scanner = Scanner::new(line.rest.as_bytes(), Notation::Edn);
     let (mut carried, mut error, mut ended) = (Value::Nil, None, true);
-    match reader.next()? {
-        NextItem::Datum(Edn::Keyword(reason)) if matches!(line.kind, EventKind::Fail | EventKind::Info) => {
-            error = Some(reason);
-        }
-        NextItem::Datum(datum) => carried = to_value(&datum),
-        NextItem::Close(_) | NextItem::End => ended = false,
+    match scanner.peek() {
+        Ok(b':') if matches!(kind, EventKind::Fail | EventKind::Info) => {}
+        Ok(b']' | b')' | b'}') | Err(ScanError::End) => ended = false,
+        _ => carried = values.read(&mut scanner)?,
     }
     // Whatever stands behind the value says why.
-    if let (None, Ok(NextItem::Datum(reason))) = (&error, reader.next()) {
-        error = Some(record.intern_name(&to_text(&reason)));
+    if let Ok(reason) = scanner.datum() {
+        error = values.name(reason).unwrap_or_default();
     }
-    let f = match line.process {
-        Process::Nemesis => Function::from(record.intern_name(line.f)),
-        Process::Client(_) => parse_function(&record.intern_name(line.f)),
+    let f = values.intern(line.f.as_bytes())?;
+    let f = match process {
+        Process::Nemesis => Function::from(f),
+        Process::Client(_) => parse_function(&f),
     };
-    if line.of_etcd && line.kind == EventKind::Fail && f == Function::Cas && error.is_none() {
-        error = Some(record.intern_name(PRECONDITION_FAILED));
+    if line.is_of_etcd() && kind == EventKind::Fail && f == Function::Cas && error.is_none() {
+        error = Some(values.intern(PRECONDITION_FAILED.as_bytes())?);
     }
     let event = Event {
         index: 0,
         time: 0,
-        process: line.process,
+        process,
         node: None,
-        kind: line.kind,
+        kind,
         f,
         key: None,
         value: carried,
@@ -133,38 +189,37 @@ fn parse_event(line: &LogLine<'_>, record: &mut Record) -> Result<(Event, bool),
     Ok((event, ended))
 }
 
-/// The parts of a line, if it is an event.
+/// The first word of a text, and the rest.
+fn split_word(text: &str) -> (&str, &str) {
+    let text = text.trim_start();
+    text.split_once(char::is_whitespace).unwrap_or((text, ""))
+}
+
+/// The parts of a line in which a process is followed by two keywords.
 fn split_line(line: &str) -> Option<LogLine<'_>> {
-    let (at, word, kind) = TYPES
-        .iter()
-        .filter_map(|(word, kind)| Some((line.find(word)?, *word, *kind)))
-        .min_by_key(|(at, ..)| *at)?;
-    let (before, after) = (&line[..at], &line[at + word.len()..]);
-    if !before.ends_with(char::is_whitespace) || !after.starts_with(char::is_whitespace) {
-        return None;
-    }
-    let before = before.trim_end();
-    let (prefix, name) = before.rsplit_once(char::is_whitespace).unwrap_or(("", before));
-    let prefix = prefix.trim();
-    if !prefix.is_empty() && !prefix.contains("jepsen.util") {
-        return None;
-    }
-    let process = match name {
-        ":nemesis" | "nemesis" => Process::Nemesis,
-        number => Process::Client(number.parse().ok()?),
-    };
-    let after = after.trim_start();
-    let (f, rest) = after.split_once(char::is_whitespace).unwrap_or((after, ""));
-    Some(LogLine {
-        process,
-        kind,
-        f: f.strip_prefix(':').filter(|f| !f.is_empty())?,
-        rest: rest.trim(),
-        of_etcd: prefix.ends_with("jepsen.util -"),
+    let mut keywords =
+        memchr::memchr_iter(b':', line.as_bytes()).filter(|at| line[..*at].ends_with(char::is_whitespace));
+    keywords.find_map(|at| {
+        let before = line[..at].trim_end();
+        let (prefix, process) = before.rsplit_once(char::is_whitespace).unwrap_or(("", before));
+        let (kind, after) = split_word(&line[at..]);
+        let (f, rest) = split_word(after);
+        // Analyses print events as maps, with `:type :ok :f`.
+        let name = process.trim_start_matches(':');
+        let plain = name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+        let is_type = TYPES.iter().any(|(word, _)| word.eq_ignore_ascii_case(kind));
+        let named = is_type && plain && name.starts_with(char::is_alphanumeric) && name != "type";
+        (named || name.parse::<u64>().is_ok()).then_some(LogLine {
+            prefix: prefix.trim(),
+            process,
+            kind,
+            f: f.strip_prefix(':').filter(|f| !f.is_empty())?,
+            rest: rest.trim(),
+        })
     })
 }
 
 /// Whether the line is an event of such a log.
 pub(super) fn is_event(line: &str) -> bool {
-    split_line(line).is_some()
+    split_line(line).is_some_and(|parts| parts.event_kind().is_some())
 }

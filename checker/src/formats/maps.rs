@@ -1,112 +1,184 @@
-//! Texts of maps, one after the other or in one vector: the events of Jepsen, Knossos and Elle in EDN and JSON.
+//! A stream of maps, one after the other or in a vector.
+//!
+//! The input is read in blocks. A map that a block cuts in two is scanned again with at least twice as much text, so the
+//! work is linear however long a map or a line is.
 
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 
-use super::edn::{Edn, EdnReader, NextItem, Notation};
-use super::order::EventCollector;
-use super::record::{Record, to_value};
-use super::{FormatError, RawHistory};
-use crate::history::Event;
+use super::FormatError;
+use super::scan::{Notation, ScanError, Scanner};
+use super::values::{NOT_UTF8, Values, quote, spelling};
 
-/// The entries of a map.
-pub(super) type Pairs = Vec<(Edn, Edn)>;
+/// The least that is read at a time. Tests use small blocks, so that these end at every kind of position.
+const BLOCK_BYTES: usize = if cfg!(test) { 7 } else { 1 << 17 };
 
-/// A defect of an event, and its remedy.
-pub(super) type Odd = (String, &'static str);
-
-/// Reads events. A last one that was cut short is left out; so may be the end of the vector.
-///
-/// # Errors
-/// The first datum that is not an event, that is at odds with others, or that `belongs` refuses.
-pub(super) fn read_events(
-    input: impl BufRead,
-    notation: Notation,
-    belongs: impl Fn(&Event) -> Result<(), Odd>,
-) -> Result<RawHistory, FormatError> {
-    let mut record = Record::default();
-    let mut sequence = EventCollector::default();
-    let torn = for_each_map(input, notation, |pairs, line| {
-        let entry = map_to_event(&mut record, &mut sequence, pairs, line)?;
-        belongs(&entry.event).map_err(|(problem, mend)| FormatError::new(line, problem, mend))?;
-        sequence.push(entry);
-        Ok(())
-    })?;
-    Ok(RawHistory {
-        torn,
-        is_native: record.own,
-        ..RawHistory::of(sequence.finish()?)
-    })
+/// How maps are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Syntax {
+    Edn,
+    Json,
+    /// JSON with one object a line.
+    JsonLines,
 }
 
-/// The event that a map tells, after a sequence of others.
-pub(super) fn map_to_event(
-    record: &mut Record,
-    sequence: &mut EventCollector,
-    pairs: Pairs,
-    line: u64,
-) -> Result<super::order::RawEvent, FormatError> {
-    let clock = record.clock;
-    let entry = record.parse_event(pairs, line)?;
-    if clock != record.clock {
-        sequence.rescale_times(record.clock);
-    }
-    Ok(entry)
-}
-
-/// Hands each map of a text to `take`, with its line; gives the line of the last if it was cut short.
-///
-/// # Errors
-/// The first datum that is no map, and whatever `take` refuses.
-pub(super) fn for_each_map(
-    input: impl BufRead,
-    notation: Notation,
-    mut take: impl FnMut(Pairs, u64) -> Result<(), FormatError>,
-) -> Result<Option<u64>, FormatError> {
-    let mut reader = EdnReader::new(input, notation);
-    let inside = reader.enter_sequence()?;
-    loop {
-        let line = reader.skip_to_datum()?;
-        let next = match reader.next() {
-            Ok(next) => next,
-            Err(error) if reader.hit_end() => {
-                if line < reader.last_line() {
-                    let mend = "add the missing bracket or quotation mark, or remove what was cut short";
-                    let problem = format!("what begins here never ends: {}", error.problem);
-                    return Err(FormatError::new(line, problem, mend));
-                }
-                return Ok(Some(line));
-            }
-            Err(error) => return Err(error),
-        };
-        match next {
-            NextItem::Datum(Edn::Map(pairs)) => take(pairs, line)?,
-            NextItem::Datum(other) => {
-                return Err(FormatError::new(
-                    line,
-                    format!("an event must be a map, not {}", to_value(&other)),
-                    "write {:process 0, :type :invoke, …}",
-                ));
-            }
-            NextItem::Close(_) if inside => {
-                let line = reader.skip_to_datum()?;
-                if reader.next()? == NextItem::End {
-                    return Ok(None);
-                }
-                let problem = "something stands behind the vector";
-                return Err(FormatError::new(
-                    line,
-                    problem,
-                    "keep one vector, or one map a line",
-                ));
-            }
-            NextItem::Close(close) => {
-                return Err(FormatError::new(
-                    line,
-                    format!("{close:?} closes nothing"),
-                    "remove it",
-                ));
-            }
-            NextItem::End => return Ok(inside.then_some(reader.last_line())),
+impl Syntax {
+    pub(super) fn notation(self) -> Notation {
+        match self {
+            Syntax::Edn => Notation::Edn,
+            Syntax::Json | Syntax::JsonLines => Notation::Json,
         }
+    }
+}
+
+/// Why a map was not taken.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// At the scanner's position.
+    Scan(ScanError),
+    Rejected(Box<FormatError>),
+}
+
+impl From<ScanError> for Stop {
+    fn from(error: ScanError) -> Self {
+        Stop::Scan(error)
+    }
+}
+
+impl From<FormatError> for Stop {
+    fn from(error: FormatError) -> Self {
+        Stop::Rejected(Box::new(error))
+    }
+}
+
+/// The error for malformed data in a line.
+pub(super) fn syntax_error(line: u64, error: ScanError) -> FormatError {
+    if error == NOT_UTF8 {
+        return FormatError::not_utf8(line);
+    }
+    let mend = "write JSON or EDN, with balanced brackets and a value for each name";
+    FormatError::new(line, error.describe(), mend)
+}
+
+pub(super) fn count_lines(text: &[u8]) -> u64 {
+    memchr::memchr_iter(b'\n', text).count() as u64
+}
+
+/// Calls `take` with a scanner at the beginning of each map, and the map's line. After a [`Stop::Scan`] it may be called
+/// again for the same map. Returns the line of the last map if that was cut short, or the last line of an unclosed vector.
+///
+/// # Errors
+/// The first datum that is malformed or is not a map, and whatever `take` rejects.
+pub(super) fn for_each_map(
+    mut input: impl BufRead,
+    syntax: Syntax,
+    mut take: impl FnMut(&mut Scanner, u64) -> Result<(), Stop>,
+) -> Result<Option<u64>, FormatError> {
+    let mut buffer = Vec::new();
+    // The line at which the buffer begins, and whether that is inside a vector.
+    let (mut line, mut inside) = (1, false);
+    loop {
+        let wanted = buffer.len().max(BLOCK_BYTES);
+        let read = input.by_ref().take(wanted as u64).read_to_end(&mut buffer);
+        let at_end = read.map_err(|error| FormatError::input(line, &error))? < wanted;
+        let mut scanner = Scanner::new(&buffer, syntax.notation());
+        // Everything before `done` is taken, and the lines before `counted` are counted.
+        let (mut done, mut counted) = (0, 0);
+        let error = loop {
+            let first = match scanner.peek() {
+                Ok(first) => first,
+                Err(error) => break error,
+            };
+            done = scanner.at();
+            line += count_lines(scanner.since(counted));
+            counted = done;
+            match first {
+                b'{' => match take(&mut scanner, line) {
+                    Ok(()) => {}
+                    Err(Stop::Scan(ScanError::End)) => break ScanError::Short,
+                    Err(Stop::Scan(error)) => break error,
+                    Err(Stop::Rejected(error)) => return Err(*error),
+                },
+                b'[' | b'(' if !inside => {
+                    scanner.advance(1);
+                    inside = true;
+                }
+                b']' | b')' if inside => {
+                    scanner.advance(1);
+                    inside = false;
+                }
+                _ => break NO_MAP,
+            }
+            done = scanner.at();
+        };
+        line += count_lines(&buffer[counted..done]);
+        let rest = &buffer[done..];
+        let in_last_line = || !rest.contains(&b'\n');
+        match error {
+            ScanError::End if at_end => return Ok(inside.then_some(line)),
+            ScanError::Short if at_end => return torn_line(rest, syntax, line).map(Some),
+            ScanError::End | ScanError::Short => {}
+            // A recorder that crashed can leave any bytes in its last line.
+            ScanError::Malformed(_) if syntax == Syntax::JsonLines && !inside && in_last_line() => {
+                if at_end {
+                    return torn_garbage(rest, error, line);
+                }
+            }
+            NO_MAP => return Err(no_map(rest, syntax, line)),
+            _ if syntax == Syntax::JsonLines => return Err(syntax_error(line, error)),
+            _ => return Err(syntax_error(line + count_lines(scanner.since(done)), error)),
+        }
+        buffer.drain(..done);
+    }
+}
+
+const NO_MAP: ScanError = ScanError::Malformed("an event must be a map");
+
+fn no_map(rest: &[u8], syntax: Syntax, line: u64) -> FormatError {
+    let datum = Scanner::new(rest, syntax.notation()).datum();
+    let found = datum.map_or_else(|_| char::from(rest[0]).to_string().into(), spelling);
+    let mend = match syntax {
+        Syntax::Edn => "write {:process 0, :type :invoke, …}",
+        _ => "write {\"process\": 0, \"type\": \"invoke\", …}",
+    };
+    FormatError::new(
+        line,
+        format!("an event must be a map, not {}", quote(&found)),
+        mend,
+    )
+}
+
+/// A malformed last line without a line break is torn, unless it has several events or is complete JSON.
+fn torn_garbage(rest: &[u8], error: ScanError, line: u64) -> Result<Option<u64>, FormatError> {
+    match rest.trim_ascii_end().ends_with(b"}")
+        || serde_json::from_slice::<serde::de::IgnoredAny>(rest).is_ok()
+    {
+        true => Err(syntax_error(line, error)),
+        false => Ok(Some(line)),
+    }
+}
+
+/// The line of a datum that the end of the input cuts short.
+///
+/// # Errors
+/// If it is malformed or spans lines: then a missing bracket may be hiding other events.
+fn torn_line(rest: &[u8], syntax: Syntax, line: u64) -> Result<u64, FormatError> {
+    let text = rest.trim_ascii_start();
+    let line = line + count_lines(&rest[..rest.len() - text.len()]);
+    let mut scanner = Scanner::new(text, syntax.notation());
+    match Values::default().read(&mut scanner) {
+        // The end may also cut a character in two.
+        Err(error @ ScanError::Malformed(_)) if !scanner.rest().is_empty() => Err(syntax_error(
+            match syntax {
+                Syntax::JsonLines => line,
+                _ => line + count_lines(scanner.since(0)),
+            },
+            error,
+        )),
+        _ if text.trim_ascii_end().contains(&b'\n') => Err(FormatError::new(
+            line,
+            "what begins here never ends",
+            "add the missing bracket or quotation mark, or remove what was cut short",
+        )),
+        _ => Ok(line),
     }
 }

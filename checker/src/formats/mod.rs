@@ -18,12 +18,14 @@
 //! that was cut short, as a recorder that was killed leaves it: it is left out and noted in [`Parsed::torn`]. That
 //! is sound: what the history would have told next is unknown.
 //!
-//! [`open`] reads a file of others as its recorder meant it, and says what was a choice.
+//! [`open`] reads a file of others as its recorder meant it, and says what was a choice. A field that is not used and could
+//! change the verdict is an error; [`open_with`] takes other names for fields, and lists the fields that it did not use.
 
 mod clock;
 mod conventions;
-mod edn;
+mod dbcop;
 mod etcd;
+mod fields;
 mod input;
 mod jsonl;
 mod kv_log;
@@ -31,14 +33,21 @@ mod lines;
 mod log;
 mod maps;
 mod operations;
+mod options;
 mod order;
+mod plume;
+mod processes;
 mod reading;
 mod record;
 mod released;
 mod scan;
+mod sessions;
 mod table;
+#[cfg(test)]
+mod tests;
 pub mod transactions;
 mod tuples;
+mod values;
 mod write;
 
 use std::fmt;
@@ -48,12 +57,17 @@ use std::str::FromStr;
 use crate::history::{Event, History, Value};
 use crate::models::{ModelOptions, NilRead};
 
-use edn::{Edn, EdnReader, NextItem, Notation};
+use fields::Layout;
+use maps::Syntax;
 use order::OrderedHistory;
+use scan::{Notation, Scanner};
+use sessions::Sessions;
+use values::Values;
 
 pub use jsonl::{mark_as_own, write_event};
+pub use options::{Notes, ReadOptions};
 pub use order::Order;
-pub use reading::{Keys, Reading, open};
+pub use reading::{Keys, Reading, open, open_with};
 pub use released::{Format, read};
 pub use write::Unwritable;
 
@@ -79,11 +93,15 @@ pub enum FileFormat {
     EtcdOperations,
     /// A table whose first row names the columns: a row an operation, or a row an event.
     Csv,
+    /// The text of Plume, PolySI and AWDIT: `r(key,value,session,txn)` and `w(…)`. It has sessions and no real time.
+    Plume,
+    /// The JSON and the `history.bincode` of dbcop, which VeriStrong reads too. They have sessions and no real time.
+    Dbcop,
 }
 
 impl FileFormat {
     /// Every format.
-    pub const ALL: [FileFormat; 8] = [
+    pub const ALL: [FileFormat; 10] = [
         FileFormat::Jsonl,
         FileFormat::Edn,
         FileFormat::Json,
@@ -92,6 +110,8 @@ impl FileFormat {
         FileFormat::Operations,
         FileFormat::EtcdOperations,
         FileFormat::Csv,
+        FileFormat::Plume,
+        FileFormat::Dbcop,
     ];
 
     /// The name as it is written on a command line.
@@ -105,6 +125,8 @@ impl FileFormat {
             FileFormat::Operations => "operations",
             FileFormat::EtcdOperations => "etcd-operations",
             FileFormat::Csv => "csv",
+            FileFormat::Plume => "plume",
+            FileFormat::Dbcop => "dbcop",
         }
     }
 
@@ -121,12 +143,22 @@ impl FileFormat {
             FileFormat::Csv => {
                 "a table with a row an operation or an event, as spreadsheets and data frames save it"
             }
+            FileFormat::Plume => {
+                "transactions of Plume, PolySI and AWDIT: r(key,value,session,txn), without real time"
+            }
+            FileFormat::Dbcop => {
+                "transactions of dbcop and VeriStrong, as JSON or history.bincode, without real time"
+            }
         }
     }
 
     /// Tells the format from the beginning of a text; none if it is none of ours.
     pub fn detect(text: &str) -> Option<FileFormat> {
-        let mut text = text.trim_start();
+        Self::detect_with(text, &ReadOptions::default())
+    }
+
+    fn detect_with(text: &str, options: &ReadOptions) -> Option<FileFormat> {
+        let mut text = text.trim_start_matches('\u{feff}').trim_start();
         while text.starts_with(';') {
             text = text.split_once('\n').map_or("", |(_, rest)| rest).trim_start();
         }
@@ -135,15 +167,19 @@ impl FileFormat {
         let object = inside
             .strip_prefix('{')
             .is_some_and(|rest| rest.trim_start().starts_with('"'));
-        if object {
-            Some(Self::detect_json_format(text, line))
-        } else if line.starts_with('#') && table::detect_separator(text).is_some() {
+        if dbcop::is_json(text) {
+            Some(FileFormat::Dbcop)
+        } else if object {
+            Some(Self::detect_json_format(inside, line, options))
+        } else if plume::detect(text) {
+            Some(FileFormat::Plume)
+        } else if line.starts_with('#') && table::detect_separator(text, options).is_some() {
             // A comment above a table.
             Some(FileFormat::Csv)
         } else if line.starts_with("# ") && text.lines().any(log::is_event) {
             Some(FileFormat::EtcdLog)
         } else if line.starts_with(['[', '(', '{', '#']) {
-            let porcupine = line.starts_with("{:") && kv_log::detect(text);
+            let porcupine = line.starts_with("{:") && kv_log::detect(text, options);
             Some(if porcupine {
                 FileFormat::KvLog
             } else {
@@ -152,21 +188,23 @@ impl FileFormat {
         } else if text.lines().any(log::is_event) {
             Some(FileFormat::EtcdLog)
         } else {
-            table::detect_separator(text).map(|_| FileFormat::Csv)
+            table::detect_separator(text, options).map(|_| FileFormat::Csv)
         }
     }
 
     /// Tells formats of JSON apart by their first object.
-    fn detect_json_format(text: &str, line: &str) -> FileFormat {
-        let mut reader = EdnReader::new(text.as_bytes(), Notation::Json);
-        let first = reader.enter_sequence().and_then(|_| reader.next());
-        match first {
-            Ok(NextItem::Datum(Edn::Map(pairs))) if etcd::is_operation(&pairs) => FileFormat::EtcdOperations,
-            Ok(NextItem::Datum(Edn::Map(pairs))) if operations::is_operation(&pairs) => {
-                FileFormat::Operations
-            }
-            _ if serde_json::from_str::<Event>(line).is_ok() => FileFormat::Jsonl,
-            _ => FileFormat::Json,
+    fn detect_json_format(objects: &str, line: &str, options: &ReadOptions) -> FileFormat {
+        let first = Values::default().read(&mut Scanner::new(objects.as_bytes(), Notation::Json));
+        let first = first.unwrap_or_default();
+        let names: Vec<&str> = values::entries(&first).map(|(name, _)| name).collect();
+        if etcd::is_operation(&first) {
+            FileFormat::EtcdOperations
+        } else if Layout::are_operations(&names, options) {
+            FileFormat::Operations
+        } else if serde_json::from_str::<Event>(line).is_ok() {
+            FileFormat::Jsonl
+        } else {
+            FileFormat::Json
         }
     }
 
@@ -175,20 +213,52 @@ impl FileFormat {
     /// # Errors
     /// The first line that is malformed, or the one at which the input failed.
     pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
-        reading::parse_events(self, self.read_raw(input)?)
+        reading::parse_events(self, self.read_raw(input, &ReadOptions::default())?)
     }
 
-    fn read_raw(self, input: impl BufRead) -> Result<RawHistory, FormatError> {
-        match self {
-            FileFormat::Jsonl => jsonl::read(input),
-            FileFormat::Edn => maps::read_events(input, Notation::Edn, |_| Ok(())),
-            FileFormat::Json => maps::read_events(input, Notation::Json, |_| Ok(())),
-            FileFormat::EtcdLog => log::read(input),
-            FileFormat::KvLog => kv_log::read(input),
-            FileFormat::Operations => operations::read(input),
-            FileFormat::EtcdOperations => etcd::read(input),
-            FileFormat::Csv => table::read(input),
+    fn read_raw(self, input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
+        if let Some(syntax) = self.event_syntax() {
+            return record::read_events(input, syntax, options, |_| Ok(()));
         }
+        match self {
+            FileFormat::KvLog => kv_log::read(input, options),
+            FileFormat::Operations => operations::read(input, options),
+            FileFormat::Csv => table::read(input, options),
+            FileFormat::EtcdLog => self.reject_fields(options).and_then(|()| log::read(input)),
+            FileFormat::EtcdOperations => self.reject_fields(options).and_then(|()| etcd::read(input)),
+            _ => Ok(self.read_sessions(input, options)?.into_history()),
+        }
+    }
+
+    /// The syntax of a format whose events are maps.
+    fn event_syntax(self) -> Option<Syntax> {
+        match self {
+            FileFormat::Jsonl => Some(Syntax::JsonLines),
+            FileFormat::Edn => Some(Syntax::Edn),
+            FileFormat::Json => Some(Syntax::Json),
+            _ => None,
+        }
+    }
+
+    /// Reads one of the two formats that have sessions and no real time.
+    fn read_sessions(self, input: impl BufRead, options: &ReadOptions) -> Result<Sessions, FormatError> {
+        self.reject_fields(options)?;
+        match self {
+            FileFormat::Plume => plume::read(input),
+            _ => dbcop::read(input),
+        }
+    }
+
+    fn reject_fields(self, options: &ReadOptions) -> Result<(), FormatError> {
+        if !options.names_fields() {
+            return Ok(());
+        }
+        let problem = format!("the fields of the format {self} are fixed");
+        Err(FormatError::new(
+            1,
+            problem,
+            "leave out --field and --ignore-field",
+        ))
     }
 
     /// How files of this format are meant, as far as the format says.
@@ -215,6 +285,9 @@ struct RawHistory {
     is_native: bool,
     /// Whether `nil` is what a read finds where nothing is, and a compare-and-set fails only if it differed.
     certain: bool,
+    notes: Notes,
+    /// The error for a field that may hold the keys, unless these are in the values.
+    lost_key: Option<FormatError>,
 }
 
 impl RawHistory {
@@ -231,8 +304,8 @@ impl RawHistory {
 /// # Errors
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
 pub fn read_as(input: impl BufRead, format: Option<FileFormat>) -> Result<Parsed, FormatError> {
-    let (format, raw) = input::read(input, format)?;
-    reading::parse_events(format, raw)
+    let (format, input) = input::prepare(input, &ReadOptions::new(format))?;
+    format.read(input)
 }
 
 impl FromStr for FileFormat {
@@ -241,6 +314,8 @@ impl FromStr for FileFormat {
     fn from_str(name: &str) -> Result<Self, UnknownFormat> {
         let name = match name {
             "jepsen-log" | "history.txt" => "etcd-log",
+            "awdit" | "polysi" => "plume",
+            "tsv" => "csv",
             name => name,
         };
         FileFormat::ALL
@@ -327,7 +402,10 @@ impl FormatError {
                 "give the history.edn or history.txt beside it, or the run's folder",
             )
         } else {
-            let mend = format!("name the format, which is one of {names}");
+            let mend = format!(
+                "name the format, which is one of {names}; a table needs the columns op, start and end, or type and f, \
+                 and --field ROLE=NAME maps other names"
+            );
             FormatError::new(1, "the format cannot be told from the beginning", mend)
         }
     }

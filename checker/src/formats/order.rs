@@ -9,6 +9,7 @@ use std::fmt;
 
 use super::FormatError;
 use super::clock::TimeUnit;
+use super::processes::Processes;
 use crate::history::{
     Event, EventKind, Function, History, HistoryBuilder, Moment, Operation, Problem, Process,
 };
@@ -129,6 +130,7 @@ impl EventCollector {
     }
 
     /// Takes the next event that the file has.
+    #[inline]
     pub(super) fn push(&mut self, mut entry: RawEvent) {
         if self.had.is_none() {
             self.first_time = entry.event.time;
@@ -155,6 +157,7 @@ impl EventCollector {
         self.buffered.get_or_insert_default().push(entry);
     }
 
+    #[inline]
     fn accept(&mut self, entry: RawEvent) {
         let (line, invokes) = (
             narrow_line_number(entry.line),
@@ -200,7 +203,7 @@ impl EventCollector {
     ///
     /// # Errors
     /// The first event that cannot follow those before it, with the line of the one that it is at odds with.
-    pub(super) fn finish(mut self) -> Result<OrderedHistory, FormatError> {
+    pub(super) fn finish(mut self, processes: &Processes) -> Result<OrderedHistory, FormatError> {
         let Some(mut entries) = self.buffered.take() else {
             let by_time = self.had == Some((false, true)) && self.first_time != self.last_time;
             return Ok(OrderedHistory {
@@ -234,7 +237,7 @@ impl EventCollector {
             }
             name_completion(entry, &self.builder);
             if let Some(problem) = self.builder.find_problem(&entry.event) {
-                return Err(describe_conflict(&entries, position, problem, order));
+                return Err(describe_conflict(&entries, position, problem, order, processes));
             }
             // What is left behind only tells the next ones' lines and processes.
             let rest = RawEvent {
@@ -468,7 +471,13 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
 }
 
 /// Says which two lines are at odds.
-fn describe_conflict(entries: &[RawEvent], position: usize, problem: Problem, order: Order) -> FormatError {
+fn describe_conflict(
+    entries: &[RawEvent],
+    position: usize,
+    problem: Problem,
+    order: Order,
+    processes: &Processes,
+) -> FormatError {
     let (before, rest) = entries.split_at(position);
     let (entry, after) = (&rest[0], &rest[1..]);
     let Event { process, f, kind, .. } = &entry.event;
@@ -476,7 +485,7 @@ fn describe_conflict(entries: &[RawEvent], position: usize, problem: Problem, or
         |other: &&RawEvent| other.event.process == *process && other.event.kind == EventKind::Invoke;
     let invoked = before.iter().rev().find(of_process);
     let who = match entry.owned {
-        true => format!("process {process}"),
+        true => format!("process {}", processes.describe(*process)),
         false => "a process without a name".to_owned(),
     };
     let (problem, mend) = match (problem, invoked) {
@@ -506,7 +515,7 @@ fn describe_conflict(entries: &[RawEvent], position: usize, problem: Problem, or
                 open.event.f, open.line
             ),
             "complete that first, with type info if its outcome is unknown; what runs at the same time needs processes of \
-             its own",
+             its own, and --field process=NAME names their field",
         ),
         (Problem::OtherFunction | Problem::OtherKey, Some(open)) => (
             format!(

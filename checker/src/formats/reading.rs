@@ -3,7 +3,9 @@
 use std::io::BufRead;
 
 use super::order::{Order, OrderedHistory};
-use super::{FileFormat, FormatError, Parsed, RawHistory, clock, conventions, input, tuples};
+use super::{
+    FileFormat, FormatError, Notes, Parsed, RawHistory, ReadOptions, clock, conventions, input, tuples,
+};
 use crate::history::{Function, History, Operation, Value};
 use crate::models::{ModelOptions, NilRead};
 
@@ -74,19 +76,31 @@ impl Reading {
 /// # Errors
 /// If the format cannot be told; and the first line that is malformed, or at which the input failed.
 pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, FormatError> {
-    let (format, mut raw) = input::read(input, format)?;
+    Ok(open_with(input, &ReadOptions::new(format))?.0)
+}
+
+/// The same as [`open`] with more options; also returns what was not used.
+///
+/// # Errors
+/// Those of [`open`], and a mapping of a field that does not apply to the file.
+pub fn open_with(input: impl BufRead, options: &ReadOptions) -> Result<(Reading, Notes), FormatError> {
+    let (format, input) = input::prepare(input, options)?;
+    let mut raw = format.read_raw(input, options)?;
+    let notes = std::mem::take(&mut raw.notes);
     let Some(loose) = raw.sequenced.with_widened_windows() else {
-        return interpret_events(format, raw);
+        return Ok((interpret_events(format, raw)?, notes));
     };
-    let in_order = std::mem::replace(&mut raw.sequenced, loose);
     let in_order = RawHistory {
-        sequenced: in_order,
+        sequenced: std::mem::replace(&mut raw.sequenced, loose),
+        notes: Notes::default(),
+        lost_key: None,
         ..raw
     };
-    Ok(Reading {
+    let reading = Reading {
         in_order: Some(Box::new(interpret_events(format, in_order)?)),
         ..interpret_events(format, raw)?
-    })
+    };
+    Ok((reading, notes))
 }
 
 /// Interprets events that stand in order.
@@ -105,15 +119,16 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
         torn: raw.torn,
         ..Reading::default()
     };
+    let mut lost_key = raw.lost_key;
     if !own {
         if !certain {
             conventions::distrust_errors(&mut sequenced);
         }
-        match tuples::detect_keys(&sequenced)? {
+        match tuples::detect_keys(&mut sequenced)? {
             tuples::KeyLocation::Elsewhere => {}
             tuples::KeyLocation::Inside => {
                 tuples::take_apart(&mut sequenced.history);
-                reading.keys = Keys::Values;
+                (reading.keys, lost_key) = (Keys::Values, None);
             }
             tuples::KeyLocation::Perhaps => {
                 let mut apart = OrderedHistory {
@@ -129,12 +144,12 @@ fn interpret_events(format: FileFormat, raw: RawHistory) -> Result<Reading, Form
         reading.blind = conventions::normalize_operations(&mut sequenced);
     }
     reading.history = sequenced.history;
-    Ok(reading)
+    lost_key.map_or(Ok(reading), Err)
 }
 
 /// The same without what [`open`] tells besides. Perjury's own format is taken as it stands.
 pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed, FormatError> {
-    let mut sequenced = raw.sequenced;
+    let (mut sequenced, mut lost_key) = (raw.sequenced, raw.lost_key);
     if let Some(loose) = sequenced.with_widened_windows().filter(|_| sequenced.instants) {
         sequenced = loose;
     }
@@ -142,12 +157,18 @@ pub(super) fn parse_events(format: FileFormat, raw: RawHistory) -> Result<Parsed
         if !raw.certain {
             conventions::distrust_errors(&mut sequenced);
         }
-        match tuples::detect_keys(&sequenced)? {
+        match tuples::detect_keys(&mut sequenced)? {
             tuples::KeyLocation::Elsewhere => {}
-            tuples::KeyLocation::Inside => tuples::take_apart(&mut sequenced.history),
+            tuples::KeyLocation::Inside => {
+                tuples::take_apart(&mut sequenced.history);
+                lost_key = None;
+            }
             tuples::KeyLocation::Perhaps => refuse_ambiguous_cas(&sequenced)?,
         }
         conventions::normalize_operations(&mut sequenced);
+    }
+    if let Some(error) = lost_key {
+        return Err(error);
     }
     let options = format.options();
     Ok(Parsed {

@@ -1,142 +1,347 @@
-//! An event from named fields, as recorders of all sorts write them.
+//! Events from named fields, as Jepsen, Elle, Perjury and other recorders write them.
 
-use std::collections::BTreeSet;
+use std::io::BufRead;
 use std::sync::Arc;
 
-use super::FormatError;
-use super::clock::TimeUnit;
-use super::edn::Edn;
-use super::order::RawEvent;
-use crate::history::{Event, EventKind, Function, Process, Value};
+use rustc_hash::{FxHashMap, FxHashSet};
 
-/// Makes events, and keeps one copy of each name.
-#[derive(Debug, Default)]
-pub(super) struct Record {
-    names: BTreeSet<Arc<str>>,
-    pub clock: TimeUnit,
-    /// Whether an event said that the file is Perjury's own, in which nothing has to be guessed.
-    pub own: bool,
+use super::clock::TimeUnit;
+use super::fields::{Fields, Layout, Phase, Role, Row};
+use super::maps::{Syntax, for_each_map, syntax_error};
+use super::order::{EventCollector, RawEvent};
+use super::processes::Processes;
+use super::scan::{Datum, ScanError};
+use super::values::{Values, quote, spelling, whole_number};
+use super::{FormatError, RawHistory, ReadOptions, jsonl};
+use crate::history::{Event, EventKind, Function, Key, Process, Value};
+
+/// A defect of an event, and its remedy.
+pub(super) type Odd = (String, &'static str);
+
+/// Reads maps as events. A last one that was cut short is left out; so may be the end of the vector.
+///
+/// # Errors
+/// The first datum that is not an event, that contradicts others, or that `belongs` rejects.
+pub(super) fn read_events(
+    input: impl BufRead,
+    syntax: Syntax,
+    options: &ReadOptions,
+    belongs: impl Fn(&Event) -> Result<(), Odd>,
+) -> Result<RawHistory, FormatError> {
+    let mut reader = EventReader::new(options);
+    reader.json_lines = syntax == Syntax::JsonLines;
+    let mut before_clients = reader.json_lines;
+    let torn = for_each_map(input, syntax, |scanner, line| {
+        let (from, mut row) = (scanner.at(), Row::new());
+        reader.record.fields.scan(scanner, &mut row)?;
+        let entry = reader.parse(&mut row, line)?;
+        belongs(&entry.event).map_err(|(problem, mend)| FormatError::new(line, problem, mend))?;
+        if before_clients && entry.event.process != Process::Nemesis {
+            before_clients = false;
+            reader.own |= jsonl::is_of_run(&entry.event, scanner.since(from));
+        }
+        reader.events.push(entry);
+        Ok(())
+    })?;
+    Ok(RawHistory {
+        torn,
+        ..reader.finish()?
+    })
 }
 
-impl Record {
-    /// The event that these fields tell.
-    ///
+/// What readers of named fields keep between records.
+pub(super) struct Record<'o> {
+    pub fields: Fields<'o>,
+    pub values: Values,
+    pub processes: Processes,
+    pub clock: TimeUnit,
+    functions: FxHashMap<Box<[u8]>, Function>,
+}
+
+/// The fields that place an event in a history.
+pub(super) struct Header {
+    pub process: Option<Process>,
+    pub kind: EventKind,
+    pub index: Option<u64>,
+    pub time: Option<u64>,
+}
+
+impl Header {
+    pub(super) fn phase(&self) -> Phase {
+        match self.kind {
+            EventKind::Invoke => Phase::Invocation,
+            kind => Phase::Completion {
+                ok: kind == EventKind::Ok,
+            },
+        }
+    }
+}
+
+impl<'o> Record<'o> {
+    pub(super) fn new(layout: Layout, options: &'o ReadOptions) -> Self {
+        Record {
+            fields: Fields::new(layout, options),
+            values: Values::default(),
+            processes: Processes::default(),
+            clock: TimeUnit::default(),
+            functions: FxHashMap::default(),
+        }
+    }
+
     /// # Errors
-    /// If there is no type or, for an invocation, no function, or if one of them is not what it should be.
-    pub(super) fn parse_event(&mut self, pairs: Vec<(Edn, Edn)>, line: u64) -> Result<RawEvent, FormatError> {
-        let wrong = |problem: String| FormatError::new(line, problem, "an event needs process, type and f");
-        let (mut process, mut kind, mut f, mut key) = (None, None, None, None);
-        let (mut index, mut time) = (None, Ok(None));
-        let (mut carried, mut error, mut node, mut observed, mut version) =
-            (Value::Nil, None, None, None, None);
-        for (name, datum) in pairs {
-            let (Edn::Keyword(name) | Edn::Text(name)) = name else {
-                continue;
-            };
-            let name = normalize_name(&name);
-            match (&*name, &datum) {
-                ("process", Edn::Nil) => {}
-                ("process", datum) => process = Some(parse_process(datum, line)?),
-                ("type", Edn::Keyword(name) | Edn::Text(name)) => {
-                    kind = Some(match &*normalize_name(name) {
-                        "invoke" => EventKind::Invoke,
-                        "ok" => EventKind::Ok,
-                        "fail" => EventKind::Fail,
-                        "info" => EventKind::Info,
-                        _ => {
-                            return Err(wrong(format!(
-                                "the type is {name:?}, not invoke, ok, fail or info"
-                            )));
-                        }
-                    });
+    /// If the type is missing, or a field is not what it should be.
+    #[inline(always)]
+    pub(super) fn header(&mut self, row: &Row, line: u64) -> Result<Header, FormatError> {
+        let process = self.processes.identify(row.get(Role::Process), line)?;
+        let kind = match row.get(Role::Type) {
+            Datum::Text(b"invoke") => EventKind::Invoke,
+            Datum::Text(b"ok") => EventKind::Ok,
+            Datum::Nil => return Err(self.fields.missing(row, Role::Type, line)),
+            other => parse_kind(other, line)?,
+        };
+        let index = match row.get(Role::Index) {
+            Datum::Nil => None,
+            datum => u64::try_from(whole_number(datum).ok_or_else(|| unreadable_index(datum, line))?).ok(),
+        };
+        let time = match self.clock.read(row.get(Role::Time), line) {
+            // A time that decides no order may be anything.
+            Err(_) if index.is_some() || process == Some(Process::Nemesis) => None,
+            time => time?,
+        };
+        Ok(Header {
+            process,
+            kind,
+            index,
+            time,
+        })
+    }
+
+    /// The function of a client's record; none if it has no name for one.
+    #[inline(always)]
+    pub(super) fn function(&mut self, datum: Datum) -> Result<Option<Function>, ScanError> {
+        Ok(Some(match datum {
+            Datum::Text(b"read") => Function::Read,
+            Datum::Text(b"write") => Function::Write,
+            Datum::Text(b"txn") => Function::Txn,
+            Datum::Text(name) | Datum::Escaped(name) => match self.functions.get(name) {
+                Some(known) => known.clone(),
+                None => {
+                    let f = parse_function(&self.values.name(datum)?.unwrap_or_default());
+                    self.functions.insert(name.into(), f.clone());
+                    f
                 }
-                ("f", Edn::Keyword(name) | Edn::Text(name)) => f = Some(self.intern_name(name)),
-                ("value", datum) => carried = to_value(datum),
-                ("key", Edn::Nil) => {}
-                ("key", datum) => key = Some(self.intern_name(&to_text(datum))),
-                ("error", Edn::Nil) => {}
-                ("error", datum) => error = Some(self.intern_name(&to_text(datum))),
-                ("node", Edn::Nil) => {}
-                ("node", datum) => node = Some(self.intern_name(&to_text(datum))),
-                ("observed", datum) => observed = Some(to_value(datum)),
-                ("version", datum) => {
-                    version = whole_in_words(datum).and_then(|number| u64::try_from(number).ok())
-                }
-                ("index", Edn::Nil) => {}
-                ("index", datum) => {
-                    let number = whole_in_words(datum).ok_or_else(|| {
-                        let problem = format!("the index {} is no whole number", to_value(datum));
-                        FormatError::new(line, problem, "count events from 0, without separators")
-                    })?;
-                    index = u64::try_from(number).ok();
-                }
-                ("time", datum) => time = self.clock.read(datum, line),
-                ("perjury", Edn::Int(_)) => self.own = true,
-                _ => {}
+            },
+            _ => return Ok(None),
+        }))
+    }
+
+    #[inline(always)]
+    pub(super) fn key(&mut self, row: &Row) -> Result<Option<Key>, ScanError> {
+        let Some(parts) = row.key_parts() else {
+            return self.values.name(row.get(Role::Key));
+        };
+        let parts: Result<Vec<Value>, _> = parts.into_iter().map(|part| self.values.value(part)).collect();
+        self.values
+            .intern(Value::from(parts?).to_string().as_bytes())
+            .map(Some)
+    }
+
+    /// The value of a record; for a compare-and-set `[expected new]`, also if these are in two fields.
+    #[inline(always)]
+    pub(super) fn value(&mut self, row: &Row, f: Option<&Function>) -> Result<Value, ScanError> {
+        let datum = row.get(Role::Value);
+        let value = self.values.value(datum)?;
+        if row.has(Role::Expected) && matches!(f, Some(Function::Cas)) {
+            let expected = self.values.value(row.get(Role::Expected))?;
+            if expected != Value::Nil || !datum.is_nil() {
+                return Ok(vec![expected, value].into());
             }
         }
-        // A time that decides no order may be anything.
-        let time = match index.is_some() || process == Some(Process::Nemesis) {
-            true => time.unwrap_or_default(),
-            false => time?,
+        Ok(value)
+    }
+
+    #[inline(always)]
+    pub(super) fn observed(&mut self, row: &Row) -> Result<Option<Value>, ScanError> {
+        let observed = row
+            .has(Role::Observed)
+            .then(|| self.values.value(row.get(Role::Observed)));
+        observed.transpose()
+    }
+
+    /// Checks the unused fields, and only then orders the events: a field that was not mapped explains many conflicts.
+    pub(super) fn finish(
+        self,
+        order: impl FnOnce(&Processes) -> Result<RawHistory, FormatError>,
+    ) -> Result<RawHistory, FormatError> {
+        let findings = self.fields.finish()?;
+        let mut raw = order(&self.processes)?;
+        raw.lost_key = findings.lost_key;
+        raw.notes.unused_fields = findings.unused;
+        raw.notes.processes = self.processes.into_names();
+        Ok(raw)
+    }
+}
+
+/// The store's version of a value. One that is not a number, such as an ETag, is an unused field.
+#[inline(always)]
+pub(super) fn version(row: &mut Row) -> Option<u64> {
+    if !row.has(Role::Version) {
+        return None;
+    }
+    let version = whole_number(row.get(Role::Version)).and_then(|number| u64::try_from(number).ok());
+    if version.is_none() {
+        row.discard(Role::Version);
+    }
+    version
+}
+
+/// Builds a history from rows that are events.
+pub(super) struct EventReader<'o> {
+    pub record: Record<'o>,
+    pub events: EventCollector,
+    /// Whether an event said that the file is Perjury's own, in which nothing has to be guessed.
+    own: bool,
+    json_lines: bool,
+    /// The processes whose open operation was invoked with a flag.
+    flagged: FxHashSet<Option<Process>>,
+}
+
+impl<'o> EventReader<'o> {
+    pub(super) fn new(options: &'o ReadOptions) -> Self {
+        EventReader {
+            record: Record::new(Layout::Events, options),
+            events: EventCollector::default(),
+            own: false,
+            json_lines: false,
+            flagged: FxHashSet::default(),
+        }
+    }
+
+    /// The event of a row.
+    ///
+    /// # Errors
+    /// If there is no type or, for an invocation, no function, or if a field is not what it should be.
+    #[inline(always)]
+    pub(super) fn parse(&mut self, row: &mut Row, line: u64) -> Result<RawEvent, FormatError> {
+        let malformed = |error| syntax_error(line, error);
+        let record = &mut self.record;
+        let clock = record.clock;
+        let header = record.header(row, line)?;
+        if clock != record.clock {
+            self.events.rescale_times(record.clock);
+        }
+        self.own |= matches!(row.get(Role::Mark), Datum::Int(_));
+        let of_nemesis = header.process == Some(Process::Nemesis);
+        let f = match row.get(Role::Function) {
+            name if of_nemesis => record.values.name(name).map(|name| name.map(Function::from)),
+            name => record.function(name),
         };
-        // Elle's histories of transactions may go without.
-        let f = f
-            .map(|name| match process {
-                Some(Process::Nemesis) => Function::from(name),
-                _ => parse_function(&name),
-            })
-            .or_else(|| is_transaction(&carried).then_some(Function::Txn));
-        let Some(kind) = kind else {
-            return Err(wrong("this event lacks its type".to_owned()));
+        let mut f = f.map_err(malformed)?;
+        if self.json_lines && matches!(row.get(Role::Value), Datum::Symbol(_)) {
+            return Err(malformed(ScanError::Malformed("the value is not JSON")));
+        }
+        let value = match row.get(Role::Output) {
+            output if output.is_nil() || header.kind == EventKind::Invoke => record.value(row, f.as_ref()),
+            output => record.values.value(output),
         };
-        if f.is_none() && kind == EventKind::Invoke {
-            return Err(wrong("this event lacks its function, f".to_owned()));
+        let value = value.map_err(malformed)?;
+        if f.is_none() {
+            row.discard(Role::Function);
+            // Elle's histories of transactions may go without.
+            f = is_transaction(&value).then_some(Function::Txn);
+            if f.is_none() && header.kind == EventKind::Invoke {
+                return Err(record.fields.missing(row, Role::Function, line));
+            }
+        }
+        let mut quorum = None;
+        if row.has(Role::Quorum) {
+            if let (Datum::Nested(text, _), true) = (row.get(Role::Quorum), self.json_lines) {
+                quorum = serde_json::from_slice(text).ok();
+            }
+            if quorum.is_none() {
+                row.discard(Role::Quorum);
+            }
+        }
+        let (named, f, version) = (f.is_some(), f.unwrap_or(Function::Read), version(row));
+        let mut observed = record.observed(row).map_err(malformed)?;
+        if (row.has(Role::Flag) || !self.flagged.is_empty()) && take_flag(&mut self.flagged, row, &header, &f)
+        {
+            // `recorded::is_flagged` looks for it here.
+            observed = observed.or(Some(Value::Bool(true)));
+        }
+        if !of_nemesis {
+            record.fields.account(row, &f, header.phase(), line)?;
         }
         Ok(RawEvent {
-            indexed: index.is_some(),
-            timed: time.is_some(),
-            owned: process.is_some(),
-            named: f.is_some(),
+            indexed: header.index.is_some(),
+            timed: header.time.is_some(),
+            owned: header.process.is_some(),
+            named,
             line,
             event: Event {
-                index: index.unwrap_or(0),
-                time: time.unwrap_or(0),
-                process: process.unwrap_or(Process::Client(0)),
-                node,
-                kind,
-                f: f.unwrap_or(Function::Read),
-                key,
-                value: carried,
-                error,
+                index: header.index.unwrap_or(0),
+                time: header.time.unwrap_or(0),
+                process: header.process.unwrap_or(Process::Client(0)),
+                node: record.values.name(row.get(Role::Node)).map_err(malformed)?,
+                kind: header.kind,
+                f,
+                key: record.key(row).map_err(malformed)?,
+                value,
+                error: record.values.name(row.get(Role::Error)).map_err(malformed)?,
                 observed,
                 version,
-                quorum: None,
+                quorum,
             },
         })
     }
 
-    /// Replaces a text by the first copy of it, so that a long history holds each only once.
-    pub(super) fn intern_text(&mut self, name: &mut Option<Arc<str>>) {
-        if let Some(text) = name {
-            match self.names.get(text) {
-                Some(known) => *text = Arc::clone(known),
-                None => drop(self.names.insert(Arc::clone(text))),
-            }
-        }
+    pub(super) fn finish(self) -> Result<RawHistory, FormatError> {
+        self.record.finish(|processes| {
+            Ok(RawHistory {
+                is_native: self.own,
+                ..RawHistory::of(self.events.finish(processes)?)
+            })
+        })
     }
+}
 
-    /// The one copy of a name.
-    pub(super) fn intern_name(&mut self, name: &str) -> Arc<str> {
-        match self.names.get(name) {
-            Some(known) => Arc::clone(known),
-            None => {
-                let name: Arc<str> = name.into();
-                self.names.insert(Arc::clone(&name));
-                name
-            }
-        }
+/// Whether an event completes an operation that has a flag in either of its events.
+fn take_flag(flagged: &mut FxHashSet<Option<Process>>, row: &mut Row, header: &Header, f: &Function) -> bool {
+    let applies = matches!(f.name(), "read" | "assign") && matches!(row.get(Role::Flag), Datum::Bool(_));
+    if !applies {
+        row.discard(Role::Flag);
     }
+    let here = row.get(Role::Flag) == Datum::Bool(true);
+    if header.kind == EventKind::Invoke {
+        flagged.extend(here.then_some(header.process));
+        return false;
+    }
+    flagged.remove(&header.process) || here
+}
+
+fn parse_kind(datum: Datum, line: u64) -> Result<EventKind, FormatError> {
+    let name = spelling(datum);
+    let kinds = [
+        ("invoke", EventKind::Invoke),
+        ("ok", EventKind::Ok),
+        ("fail", EventKind::Fail),
+        ("info", EventKind::Info),
+    ];
+    let known = kinds
+        .iter()
+        .find(|(word, _)| name.trim().eq_ignore_ascii_case(word));
+    known.map(|(_, kind)| *kind).ok_or_else(|| {
+        FormatError::new(
+            line,
+            format!("the type is {}, not invoke, ok, fail or info", quote(&name)),
+            "if another field has the type, add --field type=NAME",
+        )
+    })
+}
+
+fn unreadable_index(datum: Datum, line: u64) -> FormatError {
+    let problem = format!("the index {} is no whole number", quote(&spelling(datum)));
+    FormatError::new(line, problem, "count events from 0, without separators")
 }
 
 /// A name in lower case, without space around it.
@@ -167,81 +372,6 @@ pub(super) fn parse_function(name: &Arc<str>) -> Function {
     }
 }
 
-fn parse_process(datum: &Edn, line: u64) -> Result<Process, FormatError> {
-    let wrong = |problem: String, mend: &str| Err(FormatError::new(line, problem, mend));
-    if let Some(number) = whole_in_words(datum) {
-        return match u64::try_from(number) {
-            Ok(number) => Ok(Process::Client(number)),
-            Err(_) => wrong(
-                format!("process {number} is negative"),
-                "number the clients' processes from 0",
-            ),
-        };
-    }
-    match datum {
-        Edn::Keyword(name) | Edn::Text(name) if &*normalize_name(name) == "nemesis" => Ok(Process::Nemesis),
-        other => wrong(
-            format!("process {} is no number", to_value(other)),
-            "number the clients' processes; the only one that has a name is the nemesis",
-        ),
-    }
-}
-
-/// A whole number, also where it was written with a point.
-pub(super) fn whole_number(datum: &Edn) -> Option<i128> {
-    match datum {
-        Edn::Int(number) => Some((*number).into()),
-        Edn::Number(digits) => digits
-            .parse()
-            .ok()
-            .or_else(|| whole_float(digits).map(i128::from)),
-        _ => None,
-    }
-}
-
-/// The greatest integers up to which all are numbers with a point, too.
-const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
-
-/// The same, also where it was written as a text.
-fn whole_in_words(datum: &Edn) -> Option<i128> {
-    match datum {
-        Edn::Text(text) => text.trim().parse().ok(),
-        datum => whole_number(datum),
-    }
-}
-
-pub(super) fn whole_float(digits: &str) -> Option<i64> {
-    let number: f64 = digits.parse().ok()?;
-    (number.fract() == 0.0 && number.abs() <= MAX_EXACT_INTEGER).then_some(number as i64)
-}
-
-/// A datum as a value. A number that is whole is the same with and without a point.
-pub(super) fn to_value(datum: &Edn) -> Value {
-    match datum {
-        Edn::Nil => Value::Nil,
-        Edn::Bool(truth) => Value::Bool(*truth),
-        Edn::Int(number) => Value::Int(*number),
-        Edn::Number(text) => match whole_float(text) {
-            Some(number) if text.contains(['.', 'e', 'E']) => Value::Int(number),
-            _ => Value::Text(Arc::clone(text)),
-        },
-        Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) => Value::Text(Arc::clone(text)),
-        Edn::Items(items) => Value::List(items.iter().map(to_value).collect()),
-        // Sets and maps are the same in whatever order they are written.
-        Edn::Set(items) => {
-            let mut items: Vec<Value> = items.iter().map(to_value).collect();
-            items.sort_unstable();
-            Value::from(items)
-        }
-        Edn::Map(pairs) => {
-            let pair = |(key, datum): &(Edn, Edn)| Value::from(vec![to_value(key), to_value(datum)]);
-            let mut pairs: Vec<Value> = pairs.iter().map(pair).collect();
-            pairs.sort_unstable();
-            Value::from(pairs)
-        }
-    }
-}
-
 /// Whether a value is a list of micro-operations: `[["append", "x", 1], ["r", "y", null]]`.
 fn is_transaction(value: &Value) -> bool {
     let step = |step: &Value| match step {
@@ -249,12 +379,4 @@ fn is_transaction(value: &Value) -> bool {
         _ => false,
     };
     matches!(value, Value::List(steps) if !steps.is_empty() && steps.iter().all(step))
-}
-
-/// A key or an error as text: texts and keywords without quotes and colons.
-pub(super) fn to_text(datum: &Edn) -> String {
-    match to_value(datum) {
-        Value::Text(text) => text.to_string(),
-        other => other.to_string(),
-    }
 }

@@ -1,325 +1,381 @@
-//! A quick scanner for JSON and EDN alike, for as much of them as transactions need.
+//! The scanner for JSON and EDN that all readers share.
+//!
+//! It works on a slice and allocates nothing: a [`Datum`] borrows its text, and a collection stays text until a reader
+//! needs its contents. EDN's tags, comments and discards count as white space, and so do commas and JSON's colons.
 
-use super::record::whole_float;
-use crate::history::Value;
-
-/// Why scanning stopped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ScanError {
-    /// The text ends too early.
-    Short,
-    /// Something else was due.
-    Odd(String),
+/// The notation of a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Notation {
+    Edn,
+    Json,
 }
 
-/// A datum that is no collection.
+/// Why scanning stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scalar<'a> {
+pub(super) enum ScanError {
+    /// Only white space is left.
+    End,
+    /// The text ends inside a datum.
+    Short,
+    /// The text is malformed.
+    Malformed(&'static str),
+}
+
+impl ScanError {
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            ScanError::End | ScanError::Short => "a closing bracket or quotation mark is missing",
+            ScanError::Malformed(problem) => problem,
+        }
+    }
+}
+
+/// One element of a text. Its bytes have not been checked for UTF-8.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Datum<'a> {
     Nil,
     Bool(bool),
     Int(i64),
-    /// A text, keyword or symbol, or a number that is no 64-bit integer; what was escaped still is.
+    /// A number that is not a 64-bit integer.
+    Number(&'a [u8]),
+    /// A string without escapes, or a keyword without its colon.
     Text(&'a [u8]),
+    /// A string that still has its escapes.
+    Escaped(&'a [u8]),
+    Symbol(&'a [u8]),
+    /// A collection with its brackets, which have only been counted.
+    Nested(&'a [u8], Notation),
 }
 
-impl<'a> Scalar<'a> {
-    pub(super) fn text(self) -> Option<&'a [u8]> {
-        match self {
-            Scalar::Text(text) => Some(text),
-            _ => None,
-        }
+impl Datum<'_> {
+    #[inline]
+    pub(super) fn is_nil(&self) -> bool {
+        matches!(self, Datum::Nil)
     }
 
     #[inline]
-    pub(super) fn value(self) -> Value {
-        match self {
-            Scalar::Nil => Value::Nil,
-            Scalar::Bool(truth) => Value::Bool(truth),
-            Scalar::Int(number) => Value::Int(number),
-            Scalar::Text(text) => {
-                let plain = String::from_utf8_lossy(text);
-                if text.contains(&b'\\')
-                    && let Ok(unescaped) = serde_json::from_str::<String>(&format!("\"{plain}\""))
-                {
-                    return Value::Text(unescaped.into());
-                }
-                Value::Text(plain.into())
-            }
-        }
+    pub(super) fn is_nested(&self) -> bool {
+        matches!(self, Datum::Nested(..))
     }
 }
 
-/// Goes through a text once.
+/// A position in a text.
 #[derive(Clone)]
 pub(super) struct Scanner<'a> {
     text: &'a [u8],
     at: usize,
+    notation: Notation,
 }
 
-/// Bytes that end a name or a number.
-const fn is_delimiter(byte: u8) -> bool {
-    matches!(
-        byte,
-        b' ' | b'\t' | b'\r' | b'\n' | b',' | b':' | b'[' | b']' | b'{' | b'}' | b'(' | b')' | b'"' | b';'
-    )
-}
-
-/// The change in depth that each byte makes outside of quotes. Brackets come too irregularly for a branch to be predicted.
-const NESTING: [i8; 256] = {
-    let mut table = [0; 256];
-    (table[b'[' as usize], table[b'(' as usize], table[b'{' as usize]) = (1, 1, 1);
-    (table[b']' as usize], table[b')' as usize], table[b'}' as usize]) = (-1, -1, -1);
+/// A table with `value` for each of the bytes.
+const fn mark(mut table: [i8; 256], bytes: &[u8], value: i8) -> [i8; 256] {
+    let mut at = 0;
+    while at < bytes.len() {
+        table[bytes[at] as usize] = value;
+        at += 1;
+    }
     table
-};
+}
+
+/// Bytes that end a word: 1 in both notations, 2 only in JSON.
+const DELIMITERS: [i8; 256] = mark(mark([0; 256], b" \t\r\n\x0c,;\"[](){}", 1), b":", 2);
+
+/// Marks the bytes in [`NESTING`] behind which brackets do not count.
+const QUOTING: i8 = 2;
+
+/// The change in depth that each byte makes. Brackets come too irregularly for a branch to be predicted.
+const NESTING: [i8; 256] = mark(mark(mark([0; 256], b"[({", 1), b"])}", -1), b"\";\\", QUOTING);
 
 impl<'a> Scanner<'a> {
-    pub(super) fn new(text: &'a [u8]) -> Self {
-        Scanner { text, at: 0 }
+    pub(super) fn new(text: &'a [u8], notation: Notation) -> Self {
+        Scanner {
+            text,
+            at: 0,
+            notation,
+        }
     }
 
+    pub(super) fn notation(&self) -> Notation {
+        self.notation
+    }
+
+    #[inline]
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    pub(super) fn slice(&self, range: std::ops::Range<usize>) -> &'a [u8] {
-        &self.text[range]
+    /// The text from an earlier position up to here.
+    #[inline]
+    pub(super) fn since(&self, from: usize) -> &'a [u8] {
+        &self.text[from..self.at]
     }
 
-    /// Skips this text if it stands right here, and a datum ends with it.
+    /// The text that has not been scanned.
+    #[inline]
+    pub(super) fn rest(&self) -> &'a [u8] {
+        &self.text[self.at..]
+    }
+
+    /// Skips bytes that the caller has seen in [`Scanner::rest`] or [`Scanner::peek`].
+    #[inline]
+    pub(super) fn advance(&mut self, bytes: usize) {
+        self.at += bytes;
+    }
+
+    /// Skips this text if it comes next and ends where a datum ends.
     #[inline(always)]
-    pub(super) fn skip_data(&mut self, known: &[u8]) -> bool {
+    pub(super) fn skip_known(&mut self, known: &[u8]) -> bool {
         let found = matches!(
-            self.text[self.at..].strip_prefix(known),
-            Some([b',' | b' ' | b']', ..])
+            self.rest().strip_prefix(known),
+            Some([b',' | b' ' | b']' | b'\n', ..])
         );
         self.at += if found { known.len() } else { 0 };
         found
     }
 
-    /// The next byte that is neither white space nor a comma nor in a comment.
+    /// Skips white space, and returns the next byte.
     #[inline(always)]
-    fn peek(&mut self) -> Option<u8> {
-        self.at += usize::from(*self.text.get(self.at)? == b',');
-        match *self.text.get(self.at)? {
-            ..=b' ' | b',' | b';' | b'#' => self.skip_space(),
-            byte => Some(byte),
-        }
-    }
-
-    fn skip_space(&mut self) -> Option<u8> {
+    pub(super) fn peek(&mut self) -> Result<u8, ScanError> {
         loop {
-            let byte = *self.text.get(self.at)?;
-            match byte {
-                b' ' | b'\t' | b'\r' | b'\n' | b',' => self.at += 1,
-                b';' => {
-                    self.at += self.text[self.at..]
-                        .iter()
-                        .take_while(|byte| **byte != b'\n')
-                        .count()
-                }
-                // A tag such as #jepsen.history.Op says nothing.
-                b'#' if self.text.get(self.at + 1).is_some_and(u8::is_ascii_alphabetic) => {
-                    self.at += self.text[self.at..]
-                        .iter()
-                        .take_while(|byte| !is_delimiter(**byte))
-                        .count();
-                }
-                other => return Some(other),
+            match *self.text.get(self.at).ok_or(ScanError::End)? {
+                b',' | b' ' => self.at += 1,
+                ..b' ' | b';' | b'#' | b':' => return self.skip_space(),
+                byte => return Ok(byte),
             }
         }
     }
 
-    /// Goes into the next map, past the brackets of a vector around all of them. False at the end.
-    pub(super) fn next_map(&mut self) -> Result<bool, ScanError> {
+    fn skip_space(&mut self) -> Result<u8, ScanError> {
+        let edn = self.notation == Notation::Edn;
+        let (mut discards, mut tagged) = (0usize, false);
         loop {
-            match self.peek() {
-                None => return Ok(false),
-                Some(b'{') => {
-                    self.at += 1;
-                    return Ok(true);
+            match *self.rest() {
+                [] if discards > 0 || tagged => return Err(ScanError::Short),
+                [] => return Err(ScanError::End),
+                [b' ' | b'\t' | b'\r' | b'\n' | 0x0c | b',', ..] => self.at += 1,
+                [b':', ..] if !edn => self.at += 1,
+                [b';', ..] if edn => self.skip_comment(),
+                [b'#'] => return Err(ScanError::Short),
+                [b'#', b'_', ..] if edn => {
+                    self.at += 2;
+                    discards += 1;
                 }
-                Some(b'[' | b']' | b'(' | b')') => self.at += 1,
-                Some(_) => return Err(ScanError::Odd("an event must be a map".to_owned())),
+                [b'#', next, ..] if !matches!(next, b'{' | b'#') => {
+                    self.take_word();
+                    tagged = true;
+                }
+                [first, ..] if discards > 0 => {
+                    self.datum_at(first)?;
+                    (discards, tagged) = (discards - 1, false);
+                }
+                [first, ..] => return Ok(first),
             }
         }
     }
 
-    /// The next name in a map; none at its end. What follows is its datum.
-    #[inline(always)]
-    pub(super) fn next_name(&mut self) -> Result<Option<&'a [u8]>, ScanError> {
-        if self.peek().ok_or(ScanError::Short)? == b'}' {
-            self.at += 1;
-            return Ok(None);
-        }
-        // Comparing with the usual names takes a word at a time, and scanning a byte.
-        macro_rules! take_usual {
-            ($($name:literal),*) => {$(
-                if self.text[self.at..].starts_with(concat!('"', $name, "\":").as_bytes()) {
-                    self.at += $name.len() + 3;
-                    return Ok(Some($name.as_bytes()));
-                }
-            )*};
-        }
-        take_usual!("index", "type", "f", "process", "time", "value");
-        let quoted = self.text[self.at] == b'"';
-        let Scalar::Text(name) = self.read_scalar()? else {
-            return Err(ScanError::Odd(
-                "an event must be a map of names and values".to_owned(),
-            ));
+    fn skip_comment(&mut self) {
+        self.at += memchr::memchr(b'\n', self.rest()).unwrap_or(self.rest().len());
+    }
+
+    /// Enters the list or vector that comes next, if one does, and returns its closing bracket.
+    #[inline]
+    pub(super) fn open_list(&mut self) -> Result<Option<u8>, ScanError> {
+        let close = match self.peek()? {
+            b'[' => b']',
+            b'(' => b')',
+            _ => return Ok(None),
         };
-        if quoted && self.peek() == Some(b':') {
-            self.at += 1;
-        }
-        Ok(Some(name))
-    }
-
-    /// Enters a collection, if one comes next; gives its bracket.
-    #[inline]
-    pub(super) fn open(&mut self) -> Option<u8> {
-        let next = self.peek().filter(|next| matches!(next, b'[' | b'(' | b'{'))?;
         self.at += 1;
-        Some(next)
+        Ok(Some(close))
     }
 
-    /// Leaves a collection, if it ends here, or if the text does.
-    #[inline]
-    pub(super) fn close(&mut self) -> bool {
-        match self.peek() {
-            Some(b']' | b')' | b'}') => {
-                self.at += 1;
-                true
-            }
-            Some(_) => false,
-            None => true,
-        }
-    }
-
-    /// The next datum, which must be no collection.
+    /// Leaves a collection if its closing bracket comes next.
     #[inline(always)]
-    pub(super) fn read_scalar(&mut self) -> Result<Scalar<'a>, ScanError> {
-        match self.peek() {
-            None => Err(ScanError::Short),
-            Some(b'"') => self.read_quoted(),
-            Some(first) => match self.read_natural() {
-                Some(number) => Ok(Scalar::Int(number)),
-                None => self.scan_word(first),
+    pub(super) fn close(&mut self, bracket: u8) -> Result<bool, ScanError> {
+        let found = self.peek()? == bracket;
+        self.at += usize::from(found);
+        Ok(found)
+    }
+
+    /// Takes the next datum.
+    #[inline(always)]
+    pub(super) fn datum(&mut self) -> Result<Datum<'a>, ScanError> {
+        match self.peek()? {
+            b'"' => self.string(),
+            first @ b'0'..=b'9' => match self.natural() {
+                Some(number) => Ok(Datum::Int(number)),
+                None => self.datum_at(first),
             },
+            first => self.datum_at(first),
         }
     }
 
-    /// Takes a number of up to 18 digits that stands right here, with the comma or space behind it.
+    fn datum_at(&mut self, first: u8) -> Result<Datum<'a>, ScanError> {
+        match first {
+            b'"' => self.string(),
+            b'[' | b'(' | b'{' => self.collection(0),
+            b'#' if self.rest().starts_with(b"#{") => self.collection(1),
+            b']' | b')' | b'}' => Err(ScanError::Malformed(
+                "a value is missing before a closing bracket, or the bracket does not match",
+            )),
+            b';' => Err(ScanError::Malformed("JSON has no semicolons")),
+            b'\\' => self.character(),
+            b':' => Ok(Datum::Text(&self.take_word()[1..])),
+            _ => Ok(self.atom()),
+        }
+    }
+
     #[inline(always)]
-    fn read_natural(&mut self) -> Option<i64> {
-        let mut number = 0i64;
-        for (length, &byte) in self.text[self.at..].iter().enumerate() {
-            if !byte.is_ascii_digit() {
-                let separated = matches!(byte, b',' | b' ');
-                if !(1..19).contains(&length) || !(separated || is_delimiter(byte)) {
-                    return None;
-                }
-                self.at += length + usize::from(separated);
+    fn ends_word(&self, byte: u8) -> bool {
+        let delimiter = DELIMITERS[usize::from(byte)];
+        delimiter == 1 || delimiter == 2 && self.notation == Notation::Json
+    }
+
+    /// Takes one byte, and those that follow it up to a delimiter.
+    #[inline]
+    fn take_word(&mut self) -> &'a [u8] {
+        let rest = self.rest();
+        let tail = rest[1..].iter().take_while(|byte| !self.ends_word(**byte));
+        let length = 1 + tail.count();
+        self.at += length;
+        &rest[..length]
+    }
+
+    /// Takes a number that has only digits and fits into 63 bits.
+    #[inline(always)]
+    fn natural(&mut self) -> Option<i64> {
+        let mut number = 0u64;
+        for (length, &byte) in self.rest().iter().enumerate() {
+            let digit = byte.wrapping_sub(b'0');
+            if digit > 9 {
+                let number = i64::try_from(number).ok();
+                let number = number.filter(|_| length < 20 && self.ends_word(byte))?;
+                self.at += length;
                 return Some(number);
             }
-            number = number.wrapping_mul(10).wrapping_add(i64::from(byte - b'0'));
+            number = number.wrapping_mul(10).wrapping_add(u64::from(digit));
         }
         None
     }
 
+    fn atom(&mut self) -> Datum<'a> {
+        match self.take_word() {
+            b"nil" => Datum::Nil,
+            b"null" if self.notation == Notation::Json => Datum::Nil,
+            b"true" => Datum::Bool(true),
+            b"false" => Datum::Bool(false),
+            word @ ([b'0'..=b'9', ..] | [b'-' | b'+', b'0'..=b'9', ..]) => {
+                let digits = std::str::from_utf8(word.strip_suffix(b"N").unwrap_or(word));
+                let number = digits.ok().and_then(|digits| digits.parse().ok());
+                number.map_or(Datum::Number(word), Datum::Int)
+            }
+            word => Datum::Symbol(word),
+        }
+    }
+
+    fn character(&mut self) -> Result<Datum<'a>, ScanError> {
+        self.at += 1;
+        if self.rest().is_empty() {
+            return Err(ScanError::Short);
+        }
+        Ok(Datum::Text(match self.take_word() {
+            b"newline" => b"\n",
+            b"space" => b" ",
+            b"tab" => b"\t",
+            b"return" => b"\r",
+            word => word,
+        }))
+    }
+
     #[inline(always)]
-    fn read_quoted(&mut self) -> Result<Scalar<'a>, ScanError> {
-        let rest = &self.text[self.at..];
-        let mut end = 1;
+    fn string(&mut self) -> Result<Datum<'a>, ScanError> {
+        const ONES: u64 = u64::MAX / 255;
+        let inside = &self.text[self.at + 1..];
+        // Most strings are shorter than a word, in which the first quotation mark or backslash is found without a loop.
+        if let Some(word) = inside.first_chunk() {
+            let word = u64::from_le_bytes(*word);
+            let find = |byte: u8| {
+                let others = word ^ (ONES * u64::from(byte));
+                others.wrapping_sub(ONES) & !others & (ONES << 7)
+            };
+            let length = (find(b'"') | find(b'\\')).trailing_zeros() as usize / 8;
+            if length < 8 && inside[length] == b'"' {
+                self.at += length + 2;
+                return Ok(Datum::Text(&inside[..length]));
+            }
+        }
+        self.long_string(inside)
+    }
+
+    fn long_string(&mut self, inside: &'a [u8]) -> Result<Datum<'a>, ScanError> {
+        let (mut length, mut escaped) = (0, false);
         loop {
-            match rest.get(end) {
-                None => return Err(ScanError::Short),
-                Some(b'"') => break,
-                Some(b'\\') => end += 2,
-                Some(_) => end += 1,
+            let rest = inside.get(length..).ok_or(ScanError::Short)?;
+            length += memchr::memchr2(b'"', b'\\', rest).ok_or(ScanError::Short)?;
+            if inside[length] == b'"' {
+                break;
             }
+            (length, escaped) = (length + 2, true);
         }
-        self.at += end + 1;
-        Ok(Scalar::Text(&rest[1..end]))
-    }
-
-    fn scan_word(&mut self, first: u8) -> Result<Scalar<'a>, ScanError> {
-        let rest = &self.text[self.at..];
-        let keyword = usize::from(first == b':');
-        let length = rest[keyword..]
-            .iter()
-            .take_while(|byte| !is_delimiter(**byte))
-            .count();
-        if length == 0 {
-            return Err(ScanError::Odd(format!(
-                "{:?} where a value was due",
-                char::from(first)
-            )));
-        }
-        self.at += keyword + length;
-        let word = &rest[keyword..keyword + length];
-        Ok(match word {
-            _ if keyword == 1 => Scalar::Text(word),
-            b"nil" | b"null" => Scalar::Nil,
-            b"true" => Scalar::Bool(true),
-            b"false" => Scalar::Bool(false),
-            word => match std::str::from_utf8(word).ok().and_then(|word| {
-                word.trim_end_matches('N')
-                    .parse()
-                    .ok()
-                    .or_else(|| whole_float(word).filter(|_| word.contains(['.', 'e', 'E'])))
-            }) {
-                Some(number) => Scalar::Int(number),
-                None => Scalar::Text(word),
-            },
+        self.at += length + 2;
+        Ok(match escaped {
+            true => Datum::Escaped(&inside[..length]),
+            false => Datum::Text(&inside[..length]),
         })
     }
 
-    /// Takes a list that is the last field of the last JSON object, as the value of an event mostly is. Without another colon
-    /// no field can follow, so counting brackets is enough, which takes many bytes at a time.
-    fn last_list(&mut self) -> Option<&'a [u8]> {
-        let (before, rest) = self.text.split_at(self.at);
-        let list = rest.trim_ascii_end().strip_suffix(b"}")?;
-        if !before.trim_ascii_end().ends_with(b":")
-            || !list.ends_with(b"]")
-            || memchr::memchr(b':', list).is_some()
-        {
-            return None;
-        }
-        let nest = |depth: u8, &byte: &u8| {
-            depth
-                .wrapping_add(u8::from(byte == b'['))
-                .wrapping_sub(u8::from(byte == b']'))
-        };
-        (list.iter().fold(0, nest) == 0).then(|| {
-            self.at += list.len();
-            list
-        })
-    }
-
-    /// The text of the next datum, whatever it is.
-    pub(super) fn read_datum(&mut self) -> Result<&'a [u8], ScanError> {
-        let first = self.peek().ok_or(ScanError::Short)?;
+    /// Takes a collection whose opening bracket follows a prefix of this length.
+    fn collection(&mut self, prefix: usize) -> Result<Datum<'a>, ScanError> {
         let from = self.at;
-        if !matches!(first, b'[' | b'(' | b'{') {
-            self.read_scalar()?;
-            return Ok(&self.text[from..self.at]);
-        }
-        if let Some(list) = self.last_list() {
-            return Ok(list);
-        }
+        self.at += prefix;
         let mut depth = 0isize;
-        let mut quoted = false;
-        let mut bytes = self.text[from..].iter();
-        while let Some(&byte) = bytes.next() {
-            quoted ^= byte == b'"';
-            depth += isize::from(NESTING[usize::from(byte)]) * isize::from(!quoted);
-            if depth == 0 {
-                self.at = self.text.len() - bytes.len();
-                return Ok(&self.text[from..self.at]);
-            }
-            if byte == b'\\' {
-                bytes.next();
+        loop {
+            let mut bytes = self.rest().iter();
+            let quote = loop {
+                let byte = *bytes.next().ok_or(ScanError::Short)?;
+                let change = NESTING[usize::from(byte)];
+                if change == QUOTING {
+                    break byte;
+                }
+                depth += isize::from(change);
+                if depth == 0 {
+                    self.at = self.text.len() - bytes.len();
+                    return Ok(Datum::Nested(self.since(from), self.notation));
+                }
+            };
+            self.at = self.text.len() - bytes.len() - 1;
+            match quote {
+                b'"' => drop(self.string()?),
+                b'\\' => drop(self.character()?),
+                _ if self.notation == Notation::Edn => self.skip_comment(),
+                _ => self.at += 1,
             }
         }
-        Err(ScanError::Short)
     }
+
+    /// Takes the datum of a field. A list that ends a JSON object, as a transaction's steps usually do, is taken many
+    /// bytes at a time: no other field can follow if no colon does.
+    #[inline(always)]
+    pub(super) fn field_datum(&mut self) -> Result<Datum<'a>, ScanError> {
+        if self.rest().first() == Some(&b'[')
+            && self.notation == Notation::Json
+            && let Some(list) = final_list(self.rest())
+        {
+            self.at += list.len();
+            return Ok(Datum::Nested(list, Notation::Json));
+        }
+        self.datum()
+    }
+}
+
+fn final_list(text: &[u8]) -> Option<&[u8]> {
+    let (list, rest) = text.split_at(memchr::memchr3(b'}', b':', b'\\', text)?);
+    let count = |(depth, quotes): (u8, u8), &byte: &u8| {
+        let depth = depth.wrapping_add(u8::from(byte == b'['));
+        (
+            depth.wrapping_sub(u8::from(byte == b']')),
+            quotes ^ u8::from(byte == b'"'),
+        )
+    };
+    (rest[0] == b'}' && list.ends_with(b"]") && list.iter().fold((0, 0), count) == (0, 0)).then_some(list)
 }

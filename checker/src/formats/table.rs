@@ -3,46 +3,39 @@
 //! The separator is told from the row that names the columns; what stands above that row is skipped. An empty cell, `NaN`,
 //! `None` and `null` are no value.
 
-use std::io::BufRead;
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::io::{BufRead, Cursor, Read};
 
-use csv::{ReaderBuilder, StringRecord, Trim};
+use csv::{ReaderBuilder, StringRecord};
 
-use super::edn::{Edn, EdnReader, NextItem, Notation};
-use super::maps::{Pairs, map_to_event};
-use super::operations::{self, OperationCollector};
-use super::order::EventCollector;
-use super::record::Record;
-use super::{FormatError, RawHistory};
+use super::fields::{Fields, Layout, Role, Row};
+use super::operations::OperationReader;
+use super::record::EventReader;
+use super::scan::{Datum, Notation, ScanError, Scanner};
+use super::values::Values;
+use super::{FormatError, RawHistory, ReadOptions, input};
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// Lines that may stand above the one that names the columns.
 const MAX_PREAMBLE_LINES: usize = 20;
 
-/// The meaning of a row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RowKind {
-    Event,
-    Operation,
-}
-
-/// The kind of rows under these columns; none if they are none that we know.
-fn row_of<'n>(names: impl Iterator<Item = &'n str> + Clone) -> Option<RowKind> {
-    let has = |wanted: &str| names.clone().any(|name| name.trim().eq_ignore_ascii_case(wanted));
-    if has("type") && has("f") {
-        Some(RowKind::Event)
-    } else {
-        operations::are_fields(names).then_some(RowKind::Operation)
+/// What the rows under these column names are; none if they are not column names.
+fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
+    let has = |role| Layout::Events.finds(role, names, options);
+    let events = has(Role::Type) && has(Role::Function);
+    if Layout::are_operations(names, options) && !(events && (has(Role::Time) || has(Role::Index))) {
+        return Some(Layout::Operations);
     }
+    events.then_some(Layout::Events)
 }
 
 /// The separator of a table; none if the text is no table that we know.
-pub(super) fn detect_separator(text: &str) -> Option<char> {
+pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char> {
     text.lines().take(MAX_PREAMBLE_LINES).find_map(|line| {
         let names = |separator: &char| {
             let names = line.split(*separator).map(|name| name.trim().trim_matches('"'));
-            row_of(names).is_some()
+            layout_of(&names.collect::<Vec<_>>(), options).is_some()
         };
         SEPARATORS.iter().copied().find(names)
     })
@@ -52,56 +45,107 @@ pub(super) fn detect_separator(text: &str) -> Option<char> {
 ///
 /// # Errors
 /// If no row names the columns; the first row that is not what the others are.
-pub(super) fn read(mut input: impl BufRead) -> Result<RawHistory, FormatError> {
-    let head = input.fill_buf().map_err(|error| FormatError::input(1, &error))?;
+pub(super) fn read(mut input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
+    let head = input::head_of(&mut input)?;
     let nameless = || {
         let problem = "no line names the columns";
-        let mend = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time";
+        let mend = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
+                    maps other names";
         FormatError::new(1, problem, mend)
     };
-    let separator = detect_separator(&String::from_utf8_lossy(head)).ok_or_else(nameless)?;
-    let mut reader = ReaderBuilder::new()
+    let separator = detect_separator(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
+    let reader = ReaderBuilder::new()
         .delimiter(separator as u8)
         .has_headers(false)
         .flexible(true)
-        .trim(Trim::All)
-        .from_reader(input);
-    let mut columns: Option<(RowKind, Vec<Arc<str>>)> = None;
-    let (mut record, mut sequence) = (Record::default(), EventCollector::default());
-    let mut operations = OperationCollector::default();
-    let mut row = StringRecord::new();
-    loop {
-        let read = reader.read_record(&mut row);
-        let line = row.position().map_or(1, csv::Position::line);
-        match read {
-            Ok(false) => break,
-            Ok(true) => {}
-            Err(error) => return Err(to_format_error(&error)),
+        .from_reader(Cursor::new(head).chain(input));
+    let mut table = Table {
+        reader,
+        separator,
+        header: StringRecord::new(),
+    };
+    let layout = loop {
+        let more = table.reader.read_record(&mut table.header);
+        if !more.map_err(|error| to_format_error(&error))? {
+            return Err(nameless());
         }
-        let Some((kind, names)) = &columns else {
-            columns = row_of(row.iter()).map(|kind| (kind, row.iter().map(Arc::from).collect()));
-            continue;
-        };
-        if row.iter().all(str::is_empty) {
-            continue;
+        if let Some(layout) = layout_of(&table.header.iter().map(unquote).collect::<Vec<_>>(), options) {
+            break layout;
         }
-        let pairs: Pairs = names
-            .iter()
-            .zip(row.iter())
-            .map(|(name, text)| (Edn::Text(Arc::clone(name)), parse_cell(text, separator)))
-            .collect();
-        match kind {
-            RowKind::Operation => operations.add_record(pairs, line)?,
-            RowKind::Event => {
-                let entry = map_to_event(&mut record, &mut sequence, pairs, line)?;
-                sequence.push(entry);
-            }
-        }
+    };
+    if layout == Layout::Operations {
+        let mut reader = OperationReader::new(options);
+        table.for_each_row(
+            &mut reader,
+            |reader| &mut reader.record.fields,
+            OperationReader::add,
+        )?;
+        return reader.finish();
     }
-    match columns {
-        None => Err(nameless()),
-        Some((RowKind::Operation, _)) => Ok(operations.finish()),
-        Some((RowKind::Event, _)) => Ok(RawHistory::of(sequence.finish()?)),
+    let mut reader = EventReader::new(options);
+    table.for_each_row(
+        &mut reader,
+        |reader| &mut reader.record.fields,
+        |reader, row, line| reader.parse(row, line).map(|entry| reader.events.push(entry)),
+    )?;
+    reader.finish()
+}
+
+/// A column's name. Its quotes are still there if a space came before them.
+fn unquote(name: &str) -> &str {
+    name.trim().trim_matches('"')
+}
+
+struct Table<R> {
+    reader: csv::Reader<R>,
+    separator: char,
+    header: StringRecord,
+}
+
+impl<R: Read> Table<R> {
+    fn for_each_row<'o, T>(
+        &mut self,
+        reader: &mut T,
+        fields: impl Fn(&mut T) -> &mut Fields<'o>,
+        take: impl Fn(&mut T, &mut Row, u64) -> Result<(), FormatError>,
+    ) -> Result<(), FormatError> {
+        let names = self.header.iter().map(unquote);
+        let columns: Vec<u32> = names.map(|name| fields(reader).number(name.as_bytes())).collect();
+        let (mut record, mut values) = (StringRecord::new(), Values::default());
+        while self
+            .reader
+            .read_record(&mut record)
+            .map_err(|error| to_format_error(&error))?
+        {
+            let line = record.position().map_or(1, csv::Position::line);
+            let cells: Vec<Cow<str>> = record
+                .iter()
+                .map(|cell| trim_cell(cell, self.separator))
+                .collect();
+            let width = cells
+                .iter()
+                .rposition(|cell| !cell.is_empty())
+                .map_or(0, |last| last + 1);
+            // Files that were concatenated repeat their header.
+            if width == 0 || record == self.header {
+                continue;
+            }
+            if width > columns.len() {
+                let problem = format!(
+                    "this row has {width} cells, but {} columns have names",
+                    columns.len()
+                );
+                let mend = "name every column, and put quotes around cells that contain the separator";
+                return Err(FormatError::new(line, problem, mend));
+            }
+            let mut row = Row::new();
+            for (column, cell) in columns.iter().zip(&cells) {
+                fields(reader).set(&mut row, *column, parse_cell(cell, &mut values));
+            }
+            row.forget_if_nil(Role::Observed);
+            take(reader, &mut row, line)?;
+        }
+        Ok(())
     }
 }
 
@@ -114,34 +158,38 @@ fn to_format_error(error: &csv::Error) -> FormatError {
     }
 }
 
+/// A cell without surrounding space. Spreadsheets separate by semicolons where the comma is the decimal mark.
+fn trim_cell(text: &str, separator: char) -> Cow<'_, str> {
+    let text = text.trim();
+    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let decimal = |(whole, rest)| digits(whole) && digits(rest);
+    match separator == ';' && text.split_once(',').is_some_and(decimal) {
+        true => text.replace(',', ".").into(),
+        false => text.into(),
+    }
+}
+
 /// The value of a cell.
-fn parse_cell(text: &str, separator: char) -> Edn {
+fn parse_cell<'a>(text: &'a str, values: &mut Values) -> Datum<'a> {
     match text {
-        "" | "NaN" | "nan" | "None" | "null" | "NULL" | "nil" | "NA" | "<NA>" => return Edn::Nil,
-        "true" | "True" | "TRUE" => return Edn::Bool(true),
-        "false" | "False" | "FALSE" => return Edn::Bool(false),
+        "" | "NaN" | "nan" | "None" | "null" | "NULL" | "nil" | "NA" | "<NA>" => return Datum::Nil,
+        "true" | "True" | "TRUE" => return Datum::Bool(true),
+        "false" | "False" | "FALSE" => return Datum::Bool(false),
         _ => {}
     }
     if let Ok(number) = text.parse() {
-        return Edn::Int(number);
+        return Datum::Int(number);
     }
-    if text.parse::<f64>().is_ok() && !text.starts_with(|first: char| first.is_alphabetic()) {
-        return Edn::Number(text.into());
-    }
-    // Spreadsheets separate by semicolons where the comma is the decimal mark.
-    let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    if separator == ';'
-        && text
-            .split_once(',')
-            .is_some_and(|(whole, rest)| digits(whole) && digits(rest))
-    {
-        return Edn::Number(text.replace(',', ".").into());
+    if !text.starts_with(char::is_alphabetic) && text.parse::<f64>().is_ok() {
+        return Datum::Number(text.as_bytes());
     }
     if text.starts_with(['[', '{', '(', '"']) {
-        let mut reader = EdnReader::new(text.as_bytes(), Notation::Json);
-        if let (Ok(NextItem::Datum(datum)), Ok(NextItem::End)) = (reader.next(), reader.next()) {
+        let mut scanner = Scanner::new(text.as_bytes(), Notation::Json);
+        if let (Ok(datum), Err(ScanError::End)) = (scanner.datum(), scanner.peek())
+            && values.value(datum).is_ok()
+        {
             return datum;
         }
     }
-    Edn::Text(text.into())
+    Datum::Text(text.as_bytes())
 }

@@ -2,17 +2,22 @@
 //! they wrote.
 //!
 //! Events are maps with `process`, `type` and `value`, one after the other or in one vector. A history may consist of
-//! completions alone; then nothing is known of when its transactions began.
+//! completions alone; then nothing is known of when its transactions began. The formats of Plume and dbcop are read too.
 
 use std::io::BufRead;
+use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::FormatError;
-use super::lines::LineReader;
-use super::scan::{Scalar, ScanError, Scanner};
-use crate::history::{Moment, Outcome, Value};
-use crate::transactions::{Object, Transactions};
+use super::clock::TimeUnit;
+use super::fields::{Layout, Role, Row};
+use super::maps::{Syntax, for_each_map, syntax_error};
+use super::record::{Header, Record, version};
+use super::scan::{Datum, Notation, ScanError, Scanner};
+use super::values::Values;
+use super::{FileFormat, FormatError, Notes, ReadOptions, input};
+use crate::history::{EventKind, Function, Moment, Outcome, Process, Value};
+use crate::transactions::{Object, Transactions, possible_writes};
 
 /// The contents of a file of transactions.
 #[derive(Clone, Debug, Default)]
@@ -31,42 +36,51 @@ pub struct ReadTransactions {
 /// # Errors
 /// The first line that is no event of a transaction, or at which the input failed.
 pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
-    let mut lines = LineReader::new(input);
-    let mut recorder = TransactionCollector::default();
-    // What was read and not yet understood: an event may go over several lines.
-    let mut open: Vec<u8> = Vec::new();
-    let mut began = 1;
-    while lines.advance()? {
-        let text = if open.is_empty() {
-            began = lines.number();
-            lines.bytes()
-        } else {
-            open.extend_from_slice(lines.bytes());
-            &open
-        };
-        let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-        let mut scanner = Scanner::new(text);
-        let rest = loop {
-            let at = scanner.at();
-            match recorder.add_event(&mut scanner) {
-                Ok(true) => {}
-                Ok(false) => break text.len(),
-                Err(ScanError::Short) => break at,
-                Err(ScanError::Odd(problem)) => {
-                    let mend = "write {\"process\": 0, \"type\": \"ok\", \"value\": [[\"append\", \"x\", 1], [\"r\", \"y\", [2]]]}";
-                    return Err(FormatError::new(lines.number(), problem, mend));
-                }
-            }
-        };
-        open = text[rest..].to_vec();
+    Ok(read_with(input, &ReadOptions::default())?.0)
+}
+
+/// The same as [`read`] with options; also returns what was not used.
+///
+/// # Errors
+/// Those of [`read`], and a mapping of a field that does not apply to the file.
+pub fn read_with(
+    mut input: impl BufRead,
+    options: &ReadOptions,
+) -> Result<(ReadTransactions, Notes), FormatError> {
+    let head = input::head_of(&mut input)?;
+    let mut read = ReadTransactions {
+        plain: true,
+        ..ReadTransactions::default()
+    };
+    if head.len() < input::HEAD_BYTES && head.trim_ascii().is_empty() {
+        return Ok((read, Notes::default()));
     }
-    recorder.finish();
-    let torn = (!open.trim_ascii().is_empty()).then_some(began);
-    Ok(ReadTransactions {
-        transactions: recorder.transactions,
-        plain: !recorder.unusual,
-        torn,
-    })
+    let (format, input) = input::prepare(std::io::Read::chain(&head[..], input), options)?;
+    if matches!(format, FileFormat::Plume | FileFormat::Dbcop) {
+        let (transactions, notes) = format.read_sessions(input, options)?.into_transactions();
+        return Ok((ReadTransactions { transactions, ..read }, notes));
+    }
+    let syntax = format.event_syntax().ok_or_else(|| {
+        let problem = format!("a file of the format {format} cannot be read as transactions directly");
+        FormatError::new(1, problem, "read it as a history")
+    })?;
+    let mut record = Record::new(Layout::Events, options);
+    let mut collector = TransactionCollector::new(syntax.notation());
+    read.torn = for_each_map(input, syntax, |scanner, line| {
+        let mut row = Row::new();
+        record.fields.scan(scanner, &mut row)?;
+        Ok(collector.add_event(&mut record, &mut row, line)?)
+    })?;
+    collector.finish();
+    let findings = record.fields.finish()?;
+    read.plain = !collector.unusual && findings.lost_key.is_none() && record.clock == TimeUnit::default();
+    read.transactions = collector.steps.transactions;
+    let notes = Notes {
+        unused_fields: findings.unused,
+        processes: record.processes.into_names(),
+        ..Notes::default()
+    };
+    Ok((read, notes))
 }
 
 /// The kind of content that a file's beginning shows.
@@ -82,97 +96,55 @@ pub enum Recognised {
 
 /// Tells from the beginning of a file whether it holds transactions.
 pub fn recognise(head: &[u8]) -> Option<Recognised> {
-    let mut scanner = Scanner::new(head.strip_prefix(b"\xef\xbb\xbf").unwrap_or(head));
-    while let Ok(Some(event)) = TransactionEvent::read(&mut scanner) {
-        let Some(value) = event.value else { continue };
-        let mut value = Scanner::new(value);
-        match value.open() {
-            Some(b'{') if event.f == b"read" => return Some(Recognised::Bank),
-            Some(b'[' | b'(') => {}
-            _ => continue,
-        }
-        if value.open().is_none() {
-            continue;
-        }
-        match value.read_scalar() {
-            Ok(Scalar::Text(b"append" | b"r" | b"w")) if matches!(event.f, b"read" | b"write") => {
-                return Some(Recognised::LongFork);
-            }
-            Ok(Scalar::Text(b"append" | b"r" | b"w")) => return Some(Recognised::Transactions),
-            _ => return None,
-        }
+    let format = FileFormat::detect(&String::from_utf8_lossy(head))?;
+    if matches!(format, FileFormat::Plume | FileFormat::Dbcop) {
+        return Some(Recognised::Transactions);
     }
-    None
+    let head = head.strip_prefix(input::BYTE_ORDER_MARK).unwrap_or(head);
+    let options = ReadOptions::default();
+    let mut record = Record::new(Layout::Events, &options);
+    let mut found = None;
+    let syntax = format.event_syntax().unwrap_or(Syntax::Json);
+    // The head may end anywhere, so an error only ends the search.
+    let _ = for_each_map(head, syntax, |scanner, _| {
+        let mut row = Row::new();
+        record.fields.scan(scanner, &mut row)?;
+        found = found.or_else(|| recognise_event(&row));
+        Ok(())
+    });
+    found.flatten()
 }
 
-/// The parts of an event that count.
-#[derive(Default)]
-struct TransactionEvent<'a> {
-    process: Option<u64>,
-    nemesis: bool,
-    kind: &'a [u8],
-    f: &'a [u8],
-    node: Option<&'a [u8]>,
-    index: Option<u64>,
-    time: Option<u64>,
-    /// Whether a field is spelled in a way that only the general reader understands.
-    unusual: bool,
-    version: Option<u64>,
-    value: Option<&'a [u8]>,
-}
-
-impl<'a> TransactionEvent<'a> {
-    /// The next event; none if there is nothing but white space and the brackets of a vector around all.
-    fn read(scanner: &mut Scanner<'a>) -> Result<Option<Self>, ScanError> {
-        if !scanner.next_map()? {
-            return Ok(None);
-        }
-        let mut event = TransactionEvent::default();
-        while let Some(name) = scanner.next_name()? {
-            match name {
-                b"value" => event.value = Some(scanner.read_datum()?),
-                b"process" => match scanner.read_scalar()? {
-                    Scalar::Text(b"nemesis") => event.nemesis = true,
-                    other => event.process = event.parse_number(other),
-                },
-                b"index" => event.index = event.parse_number(scanner.read_scalar()?),
-                b"time" => event.time = event.parse_number(scanner.read_scalar()?),
-                b"version" => event.version = event.parse_number(scanner.read_scalar()?),
-                b"type" => event.kind = scanner.read_scalar()?.text().unwrap_or_default(),
-                b"f" => event.f = scanner.read_scalar()?.text().unwrap_or_default(),
-                b"node" => event.node = scanner.read_scalar()?.text(),
-                other => {
-                    event.unusual |= other.first().is_some_and(u8::is_ascii_uppercase);
-                    scanner.read_datum()?;
-                }
-            }
-        }
-        Ok(Some(event))
+/// What an event shows a file to hold; none if it does not show anything.
+fn recognise_event(row: &Row) -> Option<Option<Recognised>> {
+    let Datum::Nested(text, notation) = row.get(Role::Value) else {
+        return None;
+    };
+    let f = row.get(Role::Function);
+    if text.starts_with(b"{") && f == Datum::Text(b"read") {
+        return Some(Some(Recognised::Bank));
     }
-
-    /// A field that counts something; none for null and for Jepsen's -1.
-    #[inline(always)]
-    fn parse_number(&mut self, scalar: Scalar) -> Option<u64> {
-        match scalar {
-            Scalar::Int(number @ -1..) => return u64::try_from(number).ok(),
-            other => self.unusual |= other != Scalar::Nil,
-        }
-        None
-    }
+    let mut value = Scanner::new(text, notation);
+    value.open_list().ok()??;
+    value.open_list().ok()??;
+    let steps = matches!(value.datum(), Ok(Datum::Text(b"append" | b"r" | b"w")));
+    Some(steps.then_some(match f {
+        Datum::Text(b"read" | b"write") => Recognised::LongFork,
+        _ => Recognised::Transactions,
+    }))
 }
 
 /// An invocation that has not ended.
 struct OpenInvocation {
     operation: usize,
     at: Moment,
-    node: Option<Vec<u8>>,
+    node: Option<Arc<str>>,
+    /// The text of its steps.
     value: Vec<u8>,
 }
 
-#[derive(Default)]
 struct TransactionCollector {
-    transactions: Transactions,
-    lists: RecentLists,
+    steps: StepReader,
     pending: FxHashMap<u64, OpenInvocation>,
     /// Buffers of those that ended.
     spare: Vec<Vec<u8>>,
@@ -192,128 +164,168 @@ struct TransactionCollector {
 /// The process of events that do not tell theirs: they have to come one after the other.
 const NAMELESS: u64 = u64::MAX;
 
+const NOT_STEPS: ScanError = ScanError::Malformed("the value is not a list of steps");
+
+fn step_error(line: u64, error: ScanError) -> FormatError {
+    let mend = r#"write steps as [["append", "x", 1], ["r", "y", [2]]]"#;
+    FormatError::new(line, error.describe(), mend)
+}
+
 impl TransactionCollector {
-    /// Takes the next event. False if there is none.
-    fn add_event(&mut self, scanner: &mut Scanner) -> Result<bool, ScanError> {
-        let Some(event) = TransactionEvent::read(scanner)? else {
-            return Ok(false);
-        };
-        if event.nemesis {
-            return Ok(true);
+    fn new(notation: Notation) -> Self {
+        TransactionCollector {
+            steps: StepReader::new(notation),
+            pending: FxHashMap::default(),
+            spare: Vec::new(),
+            operations: 0,
+            index: 0,
+            time: 0,
+            last_index: None,
+            last_end: None,
+            unusual: false,
+            names_processes: false,
         }
-        self.unusual |= event.unusual;
-        self.unusual |= match (event.index, event.time) {
-            (Some(index), _) => self.last_index.replace(index).is_some_and(|last| last >= index),
-            (None, Some(time)) => time < self.time || event.kind == b"invoke" && self.last_end == Some(time),
-            (None, None) => false,
+    }
+
+    #[inline]
+    fn add_event(&mut self, record: &mut Record, row: &mut Row, line: u64) -> Result<(), FormatError> {
+        let header = record.header(row, line)?;
+        let process = match header.process {
+            Some(Process::Nemesis) => {
+                self.steps.transactions.note_fault();
+                return Ok(());
+            }
+            Some(Process::Client(process)) => process,
+            None => NAMELESS,
         };
-        self.time = self.time.max(event.time.unwrap_or(0));
-        let at = Moment {
-            index: self.index,
-            time: self.time,
-        };
-        self.index += 1;
-        let process = event.process.unwrap_or(NAMELESS);
+        let version = version(row);
+        row.discard(Role::Flag);
+        record.fields.account(row, &Function::Txn, header.phase(), line)?;
         self.names_processes |= process != NAMELESS;
-        let outcome = match event.kind {
-            b"invoke" => {
-                let mut value = self.spare.pop().unwrap_or_default();
-                value.clear();
-                value.extend_from_slice(event.value.unwrap_or_default());
-                let node = event.node.map(<[u8]>::to_vec);
-                let operation = self.operations;
-                self.operations += 1;
-                if self
-                    .pending
-                    .insert(
-                        process,
-                        OpenInvocation {
-                            operation,
-                            at,
-                            node,
-                            value,
-                        },
-                    )
-                    .is_some()
-                {
-                    return Err(ScanError::Odd(match process {
-                        NAMELESS => "transactions that do not tell their process overlap".to_owned(),
-                        process => {
-                            format!("process {process} begins a transaction before its last one ended")
-                        }
-                    }));
-                }
-                return Ok(true);
+        let at = self.next_moment(&header);
+        let value = match row.get(Role::Output) {
+            output if output.is_nil() || header.kind == EventKind::Invoke => row.get(Role::Value),
+            output => output,
+        };
+        let own: &[u8] = match value {
+            Datum::Nested(text, _) => text,
+            Datum::Nil => b"",
+            // Why it did not succeed may stand there instead.
+            _ if matches!(header.kind, EventKind::Fail | EventKind::Info) => b"",
+            _ => return Err(step_error(line, NOT_STEPS)),
+        };
+        let node = record.values.name(row.get(Role::Node));
+        let node = node.map_err(|error| syntax_error(line, error))?;
+        let outcome = match header.kind {
+            EventKind::Invoke => {
+                // Without steps it may be any other operation.
+                self.unusual |= matches!(own, b"" | b"[]") && row.get(Role::Function) != Datum::Text(b"txn");
+                return self.invoke(process, at, node, own, line);
             }
-            b"ok" => Outcome::Ok,
-            b"fail" => Outcome::Fail,
-            b"info" => Outcome::Info,
-            other => {
-                let other = String::from_utf8_lossy(other);
-                return Err(ScanError::Odd(format!(
-                    "the type is {other:?}, not invoke, ok, fail or info"
-                )));
-            }
+            EventKind::Ok => Outcome::Ok,
+            EventKind::Fail => Outcome::Fail,
+            EventKind::Info => Outcome::Info,
         };
         let pending = self.pending.remove(&process);
-        self.unusual |= pending.is_none();
-        self.last_end = event.time;
-        let own = event.value.filter(|value| !matches!(*value, b"null" | b"nil"));
-        let asked = pending.as_ref().map(|pending| &*pending.value);
-        let (steps, ok) = match outcome {
-            Outcome::Ok => (own.or(asked), own.is_some()),
-            _ => (asked.filter(|asked| !asked.is_empty()).or(own), false),
+        // Only the general reader can say that a successful transaction lacks its results.
+        self.unusual |= pending.is_none() || outcome == Outcome::Ok && own.is_empty();
+        self.last_end = header.time;
+        let open = pending.as_ref();
+        let node = node.as_deref().or(open.and_then(|open| open.node.as_deref()));
+        let operation = open.map_or(self.operations, |open| open.operation);
+        self.operations += usize::from(open.is_none());
+        let transactions = &mut self.steps.transactions;
+        transactions.begin_transaction(
+            operation,
+            process,
+            node,
+            open.map(|open| open.at),
+            Some(at),
+            outcome,
+        );
+        transactions.stands_at(version);
+        let asked = open.map_or(&[][..], |open| &open.value);
+        let added = match outcome {
+            _ if own.is_empty() => self.steps.add(asked, false),
+            Outcome::Ok => self.steps.add(own, true),
+            _ if asked == own => self.steps.add(own, false),
+            _ => self.steps.add_unconfirmed(asked, own),
         };
-        let node = event
-            .node
-            .or(pending.as_ref().and_then(|pending| pending.node.as_deref()));
-        let node = node.map(String::from_utf8_lossy);
-        let invoked = pending.as_ref().map(|pending| pending.at);
-        let operation = pending
-            .as_ref()
-            .map_or(self.operations, |pending| pending.operation);
-        self.operations += usize::from(pending.is_none());
-        self.transactions
-            .begin_transaction(operation, process, node.as_deref(), invoked, Some(at), outcome);
-        self.transactions.stands_at(event.version);
-        steps_of(
-            &mut self.transactions,
-            &mut self.lists,
-            steps.unwrap_or_default(),
-            ok,
-        )?;
         self.spare.extend(pending.map(|pending| pending.value));
-        Ok(true)
+        added.map_err(|error| step_error(line, error))
+    }
+
+    /// The moment of the next event. Notes if the event does not follow those before it.
+    #[inline]
+    fn next_moment(&mut self, header: &Header) -> Moment {
+        self.unusual |= match (header.index, header.time) {
+            (Some(index), _) => self.last_index.replace(index).is_some_and(|last| last >= index),
+            (None, Some(time)) => {
+                time < self.time || header.kind == EventKind::Invoke && self.last_end == Some(time)
+            }
+            (None, None) => false,
+        };
+        self.time = self.time.max(header.time.unwrap_or(0));
+        self.index += 1;
+        Moment {
+            index: self.index - 1,
+            time: self.time,
+        }
+    }
+
+    #[inline]
+    fn invoke(
+        &mut self,
+        process: u64,
+        at: Moment,
+        node: Option<Arc<str>>,
+        steps: &[u8],
+        line: u64,
+    ) -> Result<(), FormatError> {
+        let mut value = self.spare.pop().unwrap_or_default();
+        value.clear();
+        value.extend_from_slice(steps);
+        let open = OpenInvocation {
+            operation: self.operations,
+            at,
+            node,
+            value,
+        };
+        self.operations += 1;
+        if self.pending.insert(process, open).is_none() {
+            return Ok(());
+        }
+        let problem = match process {
+            NAMELESS => "transactions without a process overlap".to_owned(),
+            process => format!("process {process} begins a transaction before its last one ended"),
+        };
+        Err(FormatError::new(
+            line,
+            problem,
+            "give concurrent transactions different processes",
+        ))
     }
 
     /// Adds those that never ended.
     fn finish(&mut self) {
         if !self.names_processes {
-            self.transactions.are_of_one_process();
+            self.steps.transactions.are_of_one_process();
         }
         let mut pending: Vec<_> = std::mem::take(&mut self.pending).into_iter().collect();
         pending.sort_by_key(|(_, pending)| pending.at);
-        for (process, pending) in pending {
-            let node = pending.node.as_deref().map(String::from_utf8_lossy);
-            self.transactions.begin_transaction(
-                pending.operation,
-                process,
-                node.as_deref(),
-                Some(pending.at),
-                None,
-                Outcome::Info,
-            );
-            if steps_of(&mut self.transactions, &mut self.lists, &pending.value, false).is_err() {
-                self.transactions.forget();
+        for (process, open) in pending {
+            let (node, invoked) = (open.node.as_deref(), Some(open.at));
+            let transactions = &mut self.steps.transactions;
+            transactions.begin_transaction(open.operation, process, node, invoked, None, Outcome::Info);
+            if self.steps.add(&open.value, false).is_err() {
+                self.steps.transactions.forget();
+                self.unusual = true;
             }
         }
     }
 }
 
-/// The last list that was read of each of some keys. Most reads repeat it and add a few elements: only those are parsed.
-#[derive(Default)]
-struct RecentLists([RecentList; 32]);
-
+/// The last list that was read of a key. Most reads repeat it and add a few elements: only those are parsed.
 #[derive(Default)]
 struct RecentList {
     key: u32,
@@ -322,93 +334,99 @@ struct RecentList {
     elements: Vec<u32>,
 }
 
-impl RecentLists {
-    /// Reads a list whose opening bracket was taken, as a step of the last transaction.
-    fn read(
-        &mut self,
-        scanner: &mut Scanner,
-        key: u32,
-        transactions: &mut Transactions,
-    ) -> Result<(), ScanError> {
-        let list = &mut self.0[key as usize % self.0.len()];
-        if list.key != key || !scanner.skip_data(&list.text) {
+/// Adds steps to the last transaction.
+struct StepReader {
+    transactions: Transactions,
+    notation: Notation,
+    values: Values,
+    lists: [RecentList; 32],
+}
+
+impl StepReader {
+    fn new(notation: Notation) -> Self {
+        StepReader {
+            transactions: Transactions::default(),
+            notation,
+            values: Values::default(),
+            lists: Default::default(),
+        }
+    }
+
+    /// Adds the steps in a text, which may be empty. Reads count only if the transaction succeeded.
+    fn add(&mut self, text: &[u8], succeeded: bool) -> Result<(), ScanError> {
+        if text.is_empty() {
+            return Ok(());
+        }
+        let scanner = &mut Scanner::new(text, self.notation);
+        let end = scanner.open_list()?.ok_or(NOT_STEPS)?;
+        while !scanner.close(end)? {
+            let end = scanner.open_list()?.ok_or(NOT_STEPS)?;
+            let written = match scanner.datum()? {
+                Datum::Text(b"r" | b"read") => None,
+                Datum::Text(b"append") => Some(Object::Lists),
+                Datum::Text(b"w" | b"write") => Some(Object::Registers),
+                _ => return Err(NOT_STEPS),
+            };
+            let key = self.values.value(scanner.datum()?)?;
+            if written.is_some() || succeeded {
+                let key = self.transactions.intern_key(&key);
+                match written {
+                    Some(object) => {
+                        self.transactions
+                            .write(object, key, &self.values.value(scanner.datum()?)?)
+                    }
+                    None => self.add_read(scanner, key, end)?,
+                }
+            } else if scanner.peek()? != end {
+                scanner.datum()?;
+            }
+            if !scanner.close(end)? {
+                return Err(NOT_STEPS);
+            }
+        }
+        scanner.rest().is_empty().then_some(()).ok_or(NOT_STEPS)
+    }
+
+    #[inline]
+    fn add_read(&mut self, scanner: &mut Scanner, key: u32, end_of_step: u8) -> Result<(), ScanError> {
+        let Some(end) = scanner.open_list()? else {
+            let value = match scanner.peek()? {
+                next if next == end_of_step => Value::Nil,
+                _ => self.values.value(scanner.datum()?)?,
+            };
+            if matches!(value, Value::List(_)) {
+                return Err(NOT_STEPS);
+            }
+            self.transactions.read_value(key, &value);
+            return Ok(());
+        };
+        let list = &mut self.lists[key as usize % self.lists.len()];
+        if list.key != key || !scanner.skip_known(&list.text) {
             list.key = key;
             list.text.clear();
             list.elements.clear();
         }
-        let (from, mut to) = (scanner.at(), scanner.at());
-        while !scanner.close() {
+        let (from, mut length) = (scanner.at(), 0);
+        while !scanner.close(end)? {
+            let element = self.values.value(scanner.datum()?)?;
             list.elements
-                .push(transactions.intern_element(key, &scanner.read_scalar()?.value()));
-            to = scanner.at();
+                .push(self.transactions.intern_element(key, &element));
+            length = scanner.at() - from;
         }
-        list.text.extend_from_slice(scanner.slice(from..to));
-        transactions.read_list(key, &list.elements);
+        list.text.extend_from_slice(&scanner.since(from)[..length]);
+        self.transactions.read_list(key, &list.elements);
         Ok(())
     }
-}
 
-/// Adds the steps of a transaction. What it read counts if it ended well.
-fn steps_of(
-    transactions: &mut Transactions,
-    lists: &mut RecentLists,
-    text: &[u8],
-    ended_well: bool,
-) -> Result<(), ScanError> {
-    let scanner = &mut Scanner::new(text);
-    let odd = || {
-        ScanError::Odd(
-            "the value is no list of steps such as [\"append\", \"x\", 1] or [\"r\", \"x\", null]".to_owned(),
-        )
-    };
-    if text.is_empty() || matches!(text, b"null" | b"nil") {
-        return Ok(());
-    }
-    scanner.open().filter(|open| *open != b'{').ok_or_else(odd)?;
-    while !scanner.close() {
-        scanner.open().ok_or_else(odd)?;
-        let object = if scanner.skip_data(b"\"r\"") {
-            None
-        } else if scanner.skip_data(b"\"append\"") {
-            Some(Object::Lists)
-        } else {
-            match scanner.read_scalar()? {
-                Scalar::Text(b"append") => Some(Object::Lists),
-                Scalar::Text(b"w" | b"write") => Some(Object::Registers),
-                Scalar::Text(b"r" | b"read") => None,
-                _ => return Err(odd()),
-            }
+    /// Adds the writes of a transaction that did not succeed, and whose two events differ.
+    fn add_unconfirmed(&mut self, invoked: &[u8], completed: &[u8]) -> Result<(), ScanError> {
+        let mut parse = |text: &[u8]| match text {
+            [] => Ok(Value::Nil),
+            text => self.values.value(Datum::Nested(text, self.notation)),
         };
-        let key = scanner.read_scalar()?.value();
-        match object {
-            Some(object) => {
-                let key = transactions.intern_key(&key);
-                transactions.write(object, key, &scanner.read_scalar()?.value());
-            }
-            None if !ended_well => {
-                while !scanner.close() {
-                    scanner.read_datum()?;
-                }
-                continue;
-            }
-            None => {
-                let key = transactions.intern_key(&key);
-                if scanner.close() {
-                    transactions.read_value(key, &Value::Nil);
-                    continue;
-                }
-                if scanner.open().is_some() {
-                    lists.read(scanner, key, transactions)?;
-                } else {
-                    transactions.read_value(key, &scanner.read_scalar()?.value());
-                }
-            }
-        }
-        if !scanner.close() {
-            return Err(odd());
-        }
+        let steps = possible_writes(&parse(invoked)?, &parse(completed)?);
+        self.transactions.add_steps(&steps, false).map_err(|_| NOT_STEPS)
     }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -421,19 +439,18 @@ mod tests {
             "", "1", "12", "1,2", "1,23", "1 2 ", "1,2,3", "1.5", r#""1""#, r#""1,2""#, "nil",
         ];
         let elements_of_last = |texts: &[&str]| {
-            let (mut recent, mut transactions) = (RecentLists::default(), Transactions::default());
-            let key = transactions.intern_key(&Value::Nil);
+            let mut steps = StepReader::new(Notation::Json);
+            let key = steps.transactions.intern_key(&Value::Nil);
             // All are read first, so that elements have the same numbers every time.
             for (place, text) in lists.iter().chain(texts).enumerate() {
                 if place <= lists.len() {
-                    recent = RecentLists::default();
+                    steps.lists = Default::default();
                 }
-                let text = format!("{text}]");
-                recent
-                    .read(&mut Scanner::new(text.as_bytes()), key, &mut transactions)
-                    .expect("a list");
+                let text = format!("[{text}]");
+                let mut scanner = Scanner::new(text.as_bytes(), Notation::Json);
+                steps.add_read(&mut scanner, key, b']').expect("a list");
             }
-            recent.0[0].elements.clone()
+            steps.lists[0].elements.clone()
         };
         for (before, list) in lists.iter().flat_map(|before| lists.map(|list| (before, list))) {
             assert_eq!(

@@ -4,12 +4,17 @@
 //! operation that takes no argument (a read, a dequeue, an acquire, …) was invoked with a pair `[key nil]`; on a single
 //! object it is invoked with `nil` alone. Then every operation has to tell its key, but those that say nothing: where one
 //! does not, neither reading would be right. Where all carry pairs and none was invoked so, both readings are possible.
+//!
+//! Other spellings become pairs first: a compare-and-set as `[key old new]`, a read invoked with its key alone, and
+//! `{:key k, :value v}`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
 
 use super::FormatError;
 use super::order::OrderedHistory;
+use super::values::{elements, entries, entry, to_text};
 use crate::history::{Function, History, Operation, Outcome, Value};
 
 /// Where the keys of a history stand.
@@ -27,11 +32,16 @@ pub(super) enum KeyLocation {
 ///
 /// # Errors
 /// The first operation that does not tell its key, where others do.
-pub(super) fn detect_keys(sequenced: &OrderedHistory) -> Result<KeyLocation, FormatError> {
-    let operations = &sequenced.history.operations;
+pub(super) fn detect_keys(sequenced: &mut OrderedHistory) -> Result<KeyLocation, FormatError> {
+    let operations = &mut sequenced.history.operations;
     if operations.iter().any(|operation| operation.key.is_some()) {
+        operations.iter_mut().for_each(drop_repeated_key);
         return Ok(KeyLocation::Elsewhere);
     }
+    if respell(operations) {
+        return Ok(KeyLocation::Inside);
+    }
+    let operations = &sequenced.history.operations;
     if !operations.iter().any(has_only_key) {
         let all = !operations.is_empty() && operations.iter().all(may_be_tuple);
         return Ok(if all {
@@ -53,23 +63,94 @@ pub(super) fn detect_keys(sequenced: &OrderedHistory) -> Result<KeyLocation, For
     }
 }
 
+/// Turns `[key old new]` into `[old new]` in a compare-and-set that also has its key in a field.
+fn drop_repeated_key(operation: &mut Operation) {
+    if operation.f != Function::Cas {
+        return;
+    }
+    for value in [&mut operation.argument, &mut operation.completion.value] {
+        if let [key, swap @ ..] = elements(value)
+            && swap.len() == 2
+            && operation.key.as_deref() == Some(&to_text(key))
+        {
+            *value = swap.to_vec().into();
+        }
+    }
+}
+
+/// Rewrites other spellings of keys in values as pairs, if there are any and every operation then has its key.
+fn respell(operations: &mut [Operation]) -> bool {
+    let mut respelled = Vec::new();
+    let mut arguments = false;
+    for (place, operation) in operations.iter().enumerate() {
+        let other = as_tuple(operation);
+        let tuple = other.as_ref().unwrap_or(operation);
+        if !may_be_tuple(tuple) && !is_uninformative(tuple) {
+            return false;
+        }
+        arguments |= operation.f != Function::Read && !is_uninformative(tuple);
+        respelled.extend(other.map(|other| (place, other)));
+    }
+    // Reads alone, invoked with a plain value, are Knossos's: the value is the result.
+    let found = arguments && !respelled.is_empty();
+    for (place, operation) in respelled.into_iter().filter(|_| found) {
+        operations[place] = operation;
+    }
+    found
+}
+
+/// An operation with its key in pairs; none if it does not have it in another spelling.
+fn as_tuple(operation: &Operation) -> Option<Operation> {
+    let pair = |key: &Value, value: Value| Value::from(vec![key.clone(), value]);
+    let respelled = |value: &Value| match elements(value) {
+        all if entries(value)
+            .filter(|(name, _)| matches!(*name, "key" | "value"))
+            .count()
+            == all.len() =>
+        {
+            Some(pair(
+                entry(value, "key")?,
+                entry(value, "value").cloned().unwrap_or_default(),
+            ))
+        }
+        [key, old, new] if operation.f == Function::Cas && entries(value).count() < 3 => {
+            Some(pair(key, pair(old, new.clone())))
+        }
+        _ => None,
+    };
+    let result = &operation.completion.value;
+    let (argument, mut result) = match (&operation.f, &operation.argument) {
+        (Function::Read, key @ (Value::Int(_) | Value::Text(_))) => (pair(key, Value::Nil), result.clone()),
+        (Function::Read, Value::Nil) => (Value::Nil, respelled(result)?),
+        (_, argument) => (
+            respelled(argument)?,
+            respelled(result).unwrap_or_else(|| result.clone()),
+        ),
+    };
+    // A read that was invoked with its key may return the value alone.
+    if let (Function::Read, Some((key, _))) = (&operation.f, split_pair(&argument))
+        && !matches!(result, Value::List(_))
+    {
+        result = pair(key, result);
+    }
+    let mut operation = operation.clone();
+    (operation.argument, operation.completion.value) = (argument, result);
+    Some(operation)
+}
+
 /// The same history with the keys taken out of the values.
 pub(super) fn take_apart(history: &mut History) {
-    let mut names: BTreeMap<String, Arc<str>> = BTreeMap::new();
+    let mut names: FxHashMap<Value, Arc<str>> = FxHashMap::default();
     for operation in &mut history.operations {
         let Some((key, argument)) = key_and_argument(operation) else {
             continue;
-        };
-        let name = match &key {
-            Value::Text(text) => text.to_string(),
-            other => other.to_string(),
         };
         let result = split_pair(&operation.completion.value).filter(|(other, _)| **other == key);
         if let Some(value) = result.map(|(_, value)| value.clone()) {
             operation.completion.value = value;
         }
         operation.argument = argument;
-        let name = names.entry(name).or_insert_with_key(|name| name.as_str().into());
+        let name = names.entry(key).or_insert_with_key(|key| to_text(key).into());
         operation.key = Some(Arc::clone(name));
     }
 }
@@ -125,7 +206,7 @@ fn is_tuple(operation: &Operation) -> bool {
                 || split_pair(value).is_some_and(|(other, _)| other == key)
         }
     };
-    operation.completion.observed.is_none() && completed
+    (operation.completion.observed.is_none() || operation.f != Function::Cas) && completed
 }
 
 /// Whether nothing can be concluded from it, whatever its key is.

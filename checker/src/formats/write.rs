@@ -56,6 +56,9 @@ impl FileFormat {
             FileFormat::Operations | FileFormat::EtcdOperations | FileFormat::Csv => {
                 Err("it has whole operations, and this writes events".to_owned())
             }
+            FileFormat::Plume | FileFormat::Dbcop => {
+                Err("it has sessions of transactions, and this writes events".to_owned())
+            }
         }
         .map_err(|problem: String| Unwritable {
             index: event.index,

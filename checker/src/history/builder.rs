@@ -1,7 +1,8 @@
 //! How events pair up to operations, one at a time.
 
-use std::collections::BTreeMap;
 use std::fmt;
+
+use rustc_hash::FxHashMap;
 
 use super::{Completion, Event, EventKind, Function, History, Moment, Operation, Outcome, Process, Value};
 
@@ -9,7 +10,7 @@ use super::{Completion, Event, EventKind, Function, History, Moment, Operation, 
 #[derive(Clone, Debug, Default)]
 pub struct HistoryBuilder {
     history: History,
-    open: BTreeMap<u64, usize>,
+    open: FxHashMap<u64, usize>,
     last_index: Option<u64>,
 }
 
@@ -32,6 +33,7 @@ impl HistoryBuilder {
     }
 
     /// The reason why an event cannot be the next, if there is one.
+    #[inline]
     pub(crate) fn find_problem(&self, event: &Event) -> Option<Problem> {
         if self.last_index.is_some_and(|last| event.index <= last) {
             return Some(Problem::IndexDoesNotRise);
@@ -56,11 +58,13 @@ impl HistoryBuilder {
     }
 
     /// The operation that a process has not completed yet.
+    #[inline]
     pub(crate) fn open(&self, process: u64) -> Option<&Operation> {
         self.open.get(&process).map(|&id| &self.history.operations[id])
     }
 
     /// Takes an event that has no [problem](Self::find_problem), and gives the id of the operation that it belongs to.
+    #[inline]
     pub(crate) fn accept(&mut self, event: Event) -> Option<usize> {
         self.last_index = Some(event.index);
         let moment = Moment {

@@ -448,7 +448,18 @@ pub struct History {
     pub faults: Vec<Event>,
 }
 
+/// The function of the nemesis event that marks a history without real time. As an event, the mark is stored with the history.
+pub(crate) const NO_REAL_TIME: &str = "no-real-time";
+
 impl History {
+    /// Whether the order of events is that of real time. If it is not, as in the formats of Plume and dbcop, only the
+    /// order of each process's own operations is known.
+    pub fn has_real_time(&self) -> bool {
+        self.faults
+            .first()
+            .is_none_or(|event| event.f.name() != NO_REAL_TIME)
+    }
+
     /// Pairs up events.
     ///
     /// # Errors

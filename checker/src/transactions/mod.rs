@@ -56,6 +56,7 @@ mod reads;
 mod record;
 mod registers;
 mod serial;
+mod unconfirmed;
 mod versions;
 
 pub use analysis::{Analysis, Phenomenon, analyse, analyse_with, analyse_within};
@@ -69,5 +70,6 @@ pub use online::Online;
 pub(crate) use record::step_names;
 pub use record::{Object, Transactions};
 pub use registers::Facts;
+pub(crate) use unconfirmed::possible_writes;
 
-pub use crate::formats::transactions::{ReadTransactions, Recognised, read, recognise};
+pub use crate::formats::transactions::{ReadTransactions, Recognised, read, read_with, recognise};

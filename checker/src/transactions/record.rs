@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
+use super::unconfirmed::possible_writes;
 use crate::history::{Completion, Function, History, Moment, Operation, Outcome, Value};
 
 /// The number that stands for "none".
@@ -146,6 +147,8 @@ pub struct Transactions {
     initial: Value,
     /// Whether the history records a fault.
     has_faults: bool,
+    /// Whether only the order within each session is known.
+    timeless: bool,
 }
 
 impl Transactions {
@@ -162,6 +165,17 @@ impl Transactions {
     /// The kind of object that they write and read; lists if nothing shows it.
     pub fn object(&self) -> Object {
         self.object.unwrap_or(Object::Lists)
+    }
+
+    /// Whether the history records real time; see [`History::has_real_time`]. If it does not, no level that needs real
+    /// time can be checked.
+    pub fn has_real_time(&self) -> bool {
+        !self.timeless
+    }
+
+    /// Declares that no transaction will have an invocation, and that their ends only order those of one session.
+    pub(crate) fn drop_real_time(&mut self) {
+        self.timeless = true;
     }
 
     /// Whether some append to lists while others write registers.
@@ -392,7 +406,8 @@ impl Transactions {
     /// What is not a transaction's step, in words.
     pub fn of(history: &History) -> Result<Self, String> {
         let mut transactions = Transactions {
-            has_faults: !history.faults.is_empty(),
+            has_faults: history.has_real_time() && !history.faults.is_empty(),
+            timeless: !history.has_real_time(),
             ..Transactions::default()
         };
         let mut ended: Vec<&Operation> = history
@@ -404,7 +419,7 @@ impl Transactions {
         for operation in ended {
             let completion = &operation.completion;
             let node = completion.node.as_deref().or(operation.node.as_deref());
-            let invoked = Some(operation.invoked);
+            let invoked = transactions.has_real_time().then_some(operation.invoked);
             transactions.begin_transaction(
                 operation.id,
                 operation.process,
@@ -419,7 +434,7 @@ impl Transactions {
             let steps = if ok {
                 &completion.value
             } else {
-                &operation.argument
+                &possible_writes(&operation.argument, &completion.value)
             };
             transactions.add_steps(steps, ok)?;
         }

@@ -1,5 +1,7 @@
 //! Histories as recorders of all sorts write them, each with the right answer and no option given.
 
+mod fields;
+mod sessions;
 mod times;
 
 use perjury_checker::formats::{FileFormat, open};

@@ -27,6 +27,13 @@ pub struct CheckArgs {
     /// Format of the file; `perjury list formats` names them. Recognised if not given.
     #[arg(long, short, env = "PERJURY_FORMAT")]
     pub format: Option<String>,
+    /// Read a field or column in a role, as in value=val; can be repeated. Roles: process, type, f, key, value, output,
+    /// expected, time, index, start, end, status, error, node, observed, version.
+    #[arg(long, value_name = "ROLE=NAME")]
+    pub field: Vec<String>,
+    /// Declare that a field or column does not matter; can be repeated.
+    #[arg(long, value_name = "NAME")]
+    pub ignore_field: Vec<String>,
     /// Initial value, in JSON; a bare word is a text. That of the model or the format if not given.
     #[arg(long, env = "PERJURY_INITIAL", value_name = "VALUE")]
     pub initial: Option<String>,

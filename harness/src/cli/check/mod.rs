@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use perjury_checker::budget::Budget;
-use perjury_checker::formats::{FileFormat, Reading};
+use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::judging::{self, Judgement, Question, ReadAs};
 use perjury_checker::recorded::{abridge_finding, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
@@ -92,7 +92,7 @@ struct CheckSettings<'a> {
     model: Option<Model>,
     question: Question,
     transactions: transactions::TransactionOptions,
-    format: Option<FileFormat>,
+    read_options: ReadOptions,
     memory: MemoryMonitor,
 }
 
@@ -102,6 +102,8 @@ struct FileResult {
     findings: Vec<Finding>,
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
+    /// The parts of a file that were not used.
+    notes: Notes,
     reading: Reading,
     /// Whether the file was checked without building its history, so that `reading` has none.
     is_streamed: bool,
@@ -116,7 +118,6 @@ struct FileResult {
 impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
         let model = args.model.as_deref().map(Model::parse).transpose()?;
-        let format = args.format.as_deref().map(str::parse::<FileFormat>);
         Ok(CheckSettings {
             args,
             model,
@@ -130,9 +131,7 @@ impl<'a> CheckSettings<'a> {
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
-            format: format
-                .transpose()
-                .map_err(|error| CommandError::Usage(error.to_string()))?,
+            read_options: source::read_options(args)?,
             memory: MemoryMonitor::new(args.memory_limit),
         })
     }
@@ -169,6 +168,9 @@ impl<'a> CheckSettings<'a> {
                 }
                 kept => kept?,
             }
+        } else if self.args.files.len() == 1 {
+            // The process is about to end, which frees a large history much faster than dropping it does.
+            std::mem::forget(judged);
         }
         Ok(code)
     }
@@ -176,8 +178,8 @@ impl<'a> CheckSettings<'a> {
     /// Adds the history that reports show. It is read after the verdict, which therefore never depends on a report.
     fn with_history(&self, file: &Path, mut judged: FileResult) -> FileResult {
         if judged.is_streamed {
-            match source::read_files(&[file.to_owned()], self.format, &self.memory) {
-                Ok(reading) => judged.reading = reading,
+            match source::read_files(&[file.to_owned()], &self.read_options, &self.memory) {
+                Ok((reading, _)) => judged.reading = reading,
                 Err(_) => say!(
                     "{}: the history is left out of the report: it could not be read as a whole",
                     printable(file)
@@ -197,11 +199,14 @@ impl<'a> CheckSettings<'a> {
         {
             return Ok(judged);
         }
-        let mut reading = source::read_files(&files, self.format, &self.memory)?;
+        let (mut reading, notes) = source::read_files(&files, &self.read_options, &self.memory)?;
         if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
             reading = *in_order;
         }
-        Ok(self.judge_reading(reading)?)
+        Ok(FileResult {
+            notes,
+            ..self.judge_reading(reading)?
+        })
     }
 
     /// Checks a file of transactions on lists or registers as it is read; none if that is not possible.
@@ -213,7 +218,9 @@ impl<'a> CheckSettings<'a> {
             Some(Model::Transactions(model @ (ListAppend | RwRegister))) => Some(model),
             Some(_) => return Ok(None),
         };
-        let Some((all, format)) = transactions::read_streaming(file, self.format, &self.memory)? else {
+        let Some((all, format, notes)) =
+            transactions::read_streaming(file, &self.read_options, &self.memory)?
+        else {
             return Ok(None);
         };
         let model = named.unwrap_or_else(|| transactions::model_of(&all));
@@ -225,6 +232,7 @@ impl<'a> CheckSettings<'a> {
         };
         Ok(Some(FileResult {
             is_streamed: true,
+            notes,
             order: found.order,
             ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)
         }))
@@ -245,6 +253,12 @@ impl<'a> CheckSettings<'a> {
         };
         model.reject_unused_options(self.args)?;
         model::reject_impossible_keys(&reading, self.args)?;
+        if !reading.history.has_real_time() && model != Model::Transactions(TransactionModel::RwRegister) {
+            return Err(CommandError::Usage(format!(
+                "the model {} does not apply to a history without real time; use rw-register",
+                model.name()
+            )));
+        }
         Ok(match model {
             Model::Transactions(model) => {
                 let found = self.transactions.judge_reading(model, &reading)?;
@@ -346,8 +360,14 @@ impl<'a> CheckSettings<'a> {
             )
         } else if self.args.in_order {
             "--in-order does not apply to a stored run: its events are in order already".to_owned()
-        } else if self.format.is_some_and(|format| format != FileFormat::Jsonl) {
+        } else if self
+            .read_options
+            .format
+            .is_some_and(|format| format != FileFormat::Jsonl)
+        {
             "--format does not apply to a stored run: its history is in the format jsonl".to_owned()
+        } else if self.read_options.names_fields() {
+            "--field and --ignore-field do not apply to a stored run: its fields are fixed".to_owned()
         } else if let Some(option) = model::model_options(self.args).find(|_| is_as_promised) {
             format!("{option} needs --model: without it, a run is checked against its system's guarantees")
         } else {

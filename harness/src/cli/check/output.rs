@@ -19,7 +19,8 @@ pub fn print_judgement(
     judged: &FileResult,
     args: &CheckArgs,
 ) -> Result<(), CommandError> {
-    let read_as = judged.read_as.to_string();
+    let mut read_as = vec![judged.read_as.to_string(), judged.notes.to_string()];
+    read_as.retain(|part| !part.is_empty());
     for (place, finding) in judged.findings.iter().enumerate() {
         if args.json {
             writeln!(out, "{}", render_json(finding, file, judged, args)?)?;
@@ -56,7 +57,7 @@ pub fn print_judgement(
         }
     }
     if !args.json && !read_as.is_empty() {
-        writeln!(out, "read as: {read_as}")?;
+        writeln!(out, "read as: {}", abridge(&read_as.join(" · ")))?;
     }
     Ok(())
 }
@@ -102,7 +103,11 @@ fn render_json(
 ) -> Result<String, CommandError> {
     let encode = |error: serde_json::Error| CommandError::Harness(error.to_string());
     let mut json = serde_json::to_value(finding).map_err(encode)?;
-    let read_as = serde_json::to_value(&judged.read_as).map_err(encode)?;
+    let mut read_as = serde_json::to_value(&judged.read_as).map_err(encode)?;
+    let mut notes = serde_json::to_value(&judged.notes).map_err(encode)?;
+    if let (Some(read_as), Some(notes)) = (read_as.as_object_mut(), notes.as_object_mut()) {
+        read_as.append(notes);
+    }
     if let Some(fields) = json.as_object_mut() {
         if judged.run.is_none() {
             fields.insert("read_as".to_owned(), read_as);

@@ -132,6 +132,12 @@ fn rerun_command(args: &CheckArgs, file: &Path) -> String {
     };
     add("model", args.model.clone());
     add("format", args.format.clone());
+    for mapping in &args.field {
+        add("field", Some(mapping.clone()));
+    }
+    for name in &args.ignore_field {
+        add("ignore-field", Some(name.clone()));
+    }
     add("initial", args.initial.clone());
     add("total", args.transactions.total.clone());
     add(

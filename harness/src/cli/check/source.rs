@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use perjury_checker::formats::{self, FileFormat, FormatError, Reading};
+use perjury_checker::formats::{self, FileFormat, FormatError, Notes, ReadOptions, Reading};
 use perjury_results::{RunFolder, RunStore};
 
+use super::args::CheckArgs;
 use super::memory::{MemoryLimitedInput, MemoryMonitor};
 use crate::cli::{CommandError, export, store};
 
@@ -22,7 +23,7 @@ pub enum HistorySource {
 const OF_JEPSEN: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
 /// How much of a file is read at a time, in bytes.
-const PIECE_BYTES: usize = 1 << 18;
+const PIECE_BYTES: usize = 1 << 16;
 
 impl HistorySource {
     /// Finds out what a path names, and says so where it is not the path itself.
@@ -77,6 +78,24 @@ fn clients_of_etcd(path: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// The format and the fields that the command line names.
+pub fn read_options(args: &CheckArgs) -> Result<ReadOptions, CommandError> {
+    let format = args.format.as_deref().map(str::parse::<FileFormat>).transpose();
+    let mut options = ReadOptions::new(format.map_err(|error| CommandError::Usage(error.to_string()))?);
+    for mapping in &args.field {
+        let mapped = match mapping.split_once('=') {
+            Some((role, name)) => options.map_field(role, name),
+            None => Err("expected ROLE=NAME, as in value=val".to_owned()),
+        };
+        mapped.map_err(|why| CommandError::Usage(format!("--field {mapping}: {why}")))?;
+    }
+    for name in &args.ignore_field {
+        let ignored = options.ignore_field(name);
+        ignored.map_err(|why| CommandError::Usage(format!("--ignore-field {name}: {why}")))?;
+    }
+    Ok(options)
+}
+
 /// Why a history was not read.
 pub enum ReadError {
     /// It is wrong, or not there.
@@ -115,9 +134,9 @@ pub fn read_run(run: &RunFolder, memory: &MemoryMonitor) -> Result<Reading, Read
 /// Reads a history that anything recorded.
 pub fn read_files(
     files: &[PathBuf],
-    format: Option<FileFormat>,
+    options: &ReadOptions,
     memory: &MemoryMonitor,
-) -> Result<Reading, ReadError> {
+) -> Result<(Reading, Notes), ReadError> {
     let own = |file: &PathBuf| {
         let folder = file.parent()?;
         let in_run = file.file_name()? == "history.jsonl" && folder.join("test.json").exists();
@@ -125,12 +144,13 @@ pub fn read_files(
     };
     if let [file] = files
         && let Some(run) = own(file)
-        && format.is_none_or(|format| format == FileFormat::Jsonl)
+        && !options.names_fields()
+        && options.format.is_none_or(|format| format == FileFormat::Jsonl)
     {
-        return read_run(&run, memory);
+        return Ok((read_run(&run, memory)?, Notes::default()));
     }
     let files: Vec<&PathBuf> = files.iter().collect();
-    read(&files, memory, |input| formats::open(input, format))
+    read(&files, memory, |input| formats::open_with(input, options))
 }
 
 /// Opens a file, or standard input.

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use perjury_checker::formats::{FileFormat, Reading};
+use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::judging::reconcile_orders;
 use perjury_checker::recorded::{mark_unknown, unchecked_operations};
 use perjury_checker::transactions::{
@@ -20,7 +20,8 @@ use crate::cli::CommandError;
 /// The check of a file of transactions.
 #[derive(Debug, Args)]
 pub struct TransactionCheck {
-    /// Isolation level that the transactions must have. [default: strict-serializable]
+    /// Isolation level that the transactions must have. [default: strict-serializable; strong-session-serializable
+    /// for a history without real time]
     #[arg(long, env = "PERJURY_ISOLATION", value_name = "LEVEL")]
     pub isolation: Option<String>,
     /// Allow negative balances (model bank).
@@ -45,6 +46,7 @@ pub struct TransactionOptions {
     overdrafts: bool,
     total: Option<String>,
     witness: bool,
+    in_order: bool,
     /// Whether the model comes from `--model`, and was not detected.
     is_named: bool,
 }
@@ -72,9 +74,9 @@ impl TransactionResult {
 /// something else or needs the general reader.
 pub fn read_streaming(
     file: &PathBuf,
-    format: Option<FileFormat>,
+    options: &ReadOptions,
     memory: &MemoryMonitor,
-) -> Result<Option<(Transactions, FileFormat)>, ReadError> {
+) -> Result<Option<(Transactions, FileFormat, Notes)>, ReadError> {
     if file == Path::new("-") || !file.is_file() {
         return Ok(None);
     }
@@ -84,13 +86,15 @@ pub fn read_streaming(
         .read_to_end(&mut head)
         .map_err(CommandError::from)?;
     let detected = FileFormat::detect(&String::from_utf8_lossy(&head))
-        .filter(|detected| format.is_none_or(|format| format == *detected));
+        .filter(|detected| options.format.is_none_or(|format| format == *detected));
     let (Some(Recognised::Transactions), Some(detected)) = (transactions::recognise(&head), detected) else {
         return Ok(None);
     };
-    let streamed = read(&[file], memory, |input| Ok(transactions::read(input).ok()))?;
-    let streamed = streamed.filter(|streamed| streamed.plain && streamed.torn.is_none());
-    Ok(streamed.map(|streamed| (streamed.transactions, detected)))
+    let streamed = read(&[file], memory, |input| {
+        Ok(transactions::read_with(input, options).ok())
+    })?;
+    let streamed = streamed.filter(|(streamed, _)| streamed.plain && streamed.torn.is_none());
+    Ok(streamed.map(|(streamed, notes)| (streamed.transactions, detected, notes)))
 }
 
 /// The model of the objects that transactions work on.
@@ -111,6 +115,7 @@ impl TransactionOptions {
             overdrafts: args.transactions.overdrafts,
             total: args.transactions.total.clone(),
             witness: args.witness,
+            in_order: args.in_order,
             is_named: args.model.is_some(),
         })
     }
@@ -167,6 +172,7 @@ impl TransactionOptions {
         model: TransactionModel,
         all: &Transactions,
     ) -> Result<TransactionResult, CommandError> {
+        let level = self.level_for(all)?;
         let vacuous = all.why_vacuous();
         let found = match model {
             TransactionModel::LongFork if self.is_named => {
@@ -175,7 +181,7 @@ impl TransactionOptions {
             TransactionModel::LongFork => self.judge_unnamed_long_fork(all),
             _ if vacuous.is_some() => TransactionResult {
                 model,
-                ..self.judge_isolation(all, self.level.unwrap_or_default())
+                ..self.judge_isolation(all, level)
             },
             _ if self.is_named && model != model_of(all) => {
                 return Err(CommandError::Usage(format!(
@@ -183,7 +189,7 @@ impl TransactionOptions {
                     model_of(all)
                 )));
             }
-            _ => self.judge_isolation(all, self.level.unwrap_or_default()),
+            _ => self.judge_isolation(all, level),
         };
         Ok(match vacuous {
             Some(reason) if found.finding.verdict == Verdict::Valid => {
@@ -191,6 +197,28 @@ impl TransactionOptions {
             }
             _ => found,
         })
+    }
+
+    /// The level that was asked for, or else the strongest that the history has the evidence for.
+    fn level_for(&self, all: &Transactions) -> Result<Level, CommandError> {
+        if all.has_real_time() {
+            return Ok(self.level.unwrap_or_default());
+        }
+        let level = self.level.unwrap_or_default();
+        let in_sessions = Level {
+            order: level.order.min(Order::Session),
+            ..level
+        };
+        let problem = if self.in_order {
+            "--in-order does not apply: this history has sessions and no real time".to_owned()
+        } else if self.level.is_some() && level != in_sessions {
+            format!(
+                "--isolation {level} needs real time, which this history lacks\nhint: --isolation {in_sessions}"
+            )
+        } else {
+            return Ok(in_sessions);
+        };
+        Err(CommandError::Usage(problem))
     }
 
     fn judge_isolation(&self, all: &Transactions, level: Level) -> TransactionResult {

@@ -1,0 +1,383 @@
+//! The fields of events and operation records, sorted by role. Every reader of named fields or columns goes through here.
+//!
+//! A field either has a role and is used, or is passed to the [`audit`], which reports it or rejects the file.
+
+mod audit;
+mod roles;
+
+use rustc_hash::FxHashMap;
+
+use super::FormatError;
+use super::options::{ReadOptions, same_name};
+use super::scan::{Datum, Notation, ScanError, Scanner};
+use super::values::{quote, spelling};
+use audit::Audit;
+use roles::Rank;
+
+pub(super) use audit::{Findings, Phase};
+pub(super) use roles::{Layout, Role};
+
+/// The fields of one record.
+pub(super) struct Row<'a> {
+    data: [Datum<'a>; Role::COUNT],
+    /// The field that each datum came from.
+    source: [u32; Role::COUNT],
+    /// A bit for each role that the record has, if only as null.
+    present: u32,
+    /// Further parts of the key, with their fields.
+    key_parts: Vec<(u32, Datum<'a>)>,
+    /// Fields that are neither used nor null.
+    unused: Vec<(u32, Datum<'a>)>,
+    /// A field that has two different values.
+    repeated: Option<u32>,
+}
+
+impl<'a> Row<'a> {
+    #[inline]
+    pub(super) fn new() -> Self {
+        Row {
+            data: [Datum::Nil; Role::COUNT],
+            source: [0; Role::COUNT],
+            present: 0,
+            key_parts: Vec::new(),
+            unused: Vec::new(),
+            repeated: None,
+        }
+    }
+
+    /// The datum of a role; null if the record lacks it.
+    #[inline(always)]
+    pub(super) fn get(&self, role: Role) -> Datum<'a> {
+        self.data[role as usize]
+    }
+
+    #[inline(always)]
+    pub(super) fn has(&self, role: Role) -> bool {
+        self.present & 1 << role as u32 != 0
+    }
+
+    /// The parts of a key that is in several fields, in the same order for every record.
+    #[inline]
+    pub(super) fn key_parts(&self) -> Option<Vec<Datum<'a>>> {
+        if self.key_parts.is_empty() {
+            return None;
+        }
+        let mut parts = self.key_parts.clone();
+        parts.push((self.source[Role::Key as usize], self.get(Role::Key)));
+        parts.sort_by_key(|(field, _)| *field);
+        Some(parts.into_iter().map(|(_, datum)| datum).collect())
+    }
+
+    /// Passes a role's field to the audit, because the reader has no use for what it holds.
+    pub(super) fn discard(&mut self, role: Role) {
+        let datum = std::mem::replace(&mut self.data[role as usize], Datum::Nil);
+        self.skip(self.source[role as usize], datum);
+        self.present &= !(1 << role as u32);
+    }
+
+    /// Removes a role that is null, for formats in which that cannot be told from a missing field.
+    pub(super) fn forget_if_nil(&mut self, role: Role) {
+        if self.get(role).is_nil() {
+            self.discard(role);
+        }
+    }
+
+    #[inline(always)]
+    fn put(&mut self, role: Role, field: u32, datum: Datum<'a>) {
+        self.data[role as usize] = datum;
+        self.source[role as usize] = field;
+        self.present |= 1 << role as u32;
+    }
+
+    fn skip(&mut self, field: u32, datum: Datum<'a>) {
+        if !datum.is_nil() {
+            self.unused.push((field, datum));
+        }
+    }
+}
+
+struct Field {
+    name: String,
+    role: Option<Role>,
+    rank: Rank,
+    next: Prediction,
+}
+
+/// The field that followed another one last time, and the bytes between their values. Records of a file mostly have the
+/// same fields in the same order, so one comparison replaces scanning a name and looking it up.
+#[derive(Clone, Copy)]
+struct Prediction {
+    bytes: u128,
+    mask: u128,
+    length: usize,
+    field: u32,
+}
+
+impl Prediction {
+    /// Matches no text.
+    const NONE: Prediction = Prediction {
+        bytes: 1,
+        mask: 0,
+        length: 0,
+        field: 0,
+    };
+
+    fn new(text: &[u8], notation: Notation, field: u32) -> Prediction {
+        // Without a delimiter at its end, the text could be the beginning of a longer name.
+        let delimited = text.ends_with(b" ") || text.ends_with(b":") && notation == Notation::Json;
+        let mut bytes = [0; 16];
+        match bytes.get_mut(..text.len()).filter(|_| delimited) {
+            Some(prefix) => prefix.copy_from_slice(text),
+            None => return Prediction::NONE,
+        }
+        Prediction {
+            bytes: u128::from_le_bytes(bytes),
+            mask: u128::MAX >> (128 - 8 * text.len()),
+            length: text.len(),
+            field,
+        }
+    }
+
+    #[inline(always)]
+    fn matches(&self, text: &[u8]) -> bool {
+        text.first_chunk()
+            .is_some_and(|bytes| u128::from_le_bytes(*bytes) & self.mask == self.bytes)
+    }
+}
+
+/// The fields of a file.
+pub(super) struct Fields<'o> {
+    layout: Layout,
+    options: &'o ReadOptions,
+    /// The first stands for the beginning of a record.
+    fields: Vec<Field>,
+    by_name: FxHashMap<Box<[u8]>, u32>,
+    audit: Audit,
+}
+
+impl<'o> Fields<'o> {
+    pub(super) fn new(layout: Layout, options: &'o ReadOptions) -> Self {
+        let beginning = Field {
+            name: String::new(),
+            role: None,
+            rank: Rank::Usual,
+            next: Prediction::NONE,
+        };
+        Fields {
+            layout,
+            options,
+            fields: vec![beginning],
+            by_name: FxHashMap::default(),
+            audit: Audit::default(),
+        }
+    }
+
+    /// The number of the field with this name.
+    pub(super) fn number(&mut self, name: &[u8]) -> u32 {
+        if let Some(known) = self.by_name.get(name) {
+            return *known;
+        }
+        let number = self.fields.len() as u32;
+        self.by_name.insert(name.into(), number);
+        let name = String::from_utf8_lossy(name).into_owned();
+        let (role, rank) = role_of(&name, self.layout, self.options).unzip();
+        self.fields.push(Field {
+            name,
+            role,
+            rank: rank.unwrap_or(Rank::Usual),
+            next: Prediction::NONE,
+        });
+        number
+    }
+
+    /// Scans the map that begins at the scanner's position into an empty row.
+    #[inline]
+    pub(super) fn scan<'a>(&mut self, scanner: &mut Scanner<'a>, row: &mut Row<'a>) -> Result<(), ScanError> {
+        scanner.advance(1);
+        let mut field = 0;
+        loop {
+            let next = &self.fields[field as usize].next;
+            if next.matches(scanner.rest()) {
+                scanner.advance(next.length);
+                field = next.field;
+            } else {
+                let from = scanner.at();
+                if scanner.close(b'}')? {
+                    return Ok(());
+                }
+                field = self.scan_name(scanner, from, field)?;
+            }
+            self.set(row, field, scanner.field_datum()?);
+        }
+    }
+
+    fn scan_name(&mut self, scanner: &mut Scanner, from: usize, previous: u32) -> Result<u32, ScanError> {
+        let name = scanner.datum()?;
+        if name.is_nested() {
+            return Err(ScanError::Malformed(
+                "a collection stands in place of a field's name",
+            ));
+        }
+        if matches!(name, Datum::Text(name) | Datum::Escaped(name) if name.contains(&b'\n')) {
+            return Err(ScanError::Malformed(
+                "a field's name lacks its closing quotation mark",
+            ));
+        }
+        // This also fails if the end of the text may have cut the name short.
+        scanner.peek()?;
+        let field = match name {
+            Datum::Text(name) => self.number(name),
+            other => self.number(spelling(other).as_bytes()),
+        };
+        self.fields[previous as usize].next = Prediction::new(scanner.since(from), scanner.notation(), field);
+        Ok(field)
+    }
+
+    /// Adds a field to a row.
+    #[inline(always)]
+    pub(super) fn set<'a>(&self, row: &mut Row<'a>, field: u32, datum: Datum<'a>) {
+        let Field { role, rank, .. } = self.fields[field as usize];
+        match role {
+            Some(role) if !row.has(role) && rank != Rank::Fallback => row.put(role, field, datum),
+            Some(role) => self.choose(row, role, field, datum),
+            None => row.skip(field, datum),
+        }
+    }
+
+    /// Chooses between the fields that compete for a role.
+    fn choose<'a>(&self, row: &mut Row<'a>, role: Role, field: u32, datum: Datum<'a>) {
+        let (held, holder) = (row.get(role), row.source[role as usize]);
+        let rank = |field: u32| self.fields[field as usize].rank;
+        // A null `end` or `status` means something, whatever a later field of that role says.
+        let vacant = !row.has(role)
+            || held.is_nil() && (rank(field) == Rank::Mapped || !matches!(role, Role::End | Role::Status));
+        if datum.is_nil() || role == Role::Ignored {
+        } else if role == Role::Value && rank(field) == Rank::Fallback && !datum.is_nested() {
+            // A `txn` that is not a list is an id.
+            row.skip(field, datum);
+        } else if vacant {
+            row.put(role, field, datum);
+        } else if field == holder {
+            row.repeated = row.repeated.or((datum != held).then_some(field));
+        } else if role == Role::Key && (rank(field), rank(holder)) == (Rank::Mapped, Rank::Mapped) {
+            row.key_parts.push((field, datum));
+        } else if datum == held {
+        } else if rank(field) < rank(holder) {
+            row.discard(role);
+            row.put(role, field, datum);
+        } else {
+            row.skip(field, datum);
+        }
+    }
+
+    /// In a record with two names for the function, such as `type` and `op`, takes one that holds a status as the status.
+    pub(super) fn find_status(&self, row: &mut Row, is_status: impl Fn(Datum) -> bool) {
+        let competes = |(field, _): &(u32, Datum)| self.fields[*field as usize].role == Some(Role::Function);
+        let Some(at) = row.unused.iter().position(competes) else {
+            return;
+        };
+        if is_status(row.get(Role::Function)) {
+            let first = (row.source[Role::Function as usize], row.get(Role::Function));
+            let (field, datum) = std::mem::replace(&mut row.unused[at], first);
+            row.put(Role::Function, field, datum);
+        }
+        if !row.has(Role::Status) && is_status(row.unused[at].1) {
+            let (field, datum) = row.unused.remove(at);
+            row.put(Role::Status, field, datum);
+        }
+    }
+
+    /// The error for a record that lacks a role, with the fields that might have it.
+    pub(super) fn missing(&self, row: &Row, role: Role, line: u64) -> FormatError {
+        let (record, needs) = match self.layout {
+            Layout::Events => ("event", "an event needs process, type and f"),
+            Layout::Operations => ("operation", "an operation needs op, start and end"),
+        };
+        let unused = row.unused.iter().take(8);
+        let names: Vec<String> = unused
+            .map(|(field, _)| quote(&self.fields[*field as usize].name))
+            .collect();
+        let role = role.name();
+        let mut mend = needs.to_owned();
+        if !names.is_empty() {
+            mend += &format!("; if it is one of {}, add --field {role}=NAME", names.join(", "));
+        }
+        if role == "type" && !names.is_empty() {
+            mend += "; if a record is a whole operation, add --field start=NAME --field end=NAME";
+        }
+        FormatError::new(line, format!("this {record} lacks the field {role}"), mend)
+    }
+
+    /// Accounts for a client's record, after the reader has taken what it needs.
+    ///
+    /// # Errors
+    /// If it has two values for one field.
+    #[inline]
+    pub(super) fn account(
+        &mut self,
+        row: &Row,
+        f: &crate::history::Function,
+        phase: Phase,
+        line: u64,
+    ) -> Result<(), FormatError> {
+        if let Some(field) = row.repeated {
+            let name = quote(&self.fields[field as usize].name);
+            let problem = format!("the field {name} has two different values");
+            return Err(FormatError::new(line, problem, "remove or rename one of them"));
+        }
+        self.audit.add(&self.fields, row, f, phase, line);
+        Ok(())
+    }
+
+    /// The fields that were not used.
+    ///
+    /// # Errors
+    /// If one of them could change the verdict, or if a mapping does not apply to the file.
+    pub(super) fn finish(self) -> Result<Findings, FormatError> {
+        for (role, name) in &self.options.mapped {
+            let option = format!("--field {}={name}", role.name());
+            if !self.layout.has(*role) {
+                let problem = format!("{option} does not apply to this file");
+                let mend = "events have type, time and index; records of whole operations have start, end and status";
+                return Err(FormatError::new(1, problem, mend));
+            }
+            let fields = &self.fields[1..];
+            if !fields.iter().any(|field| same_name(name, &field.name)) {
+                let names: Vec<String> = fields.iter().take(20).map(|field| quote(&field.name)).collect();
+                let mend = format!("its fields are {}", names.join(", "));
+                return Err(FormatError::new(
+                    1,
+                    format!("{option}: the file has no such field"),
+                    mend,
+                ));
+            }
+        }
+        self.audit.finish(&self.fields, self.layout)
+    }
+}
+
+fn role_of(name: &str, layout: Layout, options: &ReadOptions) -> Option<(Role, Rank)> {
+    match options.role_of(name) {
+        Some(role) => Some((role, Rank::Mapped)),
+        None => layout.usual_role(name),
+    }
+}
+
+impl Layout {
+    /// Whether records with these fields say what was done, and from when to when.
+    pub(super) fn are_operations<S: AsRef<str>>(names: &[S], options: &ReadOptions) -> bool {
+        let layout = Layout::Operations;
+        options.mapped.iter().all(|(role, _)| layout.has(*role))
+            && [Role::Function, Role::Start, Role::End]
+                .iter()
+                .all(|role| layout.finds(*role, names, options))
+    }
+
+    /// Whether one of the fields has the role.
+    pub(super) fn finds<S: AsRef<str>>(self, role: Role, names: &[S], options: &ReadOptions) -> bool {
+        let mut roles = names
+            .iter()
+            .filter_map(|name| role_of(name.as_ref(), self, options));
+        roles.any(|(found, _)| found == role)
+    }
+}

@@ -1,0 +1,100 @@
+//! The text format of Plume, PolySI and AWDIT: one `r(key,value,session,txn)` or `w(key,value,session,txn)` a line.
+//!
+//! As in Plume's `TextHistoryLoader` and AWDIT's `parse_plume_history`, every key is 0 at first, the transaction -1 stands
+//! for all that aborted, and a session's transactions are in the order of their first lines.
+
+use std::io::BufRead;
+
+use rustc_hash::FxHashMap;
+
+use super::FormatError;
+use super::lines::LineReader;
+use super::sessions::{Sessions, Step, Transaction, number};
+use crate::history::Value;
+
+/// Comments and titles that may stand above the first step.
+const MAX_PREAMBLE_LINES: usize = 20;
+
+pub(super) fn detect(text: &str) -> bool {
+    let mut lines = text.lines().take(MAX_PREAMBLE_LINES);
+    lines.any(|line| parse_line(line.as_bytes()).is_some())
+}
+
+/// A step with its session and, unless it aborted, its transaction.
+fn parse_line(line: &[u8]) -> Option<(Step, u64, Option<u64>)> {
+    let [name @ (b'r' | b'w' | b'R' | b'W'), b'(', inside @ .., b')'] = line.trim_ascii() else {
+        return None;
+    };
+    let mut parts = inside.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
+    let (key, value, session) = (
+        natural(parts.next()?)?,
+        natural(parts.next()?)?,
+        natural(parts.next()?)?,
+    );
+    let transaction = match parts.next()? {
+        b"-1" => None,
+        digits => Some(natural(digits)?),
+    };
+    let step = Step {
+        write: name.eq_ignore_ascii_case(&b'w'),
+        key: number(key),
+        value: if value == 0 { Value::Nil } else { number(value) },
+    };
+    parts.next().is_none().then_some((step, session, transaction))
+}
+
+fn natural(digits: &[u8]) -> Option<u64> {
+    digits.first()?;
+    digits.iter().try_fold(0u64, |number, digit| {
+        number
+            .checked_mul(10)?
+            .checked_add(char::from(*digit).to_digit(10)?.into())
+    })
+}
+
+/// # Errors
+/// The first line that is not a step. That includes a torn last line: its transaction would be incomplete.
+pub(super) fn read(input: impl BufRead) -> Result<Sessions, FormatError> {
+    let mut sessions = Sessions::default();
+    let transactions = &mut sessions.transactions;
+    let mut positions: FxHashMap<u64, usize> = FxHashMap::default();
+    let mut lines = LineReader::new(input);
+    while lines.advance()? {
+        let line = lines.number();
+        let Some((step, session, id)) = parse_line(lines.bytes()) else {
+            match lines.bytes().trim_ascii() {
+                [] => {}
+                [b'#', ..] | [b'/', b'/', ..] => sessions.notes.unused_records += 1,
+                _ => {
+                    let mend =
+                        "write r(key,value,session,txn) or w(key,value,session,txn) with whole numbers";
+                    return Err(FormatError::new(line, "this line is not a read or a write", mend));
+                }
+            }
+            continue;
+        };
+        let next = transactions.len();
+        let position = id.map_or(next, |id| *positions.entry(id).or_insert(next));
+        if position == next {
+            transactions.push(Transaction {
+                session,
+                committed: id.is_some(),
+                line,
+                steps: Vec::new(),
+            });
+        }
+        let transaction = &mut transactions[position];
+        if transaction.session != session {
+            let (first, other) = (transaction.line, transaction.session);
+            let problem =
+                format!("this transaction is in session {session}, but at line {first} in session {other}");
+            return Err(FormatError::new(
+                line,
+                problem,
+                "number transactions across all sessions",
+            ));
+        }
+        transaction.steps.push(step);
+    }
+    Ok(sessions)
+}

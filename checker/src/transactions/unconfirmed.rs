@@ -1,0 +1,90 @@
+//! The writes of a transaction that failed or whose outcome is unknown.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::history::Value;
+
+/// The key and the value of a step that writes.
+fn as_write(step: &Value) -> Option<(&Value, &Value)> {
+    let Value::List(parts) = step else { return None };
+    match &**parts {
+        [Value::Text(f), key, value] if matches!(&**f, "w" | "write" | "append") => Some((key, value)),
+        _ => None,
+    }
+}
+
+/// Steps with every write that the invocation or the completion names, each once.
+///
+/// A client that computes its writes from its reads invokes them with nil, or not at all, and names them in the completion.
+pub(crate) fn possible_writes(invoked: &Value, completed: &Value) -> Value {
+    let Value::List(told) = completed else {
+        return invoked.clone();
+    };
+    let asked: &[Value] = match invoked {
+        Value::Nil => &[],
+        Value::List(asked) if asked != told => asked,
+        _ => return invoked.clone(),
+    };
+    let told: Vec<&Value> = told.iter().filter(|step| as_write(step).is_some()).collect();
+    let writes: FxHashSet<_> = told.iter().filter_map(|step| as_write(step)).collect();
+    let keys: FxHashSet<&Value> = writes.iter().map(|(key, _)| *key).collect();
+    let is_told = |(key, value)| writes.contains(&(key, value)) || *value == Value::Nil && keys.contains(key);
+    if !told.is_empty() && asked.iter().filter_map(as_write).all(is_told) {
+        return Value::List(told.into_iter().cloned().collect());
+    }
+    let known: FxHashSet<_> = asked.iter().filter_map(as_write).collect();
+    // For each key that was written, the positions of its nil writes, the first last.
+    let mut blanks: FxHashMap<&Value, Vec<usize>> = FxHashMap::default();
+    for (position, step) in asked.iter().enumerate().rev() {
+        if let Some((key, value)) = as_write(step) {
+            blanks
+                .entry(key)
+                .or_default()
+                .extend((*value == Value::Nil).then_some(position));
+        }
+    }
+    let mut steps = asked.to_vec();
+    for step in told {
+        let Some((key, value)) = as_write(step).filter(|write| !known.contains(write)) else {
+            continue;
+        };
+        match blanks.get_mut(key).map(Vec::pop) {
+            Some(_) if *value == Value::Nil => {}
+            Some(Some(position)) => steps[position] = step.clone(),
+            _ => steps.push(step.clone()),
+        }
+    }
+    steps.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_of_both_events_count_once() {
+        // "x1" writes 1 to x, and "x" writes nil.
+        let steps = |text: &str| {
+            let step = |word: &str| {
+                let value = word[1..].parse().map_or(Value::Nil, Value::Int);
+                Value::from(vec!["w".into(), word[..1].into(), value])
+            };
+            Value::List(text.split_whitespace().map(step).collect())
+        };
+        for (invoked, completed, expected) in [
+            ("x", "x5", "x5"),
+            ("", "x5", "x5"),
+            ("x5", "", "x5"),
+            ("x5", "x", "x5"),
+            ("x2", "x1 x2", "x1 x2"),
+            ("x1 x2", "x2", "x1 x2"),
+            ("x x y1", "x1 x2", "x1 x2 y1"),
+            ("x y", "x5", "x5 y"),
+            ("x1", "y2 z", "x1 y2 z"),
+        ] {
+            let found = possible_writes(&steps(invoked), &steps(completed));
+            assert_eq!(found, steps(expected), "{invoked} / {completed}");
+        }
+        assert_eq!(possible_writes(&steps("x1"), &"timeout".into()), steps("x1"));
+    }
+}
