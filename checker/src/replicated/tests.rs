@@ -151,7 +151,7 @@ fn a_committed_append_that_no_replica_gets_back_is_lost_at_every_level() {
         let steps = appends
             .into_iter()
             .chain([1, until].map(|second| txn(second, "r", shown())));
-        let level = level.parse().expect("a level");
+        let level: crate::transactions::Level = level.parse().expect("a level");
         check_durable_appends(&history(steps.collect()), level, CONVERGENCE).map(|finding| finding.verdict)
     };
     assert_eq!(verdict("read-committed", &[1, 2], 11), None);
