@@ -409,7 +409,7 @@ fn kafka_histories_of_jepsen_and_maelstrom_are_checked() {
         (&log(&[&first, &poll("[3 9]")]), "", 1, "Lost write"),
         (&log(&[&poll("[1 8] [3 9]")]), "", 1, "Lost write"),
         (
-            &log(&["3 poll [[:poll]] ? [[:poll]]", &poll("[1 8] [3 9]")]),
+            &log(&["3 poll [[:poll]] ? [[:poll]]", &poll("[1 8] [3 9]"), &poll("")]),
             "",
             2,
             "no poll returned",
@@ -428,7 +428,8 @@ fn kafka_histories_of_jepsen_and_maelstrom_are_checked() {
             "valid",
         ),
         (&log(&["1 subscribe [\"k\"]", &all, &first]), "", 0, "valid"),
-        (&log(&[&first]), "", 2, "no poll returned 2"),
+        (&log(&[&first]), "", 0, "valid"),
+        (&log(&[&first, &poll("")]), "", 2, "no poll returned 2"),
         (
             &log(&[&poll("[0 7] [1 8] [3 9] [4 2]")]),
             "",

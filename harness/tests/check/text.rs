@@ -25,7 +25,7 @@ fn outputs(template: &str, text: &str, file: &str) -> Vec<(&'static str, String)
         .replace(":FUNCTION", "TEXT")
         .replace("TEXT", &quoted);
     std::fs::write(folder.path().join(file), events).expect("written");
-    let mut check = perjury(folder.path(), "check --store runs --witness");
+    let mut check = perjury(folder.path(), "check --format edn --store runs --witness");
     check.args([file, file, &format!("{file}.missing")]);
     check
         .env("GITHUB_ACTIONS", "true")

@@ -72,7 +72,7 @@ pub fn check_recorded(history: &History) -> Finding {
         finding.witnesses = vec![witness];
         return finding;
     }
-    match log.describe_unseen(history) {
+    match log.describe_withheld() {
         Some(reason) => mark_unknown(finding, &reason),
         None => finding,
     }
@@ -125,6 +125,10 @@ struct Translation {
     first_polls: Vec<(usize, Key, i64)>,
     /// Key and message → the operations that polled it.
     polled: BTreeMap<(Key, Value), Vec<usize>>,
+    /// Process → the keys that it was assigned.
+    assigned: BTreeMap<u64, BTreeSet<Key>>,
+    /// Key → the invocation of the last poll that asked for its messages and got none.
+    empty_polls: BTreeMap<Key, u64>,
     /// Whether a consumer may have got messages that the history does not show.
     has_unknown_polls: bool,
 }
@@ -186,8 +190,9 @@ impl Translation {
                 let keys: BTreeSet<Key> = elements_of(&operation.argument).iter().map(key_of).collect();
                 positions.retain(|key, _| keys.contains(key));
                 if is_flagged(operation) {
-                    positions.extend(keys.into_iter().map(|key| (key, 0)));
+                    positions.extend(keys.iter().map(|key| (key.clone(), 0)));
                 }
+                self.assigned.insert(operation.process, keys);
             }
             ("assign" | "subscribe" | "crash", _) => positions.clear(),
             (SEND | POLL | "txn", outcome) => {
@@ -215,7 +220,8 @@ impl Translation {
                         }
                         (POLL, [] | [Value::Nil]) => {}
                         (POLL, [Value::List(logs)]) => {
-                            logs.iter().try_for_each(|log| self.add_poll(operation, log))?
+                            logs.iter().try_for_each(|log| self.add_poll(operation, log))?;
+                            self.note_empty_logs(operation, logs);
                         }
                         _ => return None,
                     }
@@ -287,6 +293,19 @@ impl Translation {
         Some(())
     }
 
+    fn note_empty_logs(&mut self, poll: &Operation, logs: &[Value]) {
+        let mut empty = self.assigned.get(&poll.process).cloned().unwrap_or_default();
+        for log in logs {
+            match elements_of(log) {
+                [key, records] if elements_of(records).is_empty() => empty.insert(key_of(key)),
+                [key, _] => empty.remove(&key_of(key)),
+                _ => false,
+            };
+        }
+        self.empty_polls
+            .extend(empty.into_iter().map(|key| (key, poll.invoked.index)));
+    }
+
     /// A consumer starts at the beginning or at a committed offset, so never beyond a message that nobody has polled.
     fn start_before_lost_messages(&mut self) {
         if self.has_unknown_polls {
@@ -306,14 +325,13 @@ impl Translation {
         }
     }
 
-    /// Describes the acknowledged messages that no poll returned, although consumers went on polling.
-    fn describe_unseen(&self, history: &History) -> Option<String> {
-        let polls = |operation: &&Operation| {
-            let is_poll = |step: &Value| elements_of(step).first() == Some(&Value::from(POLL));
-            elements_of(&operation.argument).iter().any(is_poll)
-        };
-        let last_poll = history.operations.iter().rfind(polls)?.invoked.index;
-        let mut unseen = self.unseen().filter(|(_, send)| send.returned() < last_poll);
+    /// Describes the acknowledged messages that no poll returned, although a later poll of their log came back empty.
+    fn describe_withheld(&self) -> Option<String> {
+        let mut unseen = self.unseen().filter(|(key, send)| {
+            self.empty_polls
+                .get(*key)
+                .is_some_and(|poll| send.returned() < *poll)
+        });
         let (key, send) = unseen.next()?;
         Some(format!(
             "no poll returned {} of the acknowledged messages, such as {} in {}, which is lost or very late",
