@@ -44,14 +44,14 @@ impl HistorySource {
             return Ok(HistorySource::Run(RunFolder::at(path)));
         }
         if let Some(name) = OF_JEPSEN.into_iter().find(|name| path.join(name).exists()) {
-            say!("{}: a run of Jepsen; {name} is taken", path.display());
+            say!("{}: a run of Jepsen; {name} is taken", super::printable(path));
             return Ok(HistorySource::Files(vec![path.join(name)]));
         }
         let clients = clients_of_etcd(path);
         if !clients.is_empty() {
             say!(
                 "{}: a run of etcd's robustness tests; the operations of {} clients are taken together",
-                path.display(),
+                super::printable(path),
                 clients.len()
             );
             return Ok(HistorySource::Files(clients));
