@@ -188,9 +188,7 @@ impl Analysis<'_> {
     /// Concludes what it can about the order of versions, for counterexamples that are plain cycles. The search does the rest.
     fn analyse_registers(&mut self, given: Option<Facts>, budget: &Budget) {
         self.look_at_reads(None);
-        if self.writers.doubled.is_some()
-            || given.is_none() && self.is_quickly_valid(IsolationLevel::STRICT_SERIALIZABLE)
-        {
+        if self.writers.doubled.is_some() || given.is_none() && self.is_quickly_valid(self.top_level()) {
             return;
         }
         let writers = self.writers.clone();
@@ -219,7 +217,9 @@ impl Analysis<'_> {
             ],
         };
         let mut known_keys = BTreeSet::new();
-        for (from, facts) in passes.into_iter().take_while(|_| !budget.expired()) {
+        let top = self.top_level();
+        let passes = passes.into_iter().filter(|pass| top.implies(pass.0));
+        for (from, facts) in passes.take_while(|_| !budget.expired()) {
             let (edges, mut cyclic) = registers.build_edges(facts);
             cyclic.retain(|(key, _)| known_keys.insert(*key));
             if !cyclic.is_empty() {
@@ -300,7 +300,7 @@ impl Analysis<'_> {
             order: Order::Realtime,
             count: self.losses.proven,
         });
-        let strict = IsolationLevel::STRICT_SERIALIZABLE;
+        let strict = self.top_level();
         let searched = self.searched_evidence(strict).map(Evidence::phenomenon);
         lost.into_iter()
             .chain(self.anomalies_against(strict))

@@ -98,7 +98,27 @@ impl Analysis<'_> {
 
     /// Read uncommitted needs no search: any order of the versions that reads do not show will do.
     fn needs_search(&self, level: IsolationLevel) -> bool {
-        self.fault.is_none() && level.rule != Rule::ReadUncommitted && !self.has_anomaly_against(level)
+        self.fault.is_none()
+            && level.rule != Rule::ReadUncommitted
+            && !self.lacks_real_time_for(level)
+            && !self.has_anomaly_against(level)
+    }
+
+    fn lacks_real_time_for(&self, level: IsolationLevel) -> bool {
+        level.order == Order::Realtime && !self.transactions.has_real_time()
+    }
+
+    /// The strongest level that the history has the evidence for.
+    pub(super) fn top_level(&self) -> IsolationLevel {
+        let has_real_time = self.transactions.has_real_time();
+        IsolationLevel::new(
+            Rule::Serializable,
+            if has_real_time {
+                Order::Realtime
+            } else {
+                Order::Session
+            },
+        )
     }
 
     pub(super) fn is_quickly_valid(&self, level: IsolationLevel) -> bool {
@@ -118,6 +138,9 @@ impl Analysis<'_> {
         Some(match (&self.fault, self.decisions.cut_short) {
             (Some(fault), _) => (Verdict::Unknown, fault.clone()),
             _ if self.has_anomaly_against(level) => (Verdict::Invalid, String::new()),
+            _ if self.lacks_real_time_for(level) => {
+                (Verdict::Unknown, "the history has no real time".to_owned())
+            }
             _ if self.decisions.is_shown(level) => (Verdict::Valid, String::new()),
             _ if self.needs_search(level) => return None,
             (None, Some(spent)) => (Verdict::Unknown, spent.to_string()),
@@ -175,7 +198,7 @@ impl Analysis<'_> {
         thoroughly: bool,
     ) -> (Vec<IsolationLevel>, bool) {
         let (mut held, mut undecided) = (Vec::<IsolationLevel>::new(), false);
-        for level in levels.rev() {
+        for level in levels.rev().filter(|&level| !self.lacks_real_time_for(level)) {
             if held.iter().any(|stronger| stronger.implies(level)) {
                 continue;
             }

@@ -118,16 +118,17 @@ struct FileResult {
 impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
         let model = args.model.as_deref().map(Model::parse).transpose()?;
+        let initial = args.initial.as_deref().map(parse_value).transpose()?;
         Ok(CheckSettings {
             args,
             model,
-            transactions: transactions::TransactionOptions::new(args)?,
+            transactions: transactions::TransactionOptions::new(args, initial.clone())?,
             question: Question {
                 model: match model {
                     Some(Model::Object(model)) => Some(model),
                     _ => None,
                 },
-                initial: args.initial.as_deref().map(parse_value).transpose()?,
+                initial,
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
@@ -225,7 +226,7 @@ impl<'a> CheckSettings<'a> {
         };
         let model = named.unwrap_or_else(|| transactions::model_of(&all));
         Model::Transactions(model).reject_unused_options(self.args)?;
-        let found = self.transactions.judge(model, &all)?;
+        let found = self.transactions.judge(model, all, &self.build_budget())?;
         let reading = Reading {
             format: Some(format),
             ..Reading::default()
@@ -261,7 +262,9 @@ impl<'a> CheckSettings<'a> {
         }
         Ok(match model {
             Model::Transactions(model) => {
-                let found = self.transactions.judge_reading(model, &reading)?;
+                let found = self
+                    .transactions
+                    .judge_reading(model, &reading, &self.build_budget())?;
                 FileResult {
                     order: found.order,
                     ..self.file_result(Model::Transactions(found.model), found.finding, reading, began)

@@ -72,6 +72,9 @@ impl Model {
             {
                 Model::Transactions(TransactionModel::RwRegister)
             }
+            Model::Transactions(TransactionModel::LongFork) if args.initial.is_some() => {
+                Model::Transactions(TransactionModel::RwRegister)
+            }
             model => model,
         })
     }
@@ -99,6 +102,7 @@ impl Model {
                 matches!(
                     self,
                     Model::Workload(WorkloadModel::GCounter | WorkloadModel::PnCounter)
+                        | Model::Transactions(ListAppend | RwRegister)
                 ) || has_value
             }
             "--nil-read" => has_value || matches!(self, Model::Object(Set | LinearizableSet)),

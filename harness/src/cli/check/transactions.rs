@@ -4,13 +4,15 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::judging::reconcile_orders;
 use perjury_checker::recorded::{mark_unknown, unchecked_operations};
 use perjury_checker::transactions::{
-    self, Bank, Isolation, Level, Object, Order, Recognised, TransactionModel, Transactions, long_fork,
+    self, Bank, Isolation, IsolationLevel, Level, Object, Order, Recognised, TransactionModel, Transactions,
+    long_fork,
 };
-use perjury_checker::{Finding, History, Verdict};
+use perjury_checker::{Finding, History, Value, Verdict};
 
 use super::args::CheckArgs;
 use super::memory::MemoryMonitor;
@@ -42,7 +44,8 @@ const HEAD_BYTES: u64 = 1 << 16;
 
 /// The user's choices for a check of transactions.
 pub struct TransactionOptions {
-    level: Option<Level>,
+    level: Option<IsolationLevel>,
+    initial: Option<Value>,
     overdrafts: bool,
     total: Option<String>,
     witness: bool,
@@ -106,12 +109,17 @@ pub fn model_of(all: &Transactions) -> TransactionModel {
 }
 
 impl TransactionOptions {
-    pub fn new(args: &CheckArgs) -> Result<Self, CommandError> {
-        let level = args.transactions.isolation.as_deref().map(str::parse::<Level>);
+    pub fn new(args: &CheckArgs, initial: Option<Value>) -> Result<Self, CommandError> {
+        let level = args
+            .transactions
+            .isolation
+            .as_deref()
+            .map(str::parse::<IsolationLevel>);
         Ok(TransactionOptions {
             level: level
                 .transpose()
                 .map_err(|error| CommandError::Usage(error.to_string()))?,
+            initial,
             overdrafts: args.transactions.overdrafts,
             total: args.transactions.total.clone(),
             witness: args.witness,
@@ -125,10 +133,11 @@ impl TransactionOptions {
         &self,
         model: TransactionModel,
         reading: &Reading,
+        budget: &Budget,
     ) -> Result<TransactionResult, CommandError> {
-        let mut found = self.judge_history(model, &reading.history)?;
+        let mut found = self.judge_history(model, &reading.history, budget)?;
         if let Some(in_order) = &reading.in_order {
-            let strict = self.judge_history(model, &in_order.history)?;
+            let strict = self.judge_history(model, &in_order.history, budget)?;
             found.finding = reconcile_orders(reading, found.finding, strict.finding);
             found.order = strict.order;
         }
@@ -139,6 +148,7 @@ impl TransactionOptions {
         &self,
         model: TransactionModel,
         history: &History,
+        budget: &Budget,
     ) -> Result<TransactionResult, CommandError> {
         if model == TransactionModel::Bank {
             let bank = Bank {
@@ -156,10 +166,10 @@ impl TransactionOptions {
             return Ok(TransactionResult::new(model, finding));
         }
         let Ok(all) = Transactions::of(history) else {
-            let malformed = model.check(history, self.level.unwrap_or_default());
+            let malformed = model.check_within(history, self.level.unwrap_or_default(), budget);
             return Ok(TransactionResult::new(model, malformed));
         };
-        let mut found = self.judge(model, &all)?;
+        let mut found = self.judge(model, all, budget)?;
         if let Some(reason) = unchecked_operations(history, found.finding.verdict) {
             found = TransactionResult::new(found.model, mark_unknown(found.finding, &reason));
         }
@@ -170,18 +180,24 @@ impl TransactionOptions {
     pub fn judge(
         &self,
         model: TransactionModel,
-        all: &Transactions,
+        mut all: Transactions,
+        budget: &Budget,
     ) -> Result<TransactionResult, CommandError> {
+        if let Some(initial) = &self.initial {
+            let set = all.set_initial(initial);
+            set.map_err(|why| CommandError::Usage(format!("--initial {initial} does not apply: {why}")))?;
+        }
+        let all = &all;
         let level = self.level_for(all)?;
         let vacuous = all.why_vacuous();
         let found = match model {
             TransactionModel::LongFork if self.is_named => {
                 TransactionResult::new(model, long_fork::check(all))
             }
-            TransactionModel::LongFork => self.judge_unnamed_long_fork(all),
+            TransactionModel::LongFork => self.judge_unnamed_long_fork(all, budget),
             _ if vacuous.is_some() => TransactionResult {
                 model,
-                ..self.judge_isolation(all, level)
+                ..self.judge_isolation(all, level, budget)
             },
             _ if self.is_named && model != model_of(all) => {
                 return Err(CommandError::Usage(format!(
@@ -189,7 +205,7 @@ impl TransactionOptions {
                     model_of(all)
                 )));
             }
-            _ => self.judge_isolation(all, level),
+            _ => self.judge_isolation(all, level, budget),
         };
         Ok(match vacuous {
             Some(reason) if found.finding.verdict == Verdict::Valid => {
@@ -200,15 +216,15 @@ impl TransactionOptions {
     }
 
     /// The level that was asked for, or else the strongest that the history has the evidence for.
-    fn level_for(&self, all: &Transactions) -> Result<Level, CommandError> {
+    fn level_for(&self, all: &Transactions) -> Result<IsolationLevel, CommandError> {
         if all.has_real_time() {
             return Ok(self.level.unwrap_or_default());
         }
         let level = self.level.unwrap_or_default();
-        let in_sessions = Level {
-            order: level.order.min(Order::Session),
-            ..level
-        };
+        let mut weaker = IsolationLevel::all().filter(|other| level.implies(*other));
+        let in_sessions = weaker
+            .rfind(|other| other.order() != Order::Realtime)
+            .unwrap_or(level);
         let problem = if self.in_order {
             "--in-order does not apply: this history has sessions and no real time".to_owned()
         } else if self.level.is_some() && level != in_sessions {
@@ -221,23 +237,29 @@ impl TransactionOptions {
         Err(CommandError::Usage(problem))
     }
 
-    fn judge_isolation(&self, all: &Transactions, level: Level) -> TransactionResult {
-        let analysis = transactions::analyse(all);
-        let order = analysis.serial_order().filter(|_| self.witness);
+    fn judge_isolation(
+        &self,
+        all: &Transactions,
+        level: IsolationLevel,
+        budget: &Budget,
+    ) -> TransactionResult {
+        let analysis = transactions::analyse_within(all, budget);
+        let finding = analysis.finding_at(level);
+        let order = self.witness.then(|| analysis.serial_order()).flatten();
         TransactionResult {
             model: model_of(all),
-            finding: analysis.finding(level),
+            finding,
             order: order.into_iter().flatten().collect(),
         }
     }
 
     /// A history that only looks like Jepsen's long-fork test may hold any other anomaly too.
-    fn judge_unnamed_long_fork(&self, all: &Transactions) -> TransactionResult {
+    fn judge_unnamed_long_fork(&self, all: &Transactions, budget: &Budget) -> TransactionResult {
         let forks = TransactionResult::new(TransactionModel::LongFork, long_fork::check(all));
         if forks.finding.verdict == Verdict::Invalid || !all.has_writes() {
             return forks;
         }
-        let strict = self.judge_isolation(all, Level::default());
+        let strict = self.judge_isolation(all, IsolationLevel::default(), budget);
         match (forks.finding.verdict, strict.finding.verdict) {
             (Verdict::Valid, Verdict::Valid) => TransactionResult {
                 order: strict.order,
@@ -249,7 +271,7 @@ impl TransactionOptions {
                     isolation: Isolation::SnapshotIsolation,
                     order: Order::Free,
                 };
-                let snapshots = self.judge_isolation(all, level);
+                let snapshots = self.judge_isolation(all, level.into(), budget);
                 if snapshots.finding.verdict == Verdict::Invalid {
                     return snapshots;
                 }
