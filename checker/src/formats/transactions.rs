@@ -251,6 +251,13 @@ impl TransactionCollector {
             _ if asked == own => self.steps.add(own, false),
             _ => self.steps.add_unconfirmed(asked, own),
         };
+        // Nor whether a completion that is shorter than its invocation leaves out a write.
+        let asked_steps = asked
+            .iter()
+            .filter(|byte| **byte == b'[')
+            .count()
+            .saturating_sub(1);
+        self.unusual |= outcome == Outcome::Ok && self.steps.transactions.last_step_count() < asked_steps;
         self.spare.extend(pending.map(|pending| pending.value));
         added.map_err(|error| step_error(line, error))
     }

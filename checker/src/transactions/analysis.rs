@@ -9,7 +9,8 @@ use crate::words;
 use super::cycles::{CycleFamily, find_families};
 use super::decisions::Decisions;
 use super::evidence::{Evidence, Member, explain_cycle};
-use super::graph::{Graph, Order};
+use super::exact::Decision;
+use super::graph::{EdgeKind, Graph, Order};
 use super::isolation::{IsolationLevel, Rule};
 use super::levels::{Anomaly, Level};
 use super::losses::Losses;
@@ -74,6 +75,9 @@ pub struct Analysis<'a> {
 /// The weakest of all levels: what follows from it is sure.
 const ANY: IsolationLevel = IsolationLevel::new(Rule::ReadUncommitted, Order::Free);
 const READ_COMMITTED: IsolationLevel = IsolationLevel::new(Rule::ReadCommitted, Order::Free);
+
+/// Allows non-repeatable reads, but not that a transaction misses its own write.
+const MONOTONIC_SESSIONS: IsolationLevel = IsolationLevel::new(Rule::MonotonicAtomicView, Order::Session);
 
 /// Analyses a history at every level, within the default [`Budget`].
 pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
@@ -252,9 +256,11 @@ impl Analysis<'_> {
     }
 
     fn look_at_reads(&mut self, lists: Option<&ListOrders>) {
-        let found = find_read_anomalies(self.transactions, &self.writers, lists).0;
-        self.read_anomalies
-            .extend(found.into_iter().map(|(anomaly, found)| (anomaly, ANY, found)));
+        let found = find_read_anomalies(self.transactions, &self.writers, lists);
+        for (found, from) in found.into_iter().zip([ANY, MONOTONIC_SESSIONS]) {
+            let found = found.0.into_iter().map(|(anomaly, found)| (anomaly, from, found));
+            self.read_anomalies.extend(found);
+        }
     }
 
     /// Whether there are lost writes that refute every level.
@@ -293,6 +299,21 @@ impl Analysis<'_> {
         }))
     }
 
+    /// Whether the search has the better counterexample. The passes over registers conclude overwrites without keeping why.
+    pub(super) fn prefers_search(&self, level: IsolationLevel) -> bool {
+        let mut families = self.families.iter();
+        let overwrites = |family: &CycleFamily| {
+            let mut legs = family.cycles.iter().flat_map(|cycle| &cycle.legs);
+            legs.any(|leg| leg.1 == EdgeKind::Ww)
+        };
+        let mut reads = self.read_anomalies.iter();
+        self.transactions.object() == Object::Registers
+            && level.implies(READ_COMMITTED)
+            && families.any(|(from, family)| cycles_forbid(level, *from, family) && overwrites(family))
+            && !reads.any(|(anomaly, from, _)| *from == ANY && level.forbids(*anomaly, Order::Free))
+            && matches!(self.search_briefly(level), Decision::Refuted(_))
+    }
+
     /// All anomalies. Where only a search refutes strict serializability, the one that it found.
     pub fn phenomena(&self) -> Vec<Phenomenon> {
         let lost = (self.losses.proven > 0).then_some(Phenomenon {
@@ -301,7 +322,8 @@ impl Analysis<'_> {
             count: self.losses.proven,
         });
         let strict = self.top_level();
-        let searched = self.searched_evidence(strict).map(Evidence::phenomenon);
+        let searched = (!self.has_anomaly_against(strict)).then(|| self.searched_evidence(strict));
+        let searched = searched.flatten().map(Evidence::phenomenon);
         lost.into_iter()
             .chain(self.anomalies_against(strict))
             .chain(searched)
@@ -321,6 +343,9 @@ impl Analysis<'_> {
 
     /// The same for any level.
     pub fn evidence_at(&self, level: IsolationLevel) -> Vec<Evidence> {
+        if let Some(searched) = self.searched_evidence(level) {
+            return vec![searched.clone()];
+        }
         let single = self
             .read_anomalies
             .iter()
@@ -338,7 +363,6 @@ impl Analysis<'_> {
                 .flat_map(|(_, family)| &family.cycles)
                 .map(|cycle| explain_cycle(self, cycle)),
         );
-        evidence.extend(self.searched_evidence(level).cloned());
         // A lost update explains more than the orders that come of it.
         evidence.sort_by_key(|evidence| (evidence.members.len(), evidence.anomaly != Anomaly::LostUpdate));
         if self.is_refuted_by_losses(level) {
@@ -376,6 +400,10 @@ fn cycles_forbid(level: IsolationLevel, from: IsolationLevel, family: &CycleFami
 }
 
 fn reads_forbid(level: IsolationLevel, from: IsolationLevel, anomaly: Anomaly) -> bool {
+    if from == MONOTONIC_SESSIONS {
+        // Stronger levels report all internal anomalies.
+        return level == from;
+    }
     level.implies(from) && level.forbids(anomaly, Order::Free)
 }
 

@@ -77,8 +77,8 @@ impl Analysis<'_> {
         }
     }
 
-    /// A search whose effort is linear in the size of the history. No anomaly may refute the level.
-    fn search_briefly(&self, level: IsolationLevel) -> &Decision {
+    /// A search whose effort is linear in the size of the history. No read alone may refute the level.
+    pub(super) fn search_briefly(&self, level: IsolationLevel) -> &Decision {
         self.decisions.of(level).brief.get_or_init(|| {
             let input = self.input();
             let mut effort = Effort::new(&self.decisions.budget, Effort::brief(input.accesses));
@@ -176,9 +176,10 @@ impl Analysis<'_> {
         self.decide(level).0
     }
 
-    /// The counterexample for a level that only a search refutes.
+    /// The search's counterexample, if it is the one to report.
     pub(super) fn searched_evidence(&self, level: IsolationLevel) -> Option<&Evidence> {
-        if !self.needs_search(level) || self.verdict_at(level) != Verdict::Invalid {
+        let is_only_proof = self.needs_search(level) && self.verdict_at(level) == Verdict::Invalid;
+        if !is_only_proof && !self.prefers_search(level) {
             return None;
         }
         let Decision::Refuted(nearest) = self.search_fully(level) else {

@@ -42,14 +42,14 @@ impl Analysis<'_> {
             Verdict::Unknown => format!("Not decided: {why_unknown}."),
             Verdict::Invalid if self.is_refuted_by_losses(level) => self.describe_losses(level, &evidence),
             Verdict::Invalid => {
-                let searched = self.searched_evidence(level).map(Evidence::phenomenon);
-                let counted = self
-                    .anomalies_against(level)
-                    .chain(searched)
-                    .map(|one| match one.count {
-                        1 => format!("{} ({})", one.anomaly.plain(), one.name()),
-                        count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
-                    });
+                let found: Vec<_> = match self.searched_evidence(level) {
+                    Some(searched) => vec![searched.phenomenon()],
+                    None => self.anomalies_against(level).collect(),
+                };
+                let counted = found.into_iter().map(|one| match one.count {
+                    1 => format!("{} ({})", one.anomaly.plain(), one.name()),
+                    count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
+                });
                 let counted = counted.collect::<Vec<_>>().join("; ");
                 format!(
                     "Not {level}: {counted}. What still holds: {}.",

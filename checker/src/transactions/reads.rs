@@ -58,17 +58,19 @@ impl FoundReadAnomalies {
     }
 }
 
-/// Looks at every read on its own. `lists` is none for registers.
+/// Looks at every read on its own. `lists` is none for registers. Also returns those internal anomalies in which a transaction
+/// missed its own write.
 pub(super) fn find_read_anomalies(
     transactions: &Transactions,
     writers: &Writers,
     lists: Option<&ListOrders>,
-) -> FoundReadAnomalies {
+) -> [FoundReadAnomalies; 2] {
     let mut search = ReadSearch {
         transactions,
         writers,
         lists,
         found: FoundReadAnomalies::default(),
+        missed_own: FoundReadAnomalies::default(),
         views: vec![OwnView::default(); transactions.keys.len()],
         written_by: vec![NONE; writers.values()],
         replaced: FxHashMap::default(),
@@ -86,6 +88,7 @@ pub(super) fn find_read_anomalies(
             let view = &mut search.views[key as usize];
             if view.owner.replace(number) != Some(number) {
                 (view.last_read, view.longest_read) = (None, (0, 0));
+                view.last_write = None;
                 view.writes.clear();
             }
             match step {
@@ -94,7 +97,7 @@ pub(super) fn find_read_anomalies(
             }
         }
     }
-    search.found
+    [search.found, search.missed_own]
 }
 
 /// What the current transaction has done with a key. Reads are a chain and a length.
@@ -103,6 +106,7 @@ struct OwnView {
     owner: Option<u32>,
     last_read: Option<(u32, u32)>,
     longest_read: (u32, u32),
+    last_write: Option<u32>,
     /// The values that it wrote since its last read.
     writes: Vec<u32>,
 }
@@ -112,6 +116,7 @@ struct ReadSearch<'a> {
     writers: &'a Writers,
     lists: Option<&'a ListOrders>,
     found: FoundReadAnomalies,
+    missed_own: FoundReadAnomalies,
     /// By key.
     views: Vec<OwnView>,
     /// By value: the last transaction so far that wrote it.
@@ -126,6 +131,7 @@ impl ReadSearch<'_> {
         self.written_by[index] = number;
         let view = &mut self.views[key as usize];
         view.writes.push(value);
+        view.last_write = Some(value);
         let Some((chain, len)) = view.last_read else {
             return;
         };
@@ -153,6 +159,13 @@ impl ReadSearch<'_> {
             self.found.add(Anomaly::Internal, key, NONE, number, NONE);
         }
         let view = &mut self.views[key as usize];
+        let is_seen = |value: u32| match self.lists {
+            Some(_) => transactions.newest_value(key, chain, len) == Some(value),
+            None => transactions.version_of(key, value) == len,
+        };
+        if !view.last_write.is_none_or(is_seen) {
+            self.missed_own.add(Anomaly::Internal, key, NONE, number, NONE);
+        }
         view.last_read = Some((chain, len));
         view.writes.clear();
         if len > view.longest_read.1 {

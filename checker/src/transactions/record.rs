@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::unconfirmed::possible_writes;
+use super::unconfirmed::{omitted_write, possible_writes};
 use crate::history::{Completion, Function, History, Moment, Operation, Outcome, Value};
+use crate::words;
 
 /// The number that stands for "none".
 pub(super) const NONE: u32 = u32::MAX;
@@ -251,6 +252,12 @@ impl Transactions {
         &self.steps[self.frames[at].steps as usize..end]
     }
 
+    pub(crate) fn last_step_count(&self) -> usize {
+        self.frames
+            .last()
+            .map_or(0, |last| self.steps.len() - last.steps as usize)
+    }
+
     /// Adds a transaction, whose steps follow. `operation` is its place in the order of invocation.
     pub(crate) fn begin_transaction(
         &mut self,
@@ -431,6 +438,12 @@ impl Transactions {
             transactions.stands_at(completion.version);
             // An answer that tells no steps leaves those that were asked for.
             let ok = completion.outcome == Outcome::Ok && completion.value != Value::Nil;
+            if ok && let Some(write) = omitted_write(&operation.argument, &completion.value) {
+                let write = words::short_value(write);
+                return Err(format!(
+                    "a transaction was invoked with {write}, which its successful completion lacks"
+                ));
+            }
             let steps = if ok {
                 &completion.value
             } else {

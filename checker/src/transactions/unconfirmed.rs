@@ -1,4 +1,4 @@
-//! The writes of a transaction that failed or whose outcome is unknown.
+//! The writes of a transaction that its completion does not confirm.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -11,6 +11,20 @@ fn as_write(step: &Value) -> Option<(&Value, &Value)> {
         [Value::Text(f), key, value] if matches!(&**f, "w" | "write" | "append") => Some((key, value)),
         _ => None,
     }
+}
+
+/// A write of the invocation that a completion with fewer steps lacks. Nothing says whether it was executed.
+pub(super) fn omitted_write<'a>(invoked: &'a Value, completed: &Value) -> Option<&'a Value> {
+    let (Value::List(asked), Value::List(done)) = (invoked, completed) else {
+        return None;
+    };
+    if done.len() >= asked.len() {
+        return None;
+    }
+    let done: FxHashSet<_> = done.iter().filter_map(as_write).collect();
+    // Nil may be a placeholder for a write that depends on a read.
+    let is_omitted = |write: (&Value, &Value)| *write.1 != Value::Nil && !done.contains(&write);
+    asked.iter().find(|step| as_write(step).is_some_and(is_omitted))
 }
 
 /// Steps with every write that the invocation or the completion names, each once.

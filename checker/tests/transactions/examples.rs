@@ -103,6 +103,18 @@ fn a_counterexample_says_why_each_overwrite_is_in_that_order() {
     }
 }
 
+#[test]
+fn an_overwrite_that_follows_from_the_order_of_a_process_is_explained() {
+    let story = story(
+        &["0: r y 1, w x 1", "1: w x 2, w y 1", "0: r x 2"],
+        "strong-session-snapshot-isolation",
+    );
+    assert!(
+        !story.contains("overwrote what") && story.contains("in process 0"),
+        "{story}"
+    );
+}
+
 /// Whichever of two writes of `x` comes first, either order of the two writes of `y` closes a cycle.
 #[test]
 fn a_refutation_that_needs_a_case_distinction_lists_its_transactions() {

@@ -82,6 +82,7 @@ struct Oracle<'a> {
     orders: [Relation; 3],
     /// Whether every transaction sees its own reads and writes.
     internal: bool,
+    sees_own_writes: bool,
     holds: BTreeSet<&'static str>,
 }
 
@@ -111,12 +112,17 @@ impl<'a> Oracle<'a> {
                 }
             }
         }
+        let sees_own_writes = reads.iter().all(|read| {
+            let last = writes(&txns[read.reader].steps[..read.step], read.key).last();
+            last.is_none_or(|last| last == read.value())
+        });
         let mut oracle = Oracle {
             txns,
             object,
             reads,
             orders: Order::ALL.map(|order| precedence(txns, order)),
             internal: true,
+            sees_own_writes,
             holds: BTreeSet::new(),
         };
         oracle.internal = oracle
@@ -251,7 +257,7 @@ impl<'a> Oracle<'a> {
                 (&["cursor-stability"], cursor_stable),
                 (
                     &["monotonic-atomic-view", "strong-session-monotonic-atomic-view"],
-                    monotonic,
+                    monotonic && (index == 0 || self.sees_own_writes),
                 ),
                 (
                     &["read-atomic", "strong-session-read-atomic"],

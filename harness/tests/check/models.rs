@@ -124,6 +124,12 @@ fn valid_requires_that_something_was_checked() {
         ),
         ("0 txn [[:r 1 nil]]", "", 2, "no value"),
         ("0 txn []", "", 2, "unknown"),
+        (
+            "0 txn [[:append 1 5] [:append 2 5]] > [[:append 1 5]]; 1 txn [[:r 2 nil]]",
+            "",
+            2,
+            "completion lacks",
+        ),
         ("0 write 1; 0 write nil; 1 read nil", "", 0, "valid"),
         ("0 write 1; 0 write nil; 1 read nil > 1", "", 1, "invalid"),
         (
@@ -131,6 +137,38 @@ fn valid_requires_that_something_was_checked() {
             "",
             0,
             "valid",
+        ),
+    ]);
+}
+
+#[test]
+fn transactions_take_every_level_an_initial_value_and_a_time_limit() {
+    let fractured = "0 txn [[:w 1 5] [:w 2 5]]; 1 txn [[:r 1 nil] [:r 2 nil]] > [[:r 1 0] [:r 2 5]]";
+    expect(&[
+        (fractured, "--isolation read-committed", 1, "nobody wrote"),
+        (
+            fractured,
+            "--initial 0 --isolation monotonic-atomic-view",
+            0,
+            "valid",
+        ),
+        (
+            fractured,
+            "--initial 0 --isolation read-atomic",
+            1,
+            "read key 1 = 0",
+        ),
+        (
+            fractured,
+            "--initial 0 --isolation serializable --check-limit 1ns",
+            2,
+            "time was up",
+        ),
+        (
+            "0 txn [[:append 1 5]]; 1 txn [[:r 1 nil]]",
+            "--initial 0",
+            254,
+            "start empty",
         ),
     ]);
 }
