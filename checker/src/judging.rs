@@ -250,7 +250,9 @@ impl<'a> Interpretation<'a> {
             None if silent == 0 => (self.judge_by_model(NilRead::Absent), None),
             None => self.judge_both_meanings(silent),
         };
+        let waives_reads = silent > 0 && self.question.nil_read == Some(NilRead::Unknown);
         if finding.verdict == Verdict::Valid
+            && !waives_reads
             && let Some(reason) = why_vacuous(self.history, self.model, nil_read.unwrap_or_default())
         {
             finding = mark_unknown(finding, reason);
@@ -420,7 +422,9 @@ fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option
             ("cas" | "dequeue" | "drain" | "pop" | "contains" | "acquire" | "renew" | "generate", _) => true,
             _ => model == ModelName::VersionedRegister && completion.version.is_some(),
         };
-        completion.outcome == Outcome::Ok && is_observation || operation.precondition_failed()
+        // In Knossos's histories, a compare-and-set that did not match simply fails.
+        let is_failed_cas = completion.outcome == Outcome::Fail && operation.f == Function::Cas;
+        completion.outcome == Outcome::Ok && is_observation || is_failed_cas
     };
     let has_value = |operation: &Operation| {
         let is_value = |value: &Value| !matches!(value, Value::Nil) && *value != Value::from(Vec::new());

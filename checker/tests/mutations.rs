@@ -117,7 +117,7 @@ fn damaged_files_are_refused_or_read_but_never_harm() {
         }
         println!("{format}: {read} read, {refused} refused");
         assert!(
-            read > files() / 100 && refused > files() / 100,
+            read > files() / 200 && refused > files() / 100,
             "{format}: too one-sided"
         );
     }

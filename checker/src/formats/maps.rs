@@ -6,7 +6,7 @@
 use std::io::{BufRead, Read};
 
 use super::FormatError;
-use super::scan::{Notation, ScanError, Scanner};
+use super::scan::{Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{NOT_UTF8, Values, quote, spelling};
 
 /// The least that is read at a time. Tests use small blocks, so that these end at every kind of position.
@@ -124,7 +124,9 @@ pub(super) fn for_each_map(
                 }
             }
             NO_MAP => return Err(no_map(rest, syntax, line)),
-            _ if syntax == Syntax::JsonLines => return Err(syntax_error(line, error)),
+            _ if syntax == Syntax::JsonLines || error == UNCLOSED_MAP => {
+                return Err(syntax_error(line, error));
+            }
             _ => return Err(syntax_error(line + count_lines(scanner.since(done)), error)),
         }
         buffer.drain(..done);

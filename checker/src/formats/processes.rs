@@ -23,13 +23,17 @@ impl Processes {
     /// The process of a record; none for null.
     ///
     /// # Errors
-    /// If it is a negative number, which Jepsen does not give to clients.
+    /// If it is a negative number, which Jepsen does not give to clients, or a name that is not UTF-8.
     #[inline(always)]
     pub(super) fn identify(&mut self, datum: Datum, line: u64) -> Result<Option<Process>, FormatError> {
         Ok(Some(match datum {
             Datum::Nil => return Ok(None),
             Datum::Int(number @ 0..) if self.names.is_empty() => Process::Client(self.client(number as u64)),
             Datum::Text(name) if name.trim_ascii().eq_ignore_ascii_case(b"nemesis") => Process::Nemesis,
+            // Two names that differ only in invalid bytes would become one.
+            Datum::Text(name) | Datum::Escaped(name) if std::str::from_utf8(name).is_err() => {
+                return Err(FormatError::not_utf8(line));
+            }
             other if whole_number(other).is_some_and(|number| number < 0) => {
                 let problem = format!("process {} is negative", spelling(other));
                 let mend = "number the clients' processes from 0, or give them names";

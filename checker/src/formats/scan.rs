@@ -21,6 +21,10 @@ pub(super) enum ScanError {
     Malformed(&'static str),
 }
 
+/// A collection stands where a field's name should be.
+pub(super) const UNCLOSED_MAP: ScanError =
+    ScanError::Malformed("this event lacks its closing brace or a field's name");
+
 impl ScanError {
     pub(super) fn describe(self) -> &'static str {
         match self {

@@ -194,15 +194,16 @@ fn a_field_that_cannot_change_the_verdict_is_only_listed() {
             "zork",
         ),
         (
-            "process type f value ts / 0 invoke write 1 5 / 0 ok write 1 6",
+            "process type f value ts / 0 invoke write 1 5 / 0 ok write 1 6 / 0 invoke read null 7 / 0 ok read 1 8",
             "ts",
         ),
         (
-            "process type f value version / 0 invoke write 1 - / 0 ok write 1 abc",
+            "process type f value version / 0 invoke write 1 - / 0 ok write 1 abc / 0 invoke read null - / 0 ok read 1 -",
             "version",
         ),
         (
-            "process type f value zork / nemesis info kill - 1 / 0 invoke write 1 - / 0 ok write 1 -",
+            "process type f value zork / nemesis info kill - 1 / 0 invoke write 1 - / 0 ok write 1 - \
+             / 0 invoke read null - / 0 ok read 1 -",
             "",
         ),
     ] {

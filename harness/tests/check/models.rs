@@ -112,7 +112,7 @@ fn valid_requires_that_something_was_checked() {
     expect(&[
         ("0 write 1; 0 write 2", "", 2, unobserved),
         ("0 write 1; 1 read nil ? nil; 2 read nil ! nil", "", 2, unobserved),
-        ("0 write 1; 1 read nil", "--nil-read unknown", 2, unobserved),
+        ("0 write 1; 1 read nil", "--nil-read unknown", 0, "valid"),
         ("0 write nil; 1 read nil", "", 2, "no value"),
         ("0 enqueue 1; 0 dequeue nil ! nil", "", 2, unobserved),
         ("0 acquire nil ! nil", "", 2, unobserved),

@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use super::FormatError;
 use super::options::{ReadOptions, same_name};
-use super::scan::{Datum, Notation, ScanError, Scanner};
+use super::scan::{Datum, Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{quote, spelling};
 use audit::Audit;
 use roles::Rank;
@@ -214,9 +214,7 @@ impl<'o> Fields<'o> {
     fn scan_name(&mut self, scanner: &mut Scanner, from: usize, previous: u32) -> Result<u32, ScanError> {
         let name = scanner.datum()?;
         if name.is_nested() {
-            return Err(ScanError::Malformed(
-                "a collection stands in place of a field's name",
-            ));
+            return Err(UNCLOSED_MAP);
         }
         if matches!(name, Datum::Text(name) | Datum::Escaped(name) if name.contains(&b'\n')) {
             return Err(ScanError::Malformed(
