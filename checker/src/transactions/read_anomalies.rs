@@ -159,21 +159,26 @@ fn describe_succession(teller: &mut EvidenceBuilder, key: u32, one: u32, other: 
             let steps = transactions.steps(number);
             Some((number, steps.iter().position(|step| touches(step, version))?))
         };
-        let ended = |&number: &u32| frame(number).outcome == Outcome::Ok;
-        numbers.filter(ended).filter_map(place).collect()
+        let took_effect = |&number: &u32| teller.analysis.writers.committed[number as usize];
+        numbers.filter(took_effect).filter_map(place).collect()
     };
     let (before, after) = (with(one), with(other));
     let both = before.iter().find_map(|first| {
         let then = after.iter().find(|then| then.0 == first.0 && first.1 < then.1)?;
         Some((*first, *then))
     });
+    let acknowledged = || {
+        before
+            .iter()
+            .filter(|first| frame(first.0).outcome == Outcome::Ok)
+    };
     let apart = || {
-        let first = *before.first()?;
+        let first = *acknowledged().next()?;
         let in_time = |then: &&(u32, usize)| frame(first.0).ended < frame(then.0).invoked;
         Some((first, *after.iter().find(in_time)?))
     };
     let in_session = || {
-        before.iter().find_map(|first| {
+        acknowledged().find_map(|first| {
             let own =
                 |then: &&(u32, usize)| then.0 > first.0 && frame(then.0).process == frame(first.0).process;
             Some((*first, *after.iter().find(own)?))

@@ -458,7 +458,8 @@ fn lists_get_the_verdict_of_each_definition() {
 
 #[test]
 fn registers_get_the_verdict_of_each_definition() {
-    compare(Object::Registers, false, rounds());
+    // In this round, transactions of unknown outcome wrote versions that would have to replace each other.
+    compare(Object::Registers, false, rounds().chain([125_600]));
 }
 
 #[test]
