@@ -275,3 +275,21 @@ fn the_same_seed_draws_the_same_calls() {
         );
     }
 }
+
+#[test]
+fn register_transactions_are_valid_on_replicas_that_may_lag() {
+    let options = Options {
+        convergence: Some(std::time::Duration::from_secs(1)),
+        ..Options::default()
+    };
+    let mut recorder = perjury_checker::HistoryBuilder::default();
+    for (time, f) in [(0, "w"), (2, "r")] {
+        let steps = Value::from(vec![crate::transactions::step(f, &Key::from("x"), Value::Int(1))]);
+        recorder.invoke(0, time, "txn", "", steps.clone()).unwrap();
+        recorder.complete(0, time + 1, Outcome::Ok, steps).unwrap();
+    }
+    let workload = crate::transactions::TransactionsWorkload::register(&options);
+    let findings = workload.judge(&recorder.finish(), &perjury_checker::Options::default());
+    let verdicts: Vec<_> = findings.iter().map(|finding| finding.verdict).collect();
+    assert_eq!(verdicts, [perjury_checker::Verdict::Valid]);
+}

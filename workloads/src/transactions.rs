@@ -69,6 +69,8 @@ impl TransactionsWorkload {
     pub fn register(options: &Options) -> Self {
         TransactionsWorkload {
             model: TransactionModel::RwRegister,
+            // Only appends can be shown to have reached every replica.
+            convergence: None,
             ..TransactionsWorkload::append(options)
         }
     }
