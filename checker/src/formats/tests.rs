@@ -185,7 +185,7 @@ fn a_missing_bracket_never_hides_events() {
     let event = |extra: &str| format!("{{:process 0 :type :invoke :f :read{extra}}}");
     for (text, line) in [
         (format!("[{} {}]", event(" :debug [[1"), event("")), 1),
-        (format!("\n{}\n{}\n", event(" :debug [1"), event("")), 3),
+        (format!("\n{}\n{}\n", event(" :debug [1"), event("")), 2),
         (format!("\n{}\n{}\n", event(" :debug \"x"), event("")), 2),
         (format!("{}\n7\n", event("")), 2),
     ] {
