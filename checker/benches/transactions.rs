@@ -8,7 +8,7 @@
 //! - `PERJURY_HISTORIES`: a folder of recorded histories, for the two in which Elle's search finds no cycle in time.
 //! - `ADYA`: the program of the crate adya, a port of Elle, which then checks the same files.
 
-#[path = "../tests/support/stores.rs"]
+#[path = "../tests/suite/support/stores.rs"]
 mod stores;
 
 use std::fs;

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use nix::sys::resource::{UsageWho, getrusage};
-use perjury::foreign::description::Description;
-use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury::foreign::systems;
-use perjury::host::processes;
-use perjury::net::{self, NetworkKind};
+use perjury_external::foreign::description::Description;
+use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury_external::foreign::systems;
+use perjury_inject::host::processes;
+use perjury_inject::net::{self, NetworkKind};
 use perjury::subprocess;
 use perjury_checker::EventKind;
 use perjury_nemesis::Plan;

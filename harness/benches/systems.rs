@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury::{ClusterConfig, ProcessEnvironment};
+use perjury_node::{ClusterConfig, ProcessEnvironment};
 use perjury_checker::{EventKind, Function, Outcome};
 use perjury_nemesis::Plan;
 use perjury_runner::{Notice, Options, Phase, Runner};

@@ -16,16 +16,5 @@ macro_rules! say {
     }};
 }
 
-pub mod bundled;
 pub mod cli;
-pub mod event_loop;
-pub mod foreign;
-pub mod host;
-pub mod maelstrom;
-pub mod net;
-pub mod progress;
-pub mod remote;
 pub mod subprocess;
-
-pub use bundled::environment::{ClusterConfig, StartError, Summary};
-pub use bundled::process::ProcessEnvironment;

@@ -1,38 +1,16 @@
-//! The hidden commands: this program also is what it starts.
+//! Runs this program as a helper process: a node, a driver, a supervisor.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// The first argument of a node's process.
-pub const NODE: &str = "node";
+use perjury_inject::subprocess::{CLIENTS, NODE};
 
-/// The first argument of the guard's process.
-pub const GUARD: &str = "guard";
-
-/// The first argument of a keeper's process.
-pub const KEEPER: &str = "keeper";
-
-/// The first argument of the process that makes namespaces.
-pub const NAMESPACES: &str = "namespaces";
-
-/// The first argument of the clients' process.
-pub const CLIENTS: &str = "clients";
-
-/// The first argument of the agent on another host.
-pub const AGENT: &str = "agent";
-
-/// Runs a hidden command if the arguments (without the program's name) name one. Call it before anything else
-/// in `main`; none means that the program was started by a person.
-pub fn dispatch(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
-    match arguments.next()?.to_str()? {
-        NODE => Some(crate::bundled::node::main()),
-        CLIENTS => Some(crate::foreign::driver::built_in::main()),
-        GUARD => Some(crate::host::guard::main()),
-        #[cfg(target_os = "linux")]
-        NAMESPACES => Some(crate::net::namespaces::helper::main(arguments)),
-        #[cfg(target_os = "linux")]
-        AGENT => Some(crate::remote::agent::main(arguments)),
-        KEEPER => Some(crate::host::keeper::main(arguments)),
-        _ => None,
+/// Runs a helper process if the arguments (without the program's name) name one.
+pub fn dispatch(arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
+    let mut arguments = arguments.peekable();
+    match arguments.peek()?.to_str()? {
+        NODE => Some(perjury_node::node::main()),
+        CLIENTS => Some(perjury_external::foreign::driver::built_in::main()),
+        _ => perjury_inject::run_helper(arguments),
     }
 }

@@ -19,6 +19,7 @@ pub mod catalogue;
 pub mod describe;
 pub mod draw;
 pub mod fault;
+pub mod generals;
 pub mod paced;
 pub mod plan;
 pub mod schedule;

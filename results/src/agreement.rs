@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_generals::{MessageKind, Order, ReportedMessage};
+use perjury_nemesis::generals::{MessageKind, Order, ReportedMessage};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 

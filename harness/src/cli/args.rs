@@ -18,7 +18,7 @@ use super::parse::{duration, permille, rate, seconds_or_duration, setting};
 use super::quorums::QuorumArgs;
 use super::shards::ShardArg;
 use super::store::StoreArg;
-use crate::foreign::description::Guarantee;
+use perjury_external::foreign::description::Guarantee;
 
 /// What stands for every bundled system.
 pub const ALL_SYSTEMS: &str = "all";

@@ -7,7 +7,7 @@ use perjury_workloads::Workload;
 
 use super::test_record::to_setup;
 use super::{CommandError, maelstrom, overload, timing};
-use crate::foreign::failed_writes;
+use perjury_external::foreign::failed_writes;
 
 /// What its system guarantees for registers.
 fn system_promise(record: &TestRecord) -> Promise {

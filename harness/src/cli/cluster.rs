@@ -6,8 +6,8 @@ use perjury_runner::{Input, exit};
 
 use super::parse::setting;
 use super::{CommandError, Outcome, foreign};
-use crate::bundled::cluster::RunningCluster;
-use crate::bundled::environment::ClusterConfig;
+use perjury_node::cluster::RunningCluster;
+use perjury_node::environment::ClusterConfig;
 
 /// The options of `cluster`.
 #[derive(Debug, clap::Args)]

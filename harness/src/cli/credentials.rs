@@ -6,8 +6,8 @@ use perjury_results::TestRecord;
 
 use super::CommandError;
 use super::repeat::shell_quote;
-use crate::foreign::description::Description;
-use crate::foreign::protocol::secrets::{REDACTED, Secrets};
+use perjury_external::foreign::description::Description;
+use perjury_external::foreign::protocol::secrets::{REDACTED, Secrets};
 
 fn secrets_of(record: &TestRecord, text: &str) -> Option<Secrets> {
     let stored = record.description.as_ref()?;
@@ -67,7 +67,7 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
     let shipped = stored
         .file
         .strip_suffix(".toml")
-        .and_then(crate::foreign::systems::text_of);
+        .and_then(perjury_external::foreign::systems::text_of);
     let mut texts = std::fs::read_to_string(&path)
         .into_iter()
         .chain(shipped.map(str::to_owned));

@@ -8,9 +8,9 @@ use perjury_results::MachineRecord;
 use perjury_runner::exit;
 
 use super::{Outcome, foreign};
-use crate::host::allowed;
+use perjury_inject::host::allowed;
 #[cfg(target_os = "linux")]
-use crate::net::{Namespaces, Proxies};
+use perjury_inject::net::{Namespaces, Proxies};
 
 /// One thing that was looked at: how it stands, and what that means.
 struct Diagnostic {

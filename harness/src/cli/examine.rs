@@ -7,8 +7,8 @@ use perjury_runner::exit;
 
 use super::parse::setting;
 use super::{CommandError, Outcome, feasible, foreign};
-use crate::foreign::environment::{ForeignCluster, ForeignConfig};
-use crate::foreign::examine::{self, Examination};
+use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury_external::foreign::examine::{self, Examination};
 
 /// The options of `try`.
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
         clocks: false,
         program: None,
     };
-    let failed = |error: crate::StartError| CommandError::Usage(error.to_string());
+    let failed = |error: perjury_engine::StartError| CommandError::Usage(error.to_string());
     let net = feasible::direct_network(&description, nodes)?;
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     writeln!(out, "these commands are run, as you:")?;

@@ -18,12 +18,12 @@ use super::interrupt::InterruptGuard;
 use super::overload::{self, LoadMonitor};
 use super::test_record::to_setup;
 use super::{CommandError, foreign, maelstrom, quorums, run_file, timing};
-use crate::bundled::environment::{ClusterConfig, LockstepResult};
-use crate::bundled::process::ProcessEnvironment;
-use crate::bundled::traces;
-use crate::foreign::environment::ForeignConfig;
-use crate::maelstrom::environment::MaelstromConfig;
-use crate::progress::ProgressDisplay;
+use perjury_node::environment::{ClusterConfig, LockstepResult};
+use perjury_node::process::ProcessEnvironment;
+use perjury_node::traces;
+use perjury_external::foreign::environment::ForeignConfig;
+use perjury_external::maelstrom::environment::MaelstromConfig;
+use super::progress::ProgressDisplay;
 
 /// How often the history reaches the disk.
 const FLUSH_EVERY: Duration = Duration::from_millis(100);

@@ -7,8 +7,8 @@ use perjury_simulator::{Comparison, ReplayCase};
 
 use super::CommandError;
 use super::interrupt::InterruptGuard;
-use crate::bundled::environment::Summary;
-use crate::event_loop::Step;
+use perjury_node::environment::Summary;
+use perjury_engine::event_loop::Step;
 
 /// What Ctrl-C is answered with.
 pub const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";

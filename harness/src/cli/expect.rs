@@ -4,7 +4,7 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Order};
 
 use super::CommandError;
-use crate::foreign::description::Guarantee;
+use perjury_external::foreign::description::Guarantee;
 
 /// The guarantees that the command line asks for.
 #[derive(Clone, Copy, Debug, Default)]

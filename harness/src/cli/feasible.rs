@@ -9,10 +9,10 @@ use perjury_nemesis::{FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
 use super::CommandError;
-use crate::foreign::description::Description;
-use crate::host::allowed;
-use crate::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
-use crate::remote::{HostTarget, Hosts};
+use perjury_external::foreign::description::Description;
+use perjury_inject::host::allowed;
+use perjury_inject::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
+use perjury_inject::remote::{HostTarget, Hosts};
 
 /// The kind of network between the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -17,18 +17,18 @@ use super::expect::{Expectation, has_transactions, validate_isolation};
 use super::feasible::{self, NetworkArg};
 use super::interrupt::InterruptGuard;
 use super::{CommandError, Outcome};
-use crate::foreign::description::{Description, Guarantee, OPERATIONS, required_keys};
-use crate::foreign::environment::{ForeignCluster, ForeignConfig};
-use crate::foreign::protocol::secrets::REDACTED;
-use crate::foreign::systems;
-use crate::remote::LEASE;
+use perjury_external::foreign::description::{Description, Guarantee, OPERATIONS, required_keys};
+use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury_external::foreign::protocol::secrets::REDACTED;
+use perjury_external::foreign::systems;
+use perjury_inject::remote::LEASE;
 
 /// The description that a name on the command line means; none if it is a bundled system's.
 ///
 /// # Errors
 /// Everything that is wrong with the description; or if there is no such system, with those that there are.
 pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, CommandError> {
-    if name == ALL_SYSTEMS || crate::bundled::node::names().contains(&name) {
+    if name == ALL_SYSTEMS || perjury_node::node::names().contains(&name) {
         return Ok(None);
     }
     let settings: BTreeMap<String, String> = settings.iter().cloned().collect();
@@ -240,7 +240,7 @@ pub fn run(
         if leaks.is_empty() {
             return Ok(cluster);
         }
-        Err(crate::StartError(format!(
+        Err(perjury_engine::StartError(format!(
             "no partition is possible, since nodes reach each other around the proxies: {}. Tell them {{{{ port }}}} as the \
              others' address{remedy}",
             leaks.join("; ")
@@ -314,7 +314,7 @@ pub fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Out
         program: None,
     };
     let net = feasible::direct_network(&config.description, config.nodes)?;
-    let failed = |error: crate::StartError| CommandError::Harness(error.to_string());
+    let failed = |error: perjury_engine::StartError| CommandError::Harness(error.to_string());
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     cluster.bring_up().map_err(failed)?;
     let interrupter = cluster.interrupter();

@@ -15,10 +15,10 @@ use super::executed::{ExecutedTest, drive_to_end};
 use super::foreign::folder_name as of_file;
 use super::maelstrom_args::Translation;
 use super::repeat::shell_quote;
-use crate::maelstrom::dialect::Dialect;
-use crate::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
-use crate::maelstrom::settings::{self, Settings};
-use crate::maelstrom::{efficiency, replies};
+use perjury_external::maelstrom::dialect::Dialect;
+use perjury_external::maelstrom::environment::{MaelstromCluster, MaelstromConfig};
+use perjury_external::maelstrom::settings::{self, Settings};
+use perjury_external::maelstrom::{efficiency, replies};
 
 /// The workload if none is given.
 const USUAL: &str = "lin-kv";

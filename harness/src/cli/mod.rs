@@ -31,6 +31,7 @@ mod overload;
 mod parse;
 mod play;
 mod probe;
+mod progress;
 mod proof_of_work;
 mod quorums;
 mod repeat;

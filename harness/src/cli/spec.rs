@@ -19,7 +19,7 @@ use super::feasible::NetworkArg;
 use super::repeat::{self, program_invocation, shell_quote};
 use super::timing::{self, Timing};
 use super::{CommandError, feasible, foreign, maelstrom, quorums, run_file, test_record};
-use crate::foreign::description::Description;
+use perjury_external::foreign::description::Description;
 
 /// The bundled systems that a name on the command line means.
 ///

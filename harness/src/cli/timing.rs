@@ -11,7 +11,7 @@ use perjury_runner::{External, Failover};
 
 use super::args::TestArgs;
 use super::repeat::duration_arg;
-use crate::foreign::description::Description;
+use perjury_external::foreign::description::Description;
 
 /// The length of the main phase, unless the options or long faults decide it.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);

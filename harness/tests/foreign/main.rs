@@ -13,9 +13,9 @@ use std::process::{Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use perjury::foreign::description::Description;
-use perjury::foreign::environment::{ForeignCluster, ForeignConfig};
-use perjury::net::LoopbackNet;
+use perjury_external::foreign::description::Description;
+use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury_inject::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 

@@ -1,7 +1,7 @@
 //! Power failures of a store that does not sync a file that it creates on its first start.
 
 use libtest_mimic::{Completion, Failed, Trial};
-use perjury::host::allowed;
+use perjury_inject::host::allowed;
 
 use super::{described, expect, perjury, write};
 

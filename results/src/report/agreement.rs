@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
 use askama::Template;
-use perjury_generals::{Order, ReportedMessage};
+use perjury_nemesis::generals::{Order, ReportedMessage};
 use perjury_nemesis::Node;
 
 use super::page::{build_chips, policy_of};

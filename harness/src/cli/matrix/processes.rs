@@ -21,7 +21,7 @@ use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
 use crate::cli::{CommandError, Outcome, repeat};
-use crate::host::spawn;
+use perjury_inject::host::spawn;
 
 /// The result of one run.
 #[derive(Debug, Serialize, Deserialize)]

@@ -23,7 +23,7 @@ use super::parse::{duration, setting};
 use super::store::StoreArg;
 use super::test::{StoredRun, record_run};
 use super::{CommandError, Outcome, check, foreign, repeat, spec};
-use crate::foreign::description::Guarantee;
+use perjury_external::foreign::description::Guarantee;
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]

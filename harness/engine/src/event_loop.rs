@@ -1,0 +1,160 @@
+//! The loop that drives a test of others' programs in real time: inputs to the runner, its actions to a cluster.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::ResolvedFault;
+use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice};
+use perjury_workloads::Call;
+
+/// Events handled in a row. Nodes that talk without pause must not keep timers, faults and Ctrl-C from their turn.
+const BATCH: usize = 256;
+
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+
+/// One step of the runner: time in nanoseconds since the start, an input, and where to put the actions.
+pub type Step<'a> = &'a mut dyn FnMut(u64, Input, &mut Vec<Action>);
+
+/// A handle that interrupts a run from another thread.
+#[derive(Clone)]
+pub struct Interrupter(Arc<dyn Fn() + Send + Sync>);
+
+impl Interrupter {
+    /// One that puts an event into a cluster's queue.
+    pub fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
+        // Sending fails only if the run is over.
+        Interrupter(Arc::new(move || drop(events.send(event()))))
+    }
+
+    /// Asks the runner to heal, stop, and check what there is.
+    pub fn interrupt(&self) {
+        (self.0)();
+    }
+}
+
+/// A cluster as the loop sees it. Results go into the inbox, at once or later.
+pub trait Cluster {
+    fn send(&mut self, attempt: Attempt, inbox: &mut Inbox);
+
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, inbox: &mut Inbox);
+
+    fn heal_fault(&mut self, id: u32, inbox: &mut Inbox);
+
+    /// Handles one event, if one comes in time; returns whether it did.
+    fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool;
+
+    /// Does what is due, and returns when more will be.
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
+
+    fn current_view(&mut self) -> ClusterView;
+}
+
+/// The inputs that the runner has yet to get, and the attempts that wait for an answer.
+pub struct Inbox {
+    begin: Instant,
+    inputs: VecDeque<Input>,
+    pending: HashMap<u64, (Call, Instant)>,
+    deadlines: BTreeSet<(Instant, u64)>,
+}
+
+impl Inbox {
+    /// Nanoseconds since the start of the run.
+    pub fn now_ns(&self) -> u64 {
+        self.begin.elapsed().as_nanos() as u64
+    }
+
+    /// The moment so many nanoseconds after the start.
+    pub fn instant_at(&self, at_ns: u64) -> Instant {
+        self.begin + Duration::from_nanos(at_ns)
+    }
+
+    pub fn push(&mut self, input: Input) {
+        self.inputs.push_back(input);
+    }
+
+    pub fn answer(&mut self, attempt: u64, answer: Answer) {
+        self.push(Input::Answer { attempt, answer });
+    }
+
+    /// Registers an attempt, whose outcome is unknown unless it is taken in time.
+    pub fn await_answer(&mut self, attempt: u64, call: Call, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        self.pending.insert(attempt, (call, deadline));
+        self.deadlines.insert((deadline, attempt));
+    }
+
+    /// Takes the call of an attempt that still waits.
+    pub fn take_pending(&mut self, attempt: u64) -> Option<Call> {
+        let (call, deadline) = self.pending.remove(&attempt)?;
+        self.deadlines.remove(&(deadline, attempt));
+        Some(call)
+    }
+
+    fn expire_attempts(&mut self) {
+        while let Some(&(deadline, attempt)) = self.deadlines.first()
+            && deadline <= Instant::now()
+        {
+            self.take_pending(attempt);
+            self.answer(
+                attempt,
+                Answer::Unknown {
+                    error: "timeout".into(),
+                },
+            );
+        }
+    }
+}
+
+/// Runs a test to its end.
+pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) {
+    let mut inbox = Inbox {
+        begin: Instant::now(),
+        inputs: VecDeque::from([Input::Started]),
+        pending: HashMap::new(),
+        deadlines: BTreeSet::new(),
+    };
+    let (mut actions, mut wake, mut known_view) = (Vec::new(), None, None);
+    loop {
+        // Only what is there now: an answer that is known at once may lead to another such, without end.
+        for input in std::mem::take(&mut inbox.inputs) {
+            step(inbox.now_ns(), input, &mut actions);
+            let mut finished = false;
+            for action in actions.drain(..) {
+                match action {
+                    Action::Send(attempt) => cluster.send(attempt, &mut inbox),
+                    Action::Inject { id, fault } => cluster.inject_fault(id, fault, &mut inbox),
+                    Action::Heal { id } => cluster.heal_fault(id, &mut inbox),
+                    Action::Wake(at_ns) => wake = Some(inbox.instant_at(at_ns)),
+                    Action::Notice(notice) => listener(&notice),
+                    Action::Finish => finished = true,
+                }
+            }
+            if finished {
+                return;
+            }
+        }
+        let due = cluster.tick(&mut inbox);
+        let view = cluster.current_view();
+        if known_view.as_ref() != Some(&view) {
+            known_view = Some(view.clone());
+            inbox.push(Input::View(view));
+        }
+        let deadline = inbox.deadlines.first().map(|(deadline, _)| *deadline);
+        let mut wait = match [due, wake, deadline].into_iter().flatten().min() {
+            _ if !inbox.inputs.is_empty() => Duration::ZERO,
+            Some(next) => next.saturating_duration_since(Instant::now()),
+            None => LONGEST_WAIT,
+        };
+        for _ in 0..BATCH {
+            if !cluster.receive(std::mem::take(&mut wait), &mut inbox) {
+                break;
+            }
+        }
+        inbox.expire_attempts();
+        if wake.take_if(|at| *at <= Instant::now()).is_some() {
+            inbox.push(Input::Woke);
+        }
+    }
+}

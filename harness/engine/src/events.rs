@@ -1,0 +1,53 @@
+//! Progress of a test, for whoever started it. The engine and the environments print nothing themselves.
+
+use std::fmt;
+use std::sync::Arc;
+
+use perjury_results::TestRecord;
+use perjury_runner::Notice;
+
+/// Something that happened during a test.
+#[derive(Clone, Copy, Debug)]
+pub enum Event<'a> {
+    /// The run has its folder, and the cluster is about to start. The record has no credentials.
+    Started(&'a TestRecord),
+    /// A line for the user. It may quote a node's output, so it has to be sanitized before it goes to a terminal.
+    Note(&'a str),
+    /// A phase, operation or fault.
+    Notice(&'a Notice),
+    /// The cluster has stopped, and the history is being checked.
+    Checking,
+}
+
+/// A listener for the events of a test. The default one discards them.
+#[derive(Clone)]
+pub struct Events(Arc<dyn Fn(Event<'_>) + Send + Sync>);
+
+impl Events {
+    /// Passes each event to `listener`.
+    pub fn new(listener: impl Fn(Event<'_>) + Send + Sync + 'static) -> Self {
+        Events(Arc::new(listener))
+    }
+
+    /// Sends an event.
+    pub fn send(&self, event: Event<'_>) {
+        (self.0)(event);
+    }
+
+    /// Sends a line for the user.
+    pub fn note(&self, line: impl fmt::Display) {
+        self.send(Event::Note(&line.to_string()));
+    }
+}
+
+impl Default for Events {
+    fn default() -> Self {
+        Events::new(|_| {})
+    }
+}
+
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Events")
+    }
+}

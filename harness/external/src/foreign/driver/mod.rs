@@ -1,0 +1,130 @@
+//! Drivers: programs that carry out clients' operations, many at a time, one JSON object a line.
+//!
+//! The protocols that are built in are carried out by such a program too, this one ([`built_in`]), so that there is one
+//! way to carry an operation out.
+
+pub mod built_in;
+pub mod meaning;
+pub mod message;
+mod routes;
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use message::{Hello, Request, Response, Welcome};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+
+use perjury_inject::net::{CLIENTS, Net};
+
+/// How long a driver may take until it answers the first line.
+const WELCOME_LIMIT: Duration = Duration::from_secs(20);
+
+/// A driver that runs. Dropping it ends it.
+#[derive(Debug)]
+pub struct Driver {
+    process: Child,
+    input: Option<ChildStdin>,
+    /// The operations that it can carry out.
+    pub operations: Vec<String>,
+}
+
+/// The output of a driver.
+#[derive(Clone, Debug, PartialEq)]
+pub enum DriverOutput {
+    /// The outcome of an operation.
+    Answer(Response),
+    /// It says no more, or what nobody understands.
+    Silent(String),
+}
+
+impl Driver {
+    /// Starts a driver at the clients' side of the network. `hear` is called with all that it says, on a thread of its own.
+    ///
+    /// # Errors
+    /// If it cannot be started, or does not answer the first line.
+    pub fn start(
+        net: &mut dyn Net,
+        mut command: Command,
+        hello: &Hello,
+        hear: impl Fn(DriverOutput) + Send + 'static,
+    ) -> Result<Self, String> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let program = command.get_program().to_string_lossy().into_owned();
+        let mut process = net
+            .spawn(CLIENTS, command)
+            .map_err(|error| format!("{program}: {error}"))?;
+        let output = process.stdout.take();
+        let (welcomed, welcome) = mpsc::channel();
+        let listen = move || {
+            let mut lines = output.map(BufReader::new).into_iter().flat_map(BufRead::lines);
+            let first = lines.next().and_then(Result::ok);
+            let first = first.map(|line| (serde_json::from_str::<Welcome>(&line).ok(), line));
+            if welcomed.send(first).is_err() {
+                return;
+            }
+            for line in lines {
+                let Ok(line) = line else { break };
+                match serde_json::from_str(&line) {
+                    Ok(response) => hear(DriverOutput::Answer(response)),
+                    Err(error) => return hear(DriverOutput::Silent(format!("it said {line:?}: {error}"))),
+                }
+            }
+            hear(DriverOutput::Silent("it ended".to_owned()));
+        };
+        std::thread::spawn(listen);
+        let mut driver = Driver {
+            input: process.stdin.take(),
+            process,
+            operations: Vec::new(),
+        };
+        driver.write_message(hello).map_err(|error| error.to_string())?;
+        match welcome.recv_timeout(WELCOME_LIMIT) {
+            Ok(Some((Some(welcome), _))) if welcome.hello == hello.hello => {
+                driver.operations = welcome.ops;
+                Ok(driver)
+            }
+            Ok(Some((_, line))) => Err(format!(
+                "it answered {line:?} instead of {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
+            )),
+            Ok(None) => Err("it ended without a word".to_owned()),
+            Err(_) => Err(format!(
+                "it did not answer the first line within {} s",
+                WELCOME_LIMIT.as_secs()
+            )),
+        }
+    }
+
+    /// Its process, which leads a group.
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
+    /// Has it carry out an operation.
+    ///
+    /// # Errors
+    /// If it does not listen any more.
+    pub fn send(&mut self, request: &Request) -> io::Result<()> {
+        self.write_message(request)
+    }
+
+    fn write_message(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
+        let mut line = serde_json::to_string(message)?;
+        line.push('\n');
+        match &mut self.input {
+            Some(input) => input.write_all(line.as_bytes()),
+            None => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        drop(self.input.take());
+        // One that does not care for the end of its input is not waited for, nor is what it started.
+        let _ = killpg(Pid::from_raw(self.process.id().cast_signed()), Signal::SIGKILL);
+        let _ = self.process.wait();
+    }
+}

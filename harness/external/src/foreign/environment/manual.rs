@@ -1,0 +1,120 @@
+//! Single operations and faults, for whoever examines a cluster by hand.
+
+use std::io;
+use std::time::Duration;
+
+use perjury_nemesis::Node;
+use serde_json::Value as Json;
+
+use super::ForeignCluster;
+use super::queries::QueryPurpose;
+use perjury_engine::StartError;
+use crate::foreign::driver::message::{Request, Response};
+
+/// The client that examines.
+const EXAMINER: usize = 1 << 21;
+
+impl ForeignCluster {
+    /// Carries out one operation, as a client would, and tells what was sent and answered.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile, or the driver is gone.
+    pub fn run_operation(
+        &mut self,
+        node: Node,
+        f: &str,
+        key: &str,
+        arguments: [Json; 3],
+        limit: Duration,
+    ) -> Result<Response, StartError> {
+        let [value, old, new] = arguments;
+        let request = Request {
+            id: self.register_query(QueryPurpose::Waited),
+            client: EXAMINER + usize::from(node.0),
+            node: node.to_string(),
+            leader: self.known_leader().map(|leader| leader.to_string()),
+            f: f.to_owned(),
+            key: key.to_owned(),
+            value,
+            old,
+            new,
+            timeout_ms: limit.as_millis() as u64,
+            raw: self.clients.is_none(),
+        };
+        let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
+        driver
+            .send(&request)
+            .map_err(|error| StartError(format!("the driver does not listen: {error}")))?;
+        self.wait_for(request.id)
+    }
+
+    /// The operations that can be asked for, as the driver or the description has them.
+    pub fn operations(&self) -> &[String] {
+        &self.clients.as_ref().unwrap_or(&self.asker).operations
+    }
+
+    /// How many requests were sent outside a test; it makes keys unique.
+    pub fn queries_sent(&self) -> u64 {
+        self.next_question
+    }
+
+    /// Kills a node.
+    pub fn kill(&mut self, node: Node) {
+        for place in self.programs.indexes_of_node(node) {
+            self.programs.kill(place);
+        }
+    }
+
+    /// Starts a killed node again, and waits until it listens.
+    ///
+    /// # Errors
+    /// If it does not come up.
+    pub fn revive_node(&mut self, node: Node) -> Result<(), StartError> {
+        let places = self.programs.indexes_of_node(node);
+        for place in &places {
+            self.programs
+                .start(*place, &mut *self.net, &self.event_sender)
+                .map_err(StartError)?;
+        }
+        places.into_iter().try_for_each(|place| self.await_again(place))
+    }
+
+    /// Freezes a node, or lets it go on.
+    ///
+    /// # Errors
+    /// If its processes cannot be found.
+    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> io::Result<()> {
+        for place in self.programs.indexes_of_node(node) {
+            if frozen {
+                self.programs.freeze_program(place)?;
+            } else {
+                self.programs.thaw(place)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks who leads, once.
+    ///
+    /// # Errors
+    /// If a program ended meanwhile.
+    pub fn query_leader(&mut self) -> Result<Vec<Node>, StartError> {
+        let description = std::sync::Arc::clone(&self.description);
+        for (group, kind) in description.groups.iter().enumerate() {
+            let Some(leader) = &kind.leader else { continue };
+            for place in self.programs.indexes_of_group(group) {
+                let id = self
+                    .ask_action(place, leader, Duration::from_secs(2), QueryPurpose::Waited)
+                    .map_err(StartError)?;
+                let response = self.wait_for(id)?;
+                self.record_leader_answer(place, &response);
+            }
+        }
+        Ok(self.leaders.claims())
+    }
+
+    /// Connections between nodes that a partition would not cut.
+    pub fn leaking_connections(&mut self) -> Vec<String> {
+        self.net.leaks()
+    }
+}

@@ -1,0 +1,384 @@
+//! The environment of systems that we did not write: it starts their programs, carries out what a runner decides, and
+//! tells it what happens.
+//!
+//! One thread owns the runner and the programs. Drivers and programs are listened to on threads of their own, which put
+//! what they hear into one queue.
+
+mod directories;
+mod faults;
+mod leader;
+mod logs;
+mod manual;
+mod programs;
+mod queries;
+mod readiness;
+mod responses;
+mod run;
+mod setup;
+mod start;
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex};
+
+use perjury_nemesis::Node;
+
+use super::description::{Description, required_keys};
+use super::driver::message::{DriverConfig, Hello, Response};
+use super::driver::{Driver, DriverOutput};
+use super::layout::Layout;
+use super::protocol::secrets::Secrets;
+use perjury_engine::{Events, StartError};
+use perjury_engine::event_loop::Interrupter;
+use perjury_inject::host::guard::Guard;
+use perjury_inject::host::keeper::Report;
+use perjury_inject::net::{Address, Net};
+use perjury_inject::subprocess;
+use directories::Modes;
+use faults::ForeignFaults;
+use leader::Leaders;
+use logs::Log;
+use programs::Programs;
+use queries::QueryPurpose;
+
+/// A cluster of somebody's own programs.
+#[derive(Debug)]
+pub struct ForeignConfig {
+    /// How it is started and asked.
+    pub description: Description,
+    /// How many nodes there are.
+    pub nodes: u16,
+    /// The clients' workload.
+    pub workload: String,
+    /// Where the nodes' logs go; created if it is missing.
+    pub folder: PathBuf,
+    /// Whether there will be faults of disks, which need a file system of their own.
+    pub disks: bool,
+    /// Whether there will be clock faults, for which timed waits have to be intercepted.
+    pub clocks: bool,
+    /// The program to start as keeper and driver; none for this very program. For tests, which are other programs.
+    pub program: Option<PathBuf>,
+    /// Where progress is reported.
+    pub progress: Events,
+}
+
+#[derive(Clone, Debug)]
+enum LoopEvent {
+    /// A driver, or a program that was asked something, answered.
+    Answered(Response),
+    /// A driver or a host is gone.
+    Silent { what: &'static str, why: String },
+    /// A keeper said what became of a program.
+    Reported {
+        place: usize,
+        /// Which of its starts it is about.
+        start: u64,
+        report: Report,
+    },
+    /// The user wants it to end.
+    Interrupted,
+}
+
+/// A running cluster. Dropping it kills all of its programs and removes their data.
+pub struct ForeignCluster {
+    description: Arc<Description>,
+    layout: Layout,
+    workload: String,
+    progress: Events,
+    // Drivers and programs end before the network that they are in.
+    clients: Option<Driver>,
+    asker: Driver,
+    _driver_logs: [Log; 2],
+    secrets: Arc<Secrets>,
+    programs: Programs,
+    net: Box<dyn Net>,
+    events: Receiver<LoopEvent>,
+    event_sender: Sender<LoopEvent>,
+    open_queries: HashMap<u64, QueryPurpose>,
+    next_question: u64,
+    faults: ForeignFaults,
+    leaders: Leaders,
+    readiness: readiness::Readiness,
+    /// The programs of which it was said that they are waited for.
+    announced_waits: BTreeSet<usize>,
+    /// Kills what is left and removes the data: the last one to hold it is the last to go.
+    guard: Arc<Mutex<Guard>>,
+}
+
+impl ForeignCluster {
+    /// Starts everything and waits until it is ready.
+    ///
+    /// # Errors
+    /// If the machine does not give what is needed, or the system does not come up: nothing is left running then.
+    pub fn start(config: ForeignConfig, net: Box<dyn Net>) -> Result<Self, StartError> {
+        let mut cluster = Self::prepare(config, net)?;
+        if let Some(driver) = &cluster.clients {
+            check_operations(&driver.operations, &cluster.workload)?;
+        }
+        cluster.bring_up()?;
+        Ok(cluster)
+    }
+
+    /// Makes everything ready but the programs themselves.
+    ///
+    /// # Errors
+    /// If the machine does not give what is needed.
+    pub fn prepare(config: ForeignConfig, mut net: Box<dyn Net>) -> Result<Self, StartError> {
+        let cannot = |what: &str, error: std::io::Error| StartError(format!("{what}: {error}"));
+        let ForeignConfig {
+            description,
+            nodes,
+            workload,
+            folder,
+            disks,
+            clocks,
+            program,
+            progress,
+        } = config;
+        if let Some(missing) = description.missing_programs().first() {
+            return Err(StartError(missing.to_string()));
+        }
+        perjury_inject::host::processes::raise_descriptor_limit();
+        let mut guard =
+            Guard::start(program.as_deref()).map_err(|error| cannot("cannot start the guard", error))?;
+        let modes = Modes::of(&description);
+        let data = directories::create_root(modes.root, &mut guard)
+            .map_err(|error| cannot("cannot make a directory for data", error))?;
+        std::fs::create_dir_all(&folder)
+            .map_err(|error| cannot("cannot make a directory for logs", error))?;
+        let layout = Layout::new(&description, nodes, &data, &mut *net)
+            .map_err(|error| cannot("cannot find ports", error))?;
+        directories::create(&layout.shared, modes.data)
+            .map_err(|error| cannot("cannot make a directory for data", error))?;
+        let secrets = Arc::new(Secrets::of(&description, layout.password.as_deref()));
+        let failed = |why: String| StartError(secrets.redact(&why));
+        let programs = Programs::new(
+            &description,
+            &layout,
+            &folder,
+            disks,
+            clocks,
+            program.clone(),
+            &secrets,
+        )
+        .map_err(failed)?;
+        let (happened, events) = mpsc::channel();
+        for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
+            let happened = happened.clone();
+            host.on_loss(Box::new(move |why| {
+                drop(happened.send(LoopEvent::Silent { what: "a host", why }))
+            }));
+        }
+        let hello = Hello {
+            hello: 1,
+            nodes: addresses(&layout, |address| address.direct.to_string()),
+            workload: workload.clone(),
+            description: None,
+        };
+        let hear = |what: &'static str| {
+            let (happened, secrets, kills) = (happened.clone(), Arc::clone(&secrets), programs.kills.clone());
+            move |said| {
+                let event = match said {
+                    DriverOutput::Answer(response) => {
+                        LoopEvent::Answered(responses::screen(response, &secrets, &kills))
+                    }
+                    DriverOutput::Silent(why) => LoopEvent::Silent {
+                        what,
+                        why: secrets.redact(&why),
+                    },
+                };
+                // It fails only if the run is over.
+                let _ = happened.send(event);
+            }
+        };
+        let mut built_in = perjury_inject::host::spawn::this_program(program.as_deref())
+            .map_err(|error| cannot("cannot start the clients", error))?;
+        built_in.arg(subprocess::CLIENTS);
+        let mut logs = ["clients", "driver"].map(|name| Log::new(&folder, name, &secrets));
+        let told = Hello {
+            description: Some(Box::new(DriverConfig {
+                file: description.file.clone(),
+                folder: description.folder.clone(),
+                text: description.text.clone(),
+                settings: description.settings.clone(),
+                layout: layout.clone(),
+            })),
+            ..hello.clone()
+        };
+        let asker = start_driver(
+            &mut *net,
+            built_in,
+            &told,
+            &mut logs[0],
+            hear("the clients' process"),
+        )
+        .map_err(|why| failed(format!("the clients' process: {why}")))?;
+        let clients = match &description.clients.driver {
+            Some(text) => {
+                let context = layout.client_context(&description, Node(1), None);
+                let words = split_command(&description.render(text, &context).map_err(failed)?)
+                    .map_err(|error| failed(error.0))?;
+                let mut command = Command::new(&words[0]);
+                command.args(&words[1..]).current_dir(&description.folder);
+                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], hear("the driver"));
+                let driver = driver.map_err(|why| failed(format!("the driver: {why}")))?;
+                guard.watch(driver.id());
+                Some(driver)
+            }
+            None => None,
+        };
+        Ok(ForeignCluster {
+            description: Arc::new(description),
+            layout,
+            workload,
+            progress,
+            clients,
+            asker,
+            _driver_logs: logs,
+            secrets,
+            programs,
+            net,
+            events,
+            event_sender: happened,
+            open_queries: HashMap::new(),
+            next_question: 0,
+            faults: ForeignFaults::default(),
+            leaders: Leaders::default(),
+            readiness: Default::default(),
+            announced_waits: BTreeSet::new(),
+            guard: Arc::new(Mutex::new(guard)),
+        })
+    }
+
+    /// The command of each program, for a person.
+    pub fn commands(&self) -> Vec<(String, String)> {
+        let lines = self.programs.lines().into_iter();
+        lines
+            .map(|(name, line)| (name, self.secrets.redact(&line)))
+            .collect()
+    }
+
+    /// The credentials of this run.
+    pub fn secrets(&self) -> &Arc<Secrets> {
+        &self.secrets
+    }
+
+    /// Writes the generated password, if there is one, to a file that only this user can read and that goes with the data.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_password(&self) -> std::io::Result<Option<PathBuf>> {
+        let Some(password) = &self.layout.password else {
+            return Ok(None);
+        };
+        let path = self.layout.shared.with_file_name("password");
+        directories::write_private(&path, password)?;
+        Ok(Some(path))
+    }
+
+    /// A handle that interrupts the run.
+    pub fn interrupter(&self) -> Interrupter {
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
+    }
+
+    /// Where the nodes' ports are, as clients reach them.
+    pub fn client_addresses(
+        &self,
+    ) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
+        addresses(&self.layout, |address| address.direct.to_string())
+    }
+
+    /// The node that is currently known to lead.
+    fn known_leader(&self) -> Option<Node> {
+        self.view().leader.map(|(node, _)| node)
+    }
+}
+
+impl std::fmt::Debug for ForeignCluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ForeignCluster")
+            .field("layout", &self.layout)
+            .field("programs", &self.programs)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Drop for ForeignCluster {
+    fn drop(&mut self) {
+        drop(self.clients.take());
+        self.programs.kill_all();
+    }
+}
+
+/// Starts a driver. If it does not come up, the error has the end of its log.
+fn start_driver(
+    net: &mut dyn Net,
+    mut command: Command,
+    hello: &Hello,
+    log: &mut Log,
+    hear: impl Fn(DriverOutput) + Send + 'static,
+) -> Result<Driver, String> {
+    command.stderr(
+        log.open()
+            .map_err(|error| format!("cannot open its log: {error}"))?,
+    );
+    Driver::start(net, command, hello, hear).map_err(|why| match log.last_lines() {
+        last if last.is_empty() => why,
+        last => format!("{why}\nits last output:\n{last}"),
+    })
+}
+
+/// The words of a command line, as a shell splits them.
+fn split_command(line: &str) -> Result<Vec<String>, StartError> {
+    shlex::split(line)
+        .filter(|words| !words.is_empty())
+        .ok_or_else(|| {
+            StartError(format!(
+                "{line:?} is no command: a quote is not closed, or it is empty"
+            ))
+        })
+}
+
+fn addresses(
+    layout: &Layout,
+    show: impl Fn(&Address) -> String,
+) -> std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> {
+    let mut nodes: std::collections::BTreeMap<String, std::collections::BTreeMap<String, String>> =
+        std::collections::BTreeMap::new();
+    for process in &layout.processes {
+        let ports = process
+            .ports
+            .iter()
+            .map(|(name, address)| (name.clone(), show(address)));
+        nodes.entry(process.node.to_string()).or_default().extend(ports);
+    }
+    nodes
+}
+
+/// A driver has to know what clients will ask of it.
+fn check_operations(known: &[String], workload: &str) -> Result<(), StartError> {
+    let missing = |workload: &str| -> Vec<&str> {
+        // Drivers are asked to read a list as they are to read a register.
+        let asked = required_keys(workload)
+            .iter()
+            .map(|key| if *key == "members" { "read" } else { key });
+        asked
+            .filter(|key| !known.iter().any(|known| known == key))
+            .collect()
+    };
+    if missing(workload).is_empty() {
+        return Ok(());
+    }
+    let mut names = perjury_workloads::CATALOGUE.iter().map(|entry| entry.name);
+    let served = names.find(|name| !required_keys(name).is_empty() && missing(name).is_empty());
+    Err(StartError(format!(
+        "the driver offers {}, and the workload {workload} also needs {}{}",
+        known.join(", "),
+        missing(workload).join(", "),
+        served
+            .map(|name| format!(": try --workload {name}"))
+            .unwrap_or_default()
+    )))
+}

@@ -1,0 +1,285 @@
+//! The programs of all nodes: started, frozen and killed with everything that they started themselves.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::time::Instant;
+
+use minijinja::Value;
+use perjury_nemesis::Node;
+
+use super::logs::Log;
+use super::responses::Kills;
+use super::{LoopEvent, split_command};
+use crate::foreign::description::Description;
+use crate::foreign::layout::{Layout, Process};
+use crate::foreign::protocol::secrets::Secrets;
+use perjury_inject::host::Supervised;
+use perjury_inject::host::keeper::{self, KeeperHandle, Order, Report};
+use perjury_inject::net::Net;
+
+/// A program of a node.
+#[derive(Debug)]
+pub(super) struct Program {
+    /// Where it belongs.
+    pub process: Process,
+    /// The context of its templates.
+    pub context: Value,
+    command: Vec<String>,
+    // It ends before its log is drained.
+    supervisor: Option<Box<dyn Supervised>>,
+    log: Log,
+    frozen: bool,
+    started: Instant,
+    starts: u64,
+}
+
+/// All programs, in the order in which they are started.
+#[derive(Debug)]
+pub(super) struct Programs {
+    all: Vec<Program>,
+    folder: PathBuf,
+    /// Whether their disks are to be broken.
+    disks: bool,
+    /// Whether their clocks are to be skewed.
+    clocks: bool,
+    this: Option<PathBuf>,
+    pub kills: Kills,
+}
+
+impl Programs {
+    pub fn new(
+        description: &Description,
+        layout: &Layout,
+        logs: &Path,
+        disks: bool,
+        clocks: bool,
+        this: Option<PathBuf>,
+        secrets: &Arc<Secrets>,
+    ) -> Result<Self, String> {
+        let mut all = Vec::new();
+        for process in &layout.processes {
+            let group = &description.groups[process.group];
+            let context = layout.build_context(description, process);
+            let line = group
+                .start
+                .template
+                .fill(&context)
+                .map_err(|why| format!("{}:{}: `start`: {why}", description.file, group.start.line))?;
+            all.push(Program {
+                process: process.clone(),
+                context,
+                command: split_command(&line).map_err(|error| error.0)?,
+                log: Log::new(logs, &process.name, secrets),
+                supervisor: None,
+                frozen: false,
+                started: Instant::now(),
+                starts: 0,
+            });
+        }
+        Ok(Programs {
+            all,
+            folder: description.folder.clone(),
+            disks,
+            clocks,
+            this,
+            kills: Kills::default(),
+        })
+    }
+
+    /// Names and commands, for a person.
+    pub fn lines(&self) -> Vec<(String, String)> {
+        let line = |program: &Program| (program.process.name.clone(), program.command_line());
+        self.all.iter().map(line).collect()
+    }
+
+    pub fn get(&self, place: usize) -> &Program {
+        &self.all[place]
+    }
+
+    /// The places of a kind of process.
+    pub fn indexes_of_group(&self, group: usize) -> Vec<usize> {
+        self.indexes_where(|program| program.process.group == group)
+    }
+
+    /// The places of a node's programs.
+    pub fn indexes_of_node(&self, node: Node) -> Vec<usize> {
+        self.indexes_where(|program| program.process.node == node)
+    }
+
+    fn indexes_where(&self, which: impl Fn(&Program) -> bool) -> Vec<usize> {
+        (0..self.all.len())
+            .filter(|place| which(&self.all[*place]))
+            .collect()
+    }
+
+    /// Starts a program, with the same words each time.
+    pub fn start(
+        &mut self,
+        place: usize,
+        net: &mut dyn Net,
+        happened: &Sender<LoopEvent>,
+    ) -> Result<(), String> {
+        let program = &mut self.all[place];
+        let name = &program.process.name;
+        let cannot = |error: std::io::Error| format!("cannot start {name}: {error}");
+        let log = program.log.open().map_err(cannot)?;
+        self.kills.finish(place);
+        let disk = self.disks.then_some(&*program.process.data);
+        let steady_clock = (!self.clocks).then(|| keeper::STEADY_CLOCK.to_owned());
+        let words: Vec<String> = steady_clock.into_iter().chain(program.command.clone()).collect();
+        let (happened, start) = (happened.clone(), program.starts + 1);
+        // Sending fails only if the run is over.
+        let on_report =
+            Box::new(move |report| drop(happened.send(LoopEvent::Reported { place, start, report })));
+        let kept = match net.remote_host(program.process.node) {
+            Some(host) => host.start(&words, disk, log, on_report).map_err(cannot)?,
+            None => {
+                let mut command = keeper::command(self.this.as_deref(), disk).map_err(cannot)?;
+                command.args(&words).current_dir(&self.folder).stderr(log);
+                let mut kept = KeeperHandle::new(net.spawn(program.process.node, command).map_err(cannot)?);
+                kept.forward_reports(on_report);
+                Box::new(kept)
+            }
+        };
+        program.supervisor = Some(kept);
+        program.frozen = false;
+        program.started = Instant::now();
+        program.starts += 1;
+        Ok(())
+    }
+
+    /// Kills a program with all that it started; says whether there was anything to kill.
+    pub fn kill(&mut self, place: usize) -> bool {
+        self.kills.begin(place);
+        let ran = self.all[place].supervisor.take().is_some();
+        self.kills.finish(place);
+        ran
+    }
+
+    pub fn kill_all(&mut self) {
+        for place in 0..self.all.len() {
+            self.kill(place);
+        }
+    }
+
+    /// Tells a program's keeper to do something; says whether there is one.
+    pub fn order_keeper(&mut self, place: usize, order: Order) -> bool {
+        let kept = self.all[place].supervisor.as_mut();
+        if kept.is_some() && matches!(order, Order::Crash(_)) {
+            self.kills.begin(place);
+        }
+        kept.is_some_and(|kept| kept.send_order(order).is_ok())
+    }
+
+    /// Makes everything durable that the programs have written so far.
+    pub fn write_back(&mut self) {
+        for place in 0..self.all.len() {
+            self.order_keeper(place, Order::WriteBack);
+        }
+    }
+
+    /// Freezes a program with all that it started; says how many processes that are.
+    pub fn freeze_program(&mut self, place: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[place];
+        let Some(kept) = &program.supervisor else {
+            return Ok(0);
+        };
+        program.frozen = true;
+        kept.freeze()
+    }
+
+    pub fn thaw(&mut self, place: usize) -> std::io::Result<usize> {
+        let program = &mut self.all[place];
+        program.frozen = false;
+        program.supervisor.as_ref().map_or(Ok(0), |kept| kept.thaw())
+    }
+
+    /// Whether this report is of the program that runs now, and not of one that was killed.
+    pub fn is_current(&self, place: usize, start: u64) -> bool {
+        self.all[place].supervisor.is_some() && self.all[place].starts == start
+    }
+
+    /// Whether it can answer.
+    pub fn is_well(&self, place: usize) -> bool {
+        let program = &self.all[place];
+        program.supervisor.is_some() && !program.frozen
+    }
+
+    /// The nodes all of whose programs run.
+    pub fn running_nodes(&self) -> Vec<Node> {
+        let nodes: BTreeSet<Node> = self.all.iter().map(|program| program.process.node).collect();
+        let runs = |node: &Node| {
+            self.all
+                .iter()
+                .all(|program| program.process.node != *node || program.supervisor.is_some())
+        };
+        nodes.into_iter().filter(runs).collect()
+    }
+
+    /// How often each node was started again.
+    pub fn restarts(&self) -> BTreeMap<Node, u64> {
+        let mut restarts = BTreeMap::new();
+        for program in &self.all {
+            let again = restarts.entry(program.process.node).or_insert(0);
+            *again = program.starts.saturating_sub(1).max(*again);
+        }
+        restarts
+    }
+
+    /// How a program ended, with what it wrote last, and what may be wrong in the description.
+    pub fn describe_exit(&self, place: usize, report: &Report) -> String {
+        let program = &self.all[place];
+        if let Report::NotStarted(why) = report {
+            return format!("cannot run {}: {why}", program.command[0]);
+        }
+        let last = program.log.last_lines();
+        let mut text = format!("{report} after {:.1} s", program.started.elapsed().as_secs_f64());
+        if let Report::Ended { left, .. } = report
+            && *left > 0
+        {
+            text += &format!(
+                " and left {left} process{} running: `start` has to stay in the foreground, not become a daemon",
+                if *left == 1 { "" } else { "es" }
+            );
+        }
+        let taken = [
+            "address already in use",
+            "address in use",
+            "eaddrinuse",
+            "port is already",
+        ];
+        if taken.iter().any(|words| last.to_lowercase().contains(words)) {
+            let ports: Vec<&str> = program.process.ports.keys().map(String::as_str).collect();
+            let port = ports.first().copied().unwrap_or("http");
+            text += &format!(
+                ". It found its address in use: if `start` names a port by number, or a program takes one by itself, every \
+                 node asks for the same one; write {{{{ {port}.port }}}}, and {{{{ {port}.listen.host }}}} for the address"
+            );
+        }
+        if !last.is_empty() {
+            text += &format!("\nit wrote last:\n{last}");
+        }
+        text
+    }
+}
+
+impl Program {
+    /// The command line, for a person.
+    pub fn command_line(&self) -> String {
+        self.command
+            .iter()
+            .map(|word| shlex::try_quote(word).map_or_else(|_| word.clone(), |quoted| quoted.into_owned()))
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// The addresses that it really listens at.
+    pub fn listeners(&self) -> Vec<String> {
+        self.supervisor
+            .as_ref()
+            .map(|kept| kept.listeners())
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,94 @@
+//! Injects and heals faults.
+
+use std::collections::BTreeSet;
+
+use perjury_nemesis::{Crash, Link, ResolvedFault, list_nodes};
+use perjury_runner::FaultEffect;
+
+use super::MaelstromCluster;
+use crate::maelstrom::network::Network;
+use perjury_inject::net::LinkFault;
+
+impl MaelstromCluster {
+    pub(super) fn inject(&mut self, id: u32, fault: &ResolvedFault) -> Result<FaultEffect, String> {
+        let impair = |network: &mut Network, links: &BTreeSet<Link>, how| {
+            network.impair_links(id, links.clone(), how);
+            Ok(FaultEffect::new(false, format!("{} links", links.len())))
+        };
+        match fault {
+            ResolvedFault::Kill {
+                nodes,
+                crash: Crash::Kill,
+            } => {
+                let killed = nodes.iter().filter(|node| self.nodes.kill(**node)).count();
+                self.ready.retain(|node| !nodes.contains(node));
+                Ok(FaultEffect::new(
+                    killed > 0,
+                    format!("killed {}", list_nodes(nodes)),
+                ))
+            }
+            ResolvedFault::Pause { nodes } => {
+                let frozen = nodes
+                    .iter()
+                    .filter(|node| self.nodes.freeze_node(**node, true))
+                    .count();
+                Ok(FaultEffect::new(
+                    frozen > 0,
+                    format!("froze {}", list_nodes(nodes)),
+                ))
+            }
+            ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
+            ResolvedFault::Packets { links, packets } => {
+                impair(&mut self.network, links, LinkFault::Packets(*packets))
+            }
+            _ => Err("Maelstrom's nodes cannot be broken like this".to_owned()),
+        }
+    }
+
+    pub(super) fn heal(&mut self, id: u32) -> Result<FaultEffect, String> {
+        let Some(fault) = self.faults.remove(&id) else {
+            return Ok(FaultEffect::default());
+        };
+        match fault {
+            ResolvedFault::Kill { nodes, .. } => {
+                for node in &nodes {
+                    if !self.nodes.running_nodes().contains(node) {
+                        self.held.insert(*node, Vec::new());
+                        self.start_node(*node)?;
+                    }
+                }
+                Ok(FaultEffect::new(
+                    true,
+                    format!("started {} again", list_nodes(&nodes)),
+                ))
+            }
+            ResolvedFault::Pause { nodes } => {
+                let thawed = nodes
+                    .iter()
+                    .filter(|node| self.nodes.freeze_node(**node, false))
+                    .count();
+                Ok(FaultEffect::new(
+                    thawed > 0,
+                    format!("froze {}", list_nodes(&nodes)),
+                ))
+            }
+            _ => {
+                let links = self.network.heal(id);
+                if self.network.is_unused() {
+                    // Nodes that never talk to each other can be cut off from nobody: they bear it, whatever is cut.
+                    return Ok(FaultEffect::new(
+                        true,
+                        "nodes send each other no messages".to_owned(),
+                    ));
+                }
+                let hit: u64 = links.iter().map(|(_, hits)| hits).sum();
+                let on = links.iter().filter(|(_, hits)| *hits > 0).count();
+                Ok(FaultEffect {
+                    bit: hit > 0,
+                    evidence: format!("hit {hit} messages on {on} of {} links", links.len()),
+                    links,
+                })
+            }
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! The nodes' processes, and the lines that they read and write.
+
+use std::fs::OpenOptions;
+use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Sender};
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use perjury_nemesis::Node;
+
+use perjury_inject::host::guard::Guard;
+use perjury_inject::host::{command, spawn};
+
+/// How long a node whose output has ended may take to exit.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
+
+/// How much of a crashed node's standard error is shown at most.
+const LAST_BYTES: u64 = 6_000;
+const LAST_LINES: usize = 60;
+
+/// The variable that tells a node its own directory, which outlives its crashes but not the test.
+pub const DATA: &str = "PERJURY_DATA";
+
+/// The output of a node.
+#[derive(Clone, Debug, PartialEq)]
+pub enum NodeOutput {
+    /// It wrote a line.
+    Line(String),
+    /// It writes no more.
+    Ended,
+}
+
+/// All nodes. Dropping them ends their processes.
+pub struct Nodes {
+    command: Vec<String>,
+    logs: PathBuf,
+    data: PathBuf,
+    running: Vec<Option<NodeProcess>>,
+    starts: Vec<u64>,
+    /// How many bytes of each log were returned as new lines.
+    followed: Vec<u64>,
+    guard: Guard,
+}
+
+struct NodeProcess {
+    process: Child,
+    input: Sender<String>,
+}
+
+impl Nodes {
+    /// None of them runs yet. `program` stands in for this program where a test is another one.
+    pub fn new(
+        command: Vec<String>,
+        nodes: u16,
+        logs: &Path,
+        program: Option<&Path>,
+    ) -> std::io::Result<Self> {
+        std::fs::create_dir_all(logs)?;
+        let mut guard = Guard::start(program)?;
+        let data = tempfile::Builder::new().prefix("perjury-").tempdir()?.keep();
+        guard.remove(&data);
+        Ok(Nodes {
+            command,
+            logs: logs.to_owned(),
+            data,
+            running: (0..nodes).map(|_| None).collect(),
+            starts: vec![0; usize::from(nodes)],
+            followed: vec![0; usize::from(nodes)],
+            guard,
+        })
+    }
+
+    /// Starts a node's program. `hear` is called with all that it says and the number of this start, on a thread of its
+    /// own.
+    pub fn start(
+        &mut self,
+        node: Node,
+        hear: impl Fn(u64, NodeOutput) + Send + 'static,
+    ) -> Result<(), String> {
+        let cannot = |error: std::io::Error| format!("cannot start {}: {error}", self.command[0]);
+        let log = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(self.log(node))
+            .map_err(cannot)?;
+        let data = self.data.join(node.to_string());
+        std::fs::create_dir_all(&data).map_err(cannot)?;
+        let mut command = Command::new(&self.command[0]);
+        command
+            .args(&self.command[1..])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log)
+            .env(DATA, &data);
+        let mut process = spawn::spawn(command).map_err(cannot)?;
+        self.guard.watch(process.id());
+        let place = usize::from(node.0) - 1;
+        self.starts[place] += 1;
+        let start = self.starts[place];
+        let output = process.stdout.take();
+        std::thread::spawn(move || {
+            let lines = output
+                .map(BufReader::new)
+                .into_iter()
+                .flat_map(|output| output.split(b'\n'));
+            for line in lines
+                .map_while(Result::ok)
+                .filter(|line| !line.trim_ascii().is_empty())
+            {
+                hear(
+                    start,
+                    NodeOutput::Line(String::from_utf8_lossy(&line).into_owned()),
+                );
+            }
+            hear(start, NodeOutput::Ended);
+        });
+        // A node that does not read, being frozen or busy, must not hold up the others.
+        let (input, lines) = mpsc::channel::<String>();
+        let mut pipe = process.stdin.take();
+        std::thread::spawn(move || {
+            for line in lines {
+                let written = pipe
+                    .as_mut()
+                    .map(|pipe| pipe.write_all(line.as_bytes()).and_then(|()| pipe.flush()));
+                if !matches!(written, Some(Ok(()))) {
+                    return;
+                }
+            }
+        });
+        self.running[place] = Some(NodeProcess { process, input });
+        Ok(())
+    }
+
+    fn get(&mut self, node: Node) -> Option<&mut NodeProcess> {
+        self.running.get_mut(usize::from(node.0) - 1)?.as_mut()
+    }
+
+    /// Gives a node a line to read; one that does not run reads nothing.
+    pub fn write_line(&mut self, node: Node, line: String) {
+        if let Some(running) = self.get(node) {
+            // It fails only if the node has ended.
+            let _ = running.input.send(line);
+        }
+    }
+
+    /// Whether this is the newest start of a node that runs.
+    pub fn is_current(&self, node: Node, start: u64) -> bool {
+        let place = usize::from(node.0) - 1;
+        self.running[place].is_some() && self.starts[place] == start
+    }
+
+    /// Kills a node with all that it started; says whether it ran.
+    pub fn kill(&mut self, node: Node) -> bool {
+        let Some(mut running) = self.running[usize::from(node.0) - 1].take() else {
+            return false;
+        };
+        let group = Pid::from_raw(running.process.id().cast_signed());
+        let _ = killpg(group, Signal::SIGKILL);
+        let _ = running.process.wait();
+        self.guard.forget(running.process.id());
+        true
+    }
+
+    /// Freezes a node with all that it started, or lets it go on; says whether it runs.
+    pub fn freeze_node(&mut self, node: Node, frozen: bool) -> bool {
+        let Some(running) = self.get(node) else {
+            return false;
+        };
+        let signal = if frozen { Signal::SIGSTOP } else { Signal::SIGCONT };
+        killpg(Pid::from_raw(running.process.id().cast_signed()), signal).is_ok()
+    }
+
+    /// The nodes that run.
+    pub fn running_nodes(&self) -> Vec<Node> {
+        let runs = |(place, running): (usize, &Option<NodeProcess>)| {
+            running.as_ref().map(|_| Node(place as u16 + 1))
+        };
+        self.running.iter().enumerate().filter_map(runs).collect()
+    }
+
+    /// How often each node was started again.
+    pub fn restarts(&self) -> impl Iterator<Item = (Node, u64)> + '_ {
+        let restarts = |(place, starts): (usize, &u64)| (Node(place as u16 + 1), starts.saturating_sub(1));
+        self.starts.iter().enumerate().map(restarts)
+    }
+
+    /// How a node came to its end that nobody asked to, with what it wrote last.
+    pub fn describe_exit(&mut self, node: Node) -> String {
+        let status = self
+            .get(node)
+            .and_then(|running| command::wait_or_kill(&mut running.process, EXIT_LIMIT));
+        let how = status.map_or_else(
+            || "it closed its standard output".to_owned(),
+            |status| format!("it ended with {status}"),
+        );
+        let last = self.last_lines(node);
+        if last.is_empty() {
+            how
+        } else {
+            format!("{how}\nit wrote last:\n{last}")
+        }
+    }
+
+    fn log(&self, node: Node) -> PathBuf {
+        self.logs.join(format!("{node}.log"))
+    }
+
+    /// The bytes of a log from a position, which may depend on its length.
+    fn read_log(&self, node: Node, from: impl Fn(u64) -> u64) -> std::io::Result<Vec<u8>> {
+        let mut file = std::fs::File::open(self.log(node))?;
+        file.seek(SeekFrom::Start(from(file.metadata()?.len())))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn last_lines(&self, node: Node) -> String {
+        let bytes = self
+            .read_log(node, |length| length.saturating_sub(LAST_BYTES))
+            .unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<&str> = text.trim_end().lines().collect();
+        lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
+    }
+
+    /// The complete lines that a node has written to standard error since the last call.
+    pub fn new_log_lines(&mut self, node: Node) -> Vec<String> {
+        let index = usize::from(node.0) - 1;
+        let bytes = self.read_log(node, |_| self.followed[index]).unwrap_or_default();
+        let complete = bytes
+            .iter()
+            .rposition(|byte| *byte == b'\n')
+            .map_or(0, |end| end + 1);
+        self.followed[index] += complete as u64;
+        String::from_utf8_lossy(&bytes[..complete])
+            .lines()
+            .map(str::to_owned)
+            .collect()
+    }
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        for place in 0..self.running.len() {
+            self.kill(Node(place as u16 + 1));
+        }
+    }
+}
+
+impl std::fmt::Debug for Nodes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Nodes")
+            .field("command", &self.command)
+            .finish_non_exhaustive()
+    }
+}

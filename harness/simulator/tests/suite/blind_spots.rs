@@ -1,0 +1,50 @@
+//! Where an invariant forgets or skips something, a planted bug shows that a mistake there is still seen.
+//!
+//! The cases are the table of `docs/invariants.md`: situation, exemption, planted bug with settings, and the report.
+
+use crate::campaigns;
+
+use perjury_simulator::{RunOptions, run};
+
+/// The parts of a table's cell that stand in backticks.
+fn quoted(cell: &str) -> Vec<&str> {
+    cell.split('`').skip(1).step_by(2).collect()
+}
+
+fn is_reported(bug: &str, settings: &[&str], report: &[&str]) -> bool {
+    let mut swarm = campaigns::campaign_against(bug, 0).swarm;
+    for setting in settings {
+        let (name, value) = setting.split_once('=').expect("a setting");
+        swarm.base.settings.insert(name.to_owned(), value.to_owned());
+    }
+    (1..=1_000).any(|seed| {
+        let outcome = run(
+            &swarm.draw_setup(seed).expect("it is drawn"),
+            &RunOptions::default(),
+        );
+        let violations = outcome.expect("it can be run").violations;
+        let mut sentences = violations.iter().map(ToString::to_string);
+        sentences.any(|sentence| report.iter().all(|words| sentence.contains(words)))
+    })
+}
+
+#[test]
+fn every_exemption_has_a_planted_bug_that_is_seen_despite_it() {
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/invariants.md");
+    let page = std::fs::read_to_string(page).expect("the page");
+    let rows: Vec<&str> = page
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .skip(2)
+        .collect();
+    assert!(rows.len() > 30);
+    let mut unseen = Vec::new();
+    for row in rows {
+        let cells: Vec<&str> = row.split('|').collect();
+        let (bug, report) = (quoted(cells[3]), quoted(cells[4]));
+        if report.is_empty() || !is_reported(bug[0], &bug[1..], &report) {
+            unseen.push(row);
+        }
+    }
+    assert!(unseen.is_empty(), "{unseen:#?}");
+}

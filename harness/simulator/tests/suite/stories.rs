@@ -1,0 +1,54 @@
+//! Stories of different kinds of failures: short, and they begin with what went wrong.
+
+use crate::campaigns;
+
+/// A planted bug, and what the first lines of its story have to say.
+const STORIES: [(&str, &[&str]); 10] = [
+    ("raft/double-vote", &["voted"]),
+    ("raft/torn-record-taken", &["R-I"]),
+    ("raft/install-keeps-conflicting-suffix", &["R-I3"]),
+    (
+        "raft/silence-taken-for-a-leader",
+        &["never served", "cannot be elected"],
+    ),
+    (
+        "raft/vote-never-counts",
+        &["never served", "until the others know its disk"],
+    ),
+    ("raft/read-local-at-any-node", &["R-I11"]),
+    ("paxos/execute-past-holes", &["P-I"]),
+    ("zab/commit-on-half", &["Z-I"]),
+    (
+        "nwr/ring-owner-passed-over",
+        &["H-I1", "these members place it on"],
+    ),
+    ("nwr/wish-ignored", &["was content with 1 replicas"]),
+];
+
+#[test]
+fn a_story_begins_with_what_went_wrong_and_has_forty_lines_at_most() {
+    for (name, wanted) in STORIES {
+        let lines = campaigns::story_of(name);
+        println!("\n{name}\n{}", lines.join("\n"));
+        assert!(lines.len() <= 40, "{name}: {}", lines.len());
+        let beginning = lines[..lines.len().min(10)].join("\n");
+        for words in wanted {
+            assert!(
+                beginning.contains(words),
+                "{name}: {words:?} is not in\n{beginning}"
+            );
+        }
+    }
+}
+
+#[test]
+fn stories_are_as_they_were_reviewed() {
+    campaigns::assert_stories(STORIES.map(|(bug, _)| bug), "stories.txt");
+}
+
+#[test]
+fn a_digest_has_one_name_in_the_violation_and_in_the_steps() {
+    let story = campaigns::story_of("pbft/second-preprepare-accepted");
+    let digest = story[0].split("digest ").nth(1).expect("a digest");
+    assert!(story[1..].concat().contains(&digest[..8]), "{story:#?}");
+}

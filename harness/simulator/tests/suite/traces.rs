@@ -1,0 +1,77 @@
+//! The invariants over traces alone, which judge real processes, held against simulated runs.
+
+use crate::campaigns;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use perjury_simulator::run::run_watched;
+use perjury_simulator::{Invariants, RunOptions, Simulated, Swarm};
+use perjury_systems::invariants::Breach;
+use perjury_systems::raft::Raft;
+use perjury_systems::{Lsn, NodeId, Replica, registry};
+
+/// Keeps each node's traces, as a process writes them to its file.
+#[derive(Clone, Debug)]
+struct TraceFiles<T>(Rc<RefCell<BTreeMap<NodeId, Vec<T>>>>);
+
+impl<R: Replica> Invariants<R> for TraceFiles<R::Trace> {
+    fn observe(&mut self, node: NodeId, _: &R, traces: &[R::Trace], _: Lsn) -> Result<(), Breach> {
+        self.0
+            .borrow_mut()
+            .entry(node)
+            .or_default()
+            .extend_from_slice(traces);
+        Ok(())
+    }
+}
+
+/// Judges one node's traces after the other's: how they interleave must not matter.
+fn judge_traces<R: Simulated>(swarm: &Swarm, seed: u64) -> Result<(), Breach> {
+    let setup = swarm.draw_setup(seed).expect("drawn");
+    let files = TraceFiles(Rc::default());
+    run_watched::<R>(&setup, &RunOptions::default(), Box::new(files.clone()), &|| false)
+        .expect("it can be run");
+    let mut judge = R::judge(&setup.effective_cluster()).expect("a judge of traces");
+    for (node, traces) in files.0.take() {
+        traces.iter().try_for_each(|trace| judge.observe(node, trace))?;
+    }
+    judge.finish()
+}
+
+#[test]
+fn traces_accuse_no_correct_system() {
+    let mut alarms = Vec::new();
+    for system in registry::SYSTEMS.iter().map(|system| system.name) {
+        let campaign = campaigns::campaign(system, 25);
+        for seed in 1..=campaign.runs {
+            let judged = perjury_systems::with_system!(system, R => judge_traces::<R>(&campaign.swarm, seed));
+            let breach = judged.expect("a bundled system").err();
+            alarms.extend(breach.map(|breach| format!("{system}, seed {seed}: {breach}")));
+        }
+    }
+    assert!(alarms.is_empty(), "{alarms:#?}");
+}
+
+#[test]
+fn planted_bugs_are_seen_in_traces_alone() {
+    for (bug, invariant) in [
+        ("raft/election-quorum-half", "R-I"),
+        ("raft/apply-uncommitted", "R-I5"),
+        ("raft/double-vote", "R-I"),
+        ("raft/vote-not-durable", "R-I7"),
+        ("raft/term-not-durable", "R-I7"),
+        ("raft/stale-vote-reply-counted", "R-I7"),
+        ("raft/commit-old-term-by-count", "R-I9"),
+        ("raft/snapshot-omits-sessions", "R-I12"),
+        ("raft/no-dedup", "R-I13"),
+    ] {
+        let swarm = campaigns::campaign_against(bug, 1).swarm;
+        let mut breaches = (1..100).filter_map(|seed| judge_traces::<Raft>(&swarm, seed).err());
+        assert!(
+            breaches.any(|breach| breach.invariant.starts_with(invariant)),
+            "{bug}"
+        );
+    }
+}

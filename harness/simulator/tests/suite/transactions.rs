@@ -1,0 +1,126 @@
+//! Transactions in the simulator: correct systems are never accused, whatever breaks; mistakes that break atomicity or
+//! isolation are convicted by the history alone.
+
+use crate::campaigns;
+
+use campaigns::{campaign, hunt};
+use perjury_runner::Options;
+use perjury_simulator::{RunOptions, Setup, ShrinkBudget, Swarm, WorkloadSpec, run, shrink};
+use perjury_systems::registry;
+
+const WORKLOADS: [&str; 4] = ["txn-append", "txn-register", "bank", "long-fork"];
+
+/// Planted bugs that only transactions show.
+const MISTAKES: [&str; 10] = [
+    "raft/txn-in-two-steps",
+    "raft/txn-reads-old-state",
+    "raft/txn-reads-first",
+    "raft/txn-adds-to-old-sum",
+    "paxos/txn-keeps-last-write",
+    "paxos/txn-reads-last",
+    "paxos/txn-reads-at-two-moments",
+    "paxos/txn-writes-backwards",
+    "zab/txn-proposed-in-part",
+    "zab/prepares-on-committed-state",
+];
+
+#[test]
+fn transactions_of_correct_systems_are_never_accused() {
+    for system in ["raft", "paxos", "zab"] {
+        for workload in WORKLOADS {
+            let mut campaign = campaign(system, 10);
+            campaign.keep_going = true;
+            campaign.invariants = false;
+            campaign.swarm.base.workload = WorkloadSpec::named(workload);
+            campaign.swarm.draws.workload = false;
+            let tally = hunt(&campaign);
+            let found: Vec<_> = tally
+                .found
+                .iter()
+                .map(|found| (found.seed, &found.violations))
+                .collect();
+            assert_eq!(found, Vec::new(), "{system} {workload}");
+            assert!(
+                5 * tally.undecided <= tally.runs,
+                "{system} {workload}: {} of {} undecided",
+                tally.undecided,
+                tally.runs
+            );
+        }
+    }
+}
+
+#[test]
+fn mistakes_about_transactions_are_convicted_by_the_history_alone() {
+    let mut unfound = Vec::new();
+    for name in MISTAKES {
+        let info = registry::find_mutant(name).expect("it is planted");
+        let (system, _) = name.split_once('/').expect("a system before it");
+        let mut campaign = campaign(system, 12);
+        campaign.keep_going = true;
+        campaign.invariants = false;
+        campaign.swarm = Swarm::for_mutant(campaign.swarm.base, info);
+        let tally = hunt(&campaign);
+        let convicted = tally.found.iter().any(|found| found.violations[0].is_black_box());
+        println!("{name}: {:?} in {} runs", tally.properties, tally.runs);
+        if !convicted {
+            unfound.push((name, tally.mutant_runs));
+        }
+    }
+    assert!(unfound.is_empty(), "{unfound:?}");
+}
+
+#[test]
+fn a_run_that_breaks_isolation_is_made_small() {
+    let options = Options {
+        time_limit_ms: 2_000,
+        nodes: 3,
+        ..Options::default()
+    };
+    let mut setup = Setup::new("raft", "txn-append", options);
+    setup.mutant = Some("txn-reads-old-state".to_owned());
+    let effort = ShrinkBudget {
+        events: 200_000,
+        noises: 0,
+    };
+    let small = shrink(&setup, false, effort, &|| false, &mut |_, _| {})
+        .expect("it can be run")
+        .expect("it fails");
+    assert_eq!(small.property, "strict-serializable");
+    let script = small.setup.script.as_ref().expect("it is written out");
+    assert!(script.operations.len() < 100, "{:?}", small.size);
+}
+
+#[test]
+fn a_run_stops_soon_after_transactions_are_proven_wrong() {
+    for (mutant, workload) in [
+        ("txn-reads-old-state", "txn-append"),
+        ("txn-adds-to-old-sum", "bank"),
+    ] {
+        let options = Options {
+            time_limit_ms: 30_000,
+            stop_on_violation: true,
+            ..Options::default()
+        };
+        let mut setup = Setup::new("raft", workload, options);
+        setup.mutant = Some(mutant.to_owned());
+        let wanted = RunOptions {
+            invariants: false,
+            ..RunOptions::default()
+        };
+        let outcome = run(&setup, &wanted).expect("it can be run");
+        assert!(
+            outcome
+                .violations
+                .iter()
+                .any(|violation| violation.is_black_box()),
+            "{mutant}: {:?}",
+            outcome.violations
+        );
+        assert!(
+            outcome.virtual_ns < 10_000_000_000,
+            "{mutant}: {} ms",
+            outcome.virtual_ns / 1_000_000
+        );
+    }
+}

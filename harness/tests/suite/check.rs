@@ -1,0 +1,224 @@
+//! `perjury check` as a user meets it: files, folders, several at once, reports, limits.
+
+mod fields;
+mod models;
+mod shared;
+mod text;
+
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+fn perjury(folder: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_perjury"));
+    command
+        .args(arguments.split_whitespace())
+        .current_dir(folder)
+        .env_remove("GITHUB_STEP_SUMMARY")
+        .env_remove("GITHUB_ACTIONS")
+        .stdin(Stdio::null());
+    command
+}
+
+fn told(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
+}
+
+#[track_caller]
+fn ends_with(command: &mut Command, code: i32, words: &[&str]) -> String {
+    let output = command.output().expect("perjury runs");
+    let told = told(&output);
+    assert_eq!(output.status.code(), Some(code), "{told}");
+    for word in words {
+        assert!(told.contains(word), "{word:?} is missing from\n{told}");
+    }
+    told
+}
+
+const WRITES: &str =
+    "{:process 0, :type :invoke, :f :write, :value 4}\n{:process 0, :type :ok, :f :write, :value 4}\n";
+
+fn read(value: u64) -> String {
+    format!(
+        "{WRITES}{{:process 1, :type :invoke, :f :read, :value nil}}\n{{:process 1, :type :ok, :f :read, :value {value}}}\n"
+    )
+}
+
+#[test]
+fn a_folder_of_jepsen_is_taken_for_its_history() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let run = folder.path().join("run");
+    std::fs::create_dir(&run).expect("a folder");
+    ends_with(
+        &mut perjury(folder.path(), "check run"),
+        254,
+        &["neither test.json nor history.edn"],
+    );
+    std::fs::write(run.join("test.jepsen"), b"JEPSEN\0\x01").expect("written");
+    ends_with(
+        &mut perjury(folder.path(), "check run"),
+        254,
+        &["test.jepsen", "history.edn"],
+    );
+    ends_with(
+        &mut perjury(folder.path(), "check run/test.jepsen"),
+        254,
+        &["history.edn"],
+    );
+    std::fs::write(run.join("history.edn"), read(3)).expect("written");
+    ends_with(
+        &mut perjury(folder.path(), "check run"),
+        1,
+        &["history.edn is taken", "phantom"],
+    );
+}
+
+#[test]
+fn of_several_files_the_worst_verdict_wins() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    for (name, text) in [("good", read(4)), ("bad", read(3)), ("odd", "what?".to_owned())] {
+        std::fs::write(folder.path().join(name), text).expect("written");
+    }
+    ends_with(
+        &mut perjury(folder.path(), "check good good"),
+        0,
+        &["linearizability: valid"],
+    );
+    ends_with(&mut perjury(folder.path(), "check good odd"), 254, &["odd:1:"]);
+    ends_with(
+        &mut perjury(folder.path(), "check odd bad good"),
+        1,
+        &["linearizability: invalid"],
+    );
+    let output = perjury(folder.path(), "check good bad --json")
+        .output()
+        .expect("perjury runs");
+    let lines = String::from_utf8_lossy(&output.stdout).into_owned();
+    let findings: Vec<serde_json::Value> = lines
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("a JSON object a line"))
+        .collect();
+    assert_eq!(findings.len(), 2);
+    assert_eq!(
+        (&findings[1]["file"], &findings[1]["verdict"]),
+        (&"bad".into(), &"invalid".into())
+    );
+    assert_eq!(findings[1]["read_as"]["model"], "register");
+}
+
+#[test]
+fn what_is_judged_can_be_kept_as_a_run_and_shown_beside_a_job() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(folder.path().join("bad.edn"), read(3)).expect("written");
+    let mut check = perjury(folder.path(), "check bad.edn --store runs --report page.html");
+    let told = ends_with(
+        check
+            .env("GITHUB_ACTIONS", "true")
+            .env("GITHUB_STEP_SUMMARY", "summary.md"),
+        1,
+        &["::error title=", "kept in"],
+    );
+    let here = |name: &str| {
+        std::fs::read_to_string(folder.path().join(name))
+            .unwrap_or_else(|error| panic!("{name}: {error}\n{told}"))
+    };
+    assert!(here("summary.md").contains("INVALID"));
+    assert!(!here("summary.md").contains("healthy"), "no system was observed");
+    assert!(here("runs/latest/junit.xml").contains("read by client 1"));
+    ends_with(
+        &mut perjury(folder.path(), "check bad.edn --store bad.edn/runs"),
+        1,
+        &["phantom", "error: bad.edn/runs"],
+    );
+    assert!(here("page.html").contains("phantom"));
+    for name in ["report.html", "junit.xml", "history.jsonl", "verdict.json"] {
+        assert!(here(&format!("runs/latest/{name}")).len() > 100, "{name}");
+    }
+    assert!(
+        here("runs/latest/junit.xml").contains("perjury")
+            && here("runs/latest/junit.xml").contains("check bad.edn")
+    );
+    ends_with(
+        &mut perjury(folder.path(), "show latest --store runs"),
+        0,
+        &["INVALID"],
+    );
+    for again in ["runs/latest/history.jsonl", "runs/latest"] {
+        ends_with(
+            &mut perjury(folder.path(), &format!("check {again}")),
+            1,
+            &["phantom"],
+        );
+    }
+}
+
+#[test]
+fn a_history_that_does_not_fit_into_memory_is_unknown() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(folder.path().join("good"), read(4)).expect("written");
+    if !Path::new("/proc/self/status").exists() {
+        return;
+    }
+    ends_with(
+        &mut perjury(folder.path(), "check good --memory-limit 1M"),
+        2,
+        &["--memory-limit"],
+    );
+    ends_with(
+        &mut perjury(folder.path(), "check good --memory-limit 1G"),
+        0,
+        &[],
+    );
+    ends_with(
+        &mut perjury(folder.path(), "check good --memory-limit much"),
+        254,
+        &["500M"],
+    );
+}
+
+#[test]
+fn the_recorder_of_the_manual_writes_what_is_read() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let recorder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/recorder.py");
+    let recorded = match Command::new("python3").arg(recorder).output() {
+        Ok(recorded) => recorded,
+        Err(error) => {
+            println!("skipped: python3 does not start: {error}");
+            return;
+        }
+    };
+    assert!(recorded.status.success(), "{}", told(&recorded));
+    std::fs::write(folder.path().join("history.jsonl"), &recorded.stdout).expect("written");
+    ends_with(
+        &mut perjury(folder.path(), "check history.jsonl"),
+        0,
+        &["1000 operations", "model register"],
+    );
+}
+
+/// The files in `released/` were written by release 0.1.0, and are never written anew.
+#[test]
+fn what_the_first_release_stored_still_opens() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/.");
+    ends_with(
+        Command::new("cp").arg("-R").arg(released).arg(folder.path()),
+        0,
+        &[],
+    );
+    for (arguments, code, said) in [
+        ("show ./run", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("check ./run", 1, "a stale read"),
+        ("report ./run", 0, "report.html"),
+        ("show run.zip", 0, "54 ok, 0 fail, 0 info; 1 fault"),
+        ("check run.zip", 1, "a stale read"),
+        (
+            "test --env sim --nodes 3 --time-limit 3s --seed 1 --plan run/test.json",
+            0,
+            "1 fault",
+        ),
+        ("replay run/plan.json", 1, "linearizable reads"),
+        ("replay shrunk.json", 1, "linearizable reads"),
+    ] {
+        ends_with(&mut perjury(folder.path(), arguments), code, &[said]);
+    }
+}

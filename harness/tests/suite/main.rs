@@ -1,0 +1,18 @@
+//! Tests of the command line and of bundled nodes as processes. They are one program, so that it is linked once.
+
+mod causality;
+mod check;
+mod cli;
+mod client;
+mod docs;
+mod environment;
+mod house;
+mod lockstep;
+mod maelstrom;
+mod orphans;
+mod probe;
+mod shards;
+mod support;
+mod traitors;
+mod transactions;
+mod trouble;

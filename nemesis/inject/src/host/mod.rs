@@ -1,0 +1,75 @@
+//! Processes on this machine: how they are started, and why none of them outlives the control node.
+
+pub mod allowed;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod clocks;
+#[cfg(all(target_os = "linux", not(target_arch = "x86_64")))]
+#[path = "clocks/elsewhere.rs"]
+mod clocks;
+pub mod command;
+#[cfg(target_os = "linux")]
+mod disk;
+#[cfg(target_os = "linux")]
+mod faults;
+pub mod guard;
+#[cfg(target_os = "linux")]
+pub mod interfaces;
+pub mod keeper;
+mod listeners;
+#[cfg(target_os = "linux")]
+pub mod namespaces;
+pub mod processes;
+#[cfg(target_os = "linux")]
+mod seccomp;
+pub mod spawn;
+pub mod sys;
+#[cfg(target_os = "linux")]
+mod timed_waits;
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A program under a keeper, here or on another host. Dropping it kills the program and all that it started.
+pub trait Supervised: std::fmt::Debug + Send {
+    /// Gives the keeper an order; the result is among its reports.
+    fn send_order(&mut self, order: keeper::Order) -> io::Result<()>;
+
+    /// Freezes its processes, and returns their number.
+    fn freeze(&self) -> io::Result<usize>;
+
+    /// Lets its processes go on, and returns their number.
+    fn thaw(&self) -> io::Result<usize>;
+
+    /// The addresses that it really listens at.
+    fn listeners(&self) -> Vec<String>;
+}
+
+/// Another machine, or a container, that a node runs on.
+pub trait RemoteHost {
+    /// A directory there that is removed in the end.
+    fn folder(&self) -> &Path;
+
+    /// Creates a directory with its parents.
+    fn create_dir(&self, path: &Path) -> io::Result<()>;
+
+    /// Writes a file with these permissions.
+    fn write_file(&self, path: &Path, content: &[u8], mode: u32) -> io::Result<()>;
+
+    /// Starts a short command.
+    fn run(&self, words: &[String], limit: Duration, on_exit: command::OnExit) -> io::Result<()>;
+
+    /// Starts a program under a keeper, as [`keeper::command`] does here; its output is appended to `log`.
+    fn start(
+        self: Arc<Self>,
+        words: &[String],
+        disk: Option<&Path>,
+        log: File,
+        on_report: keeper::OnReport,
+    ) -> io::Result<Box<dyn Supervised>>;
+
+    /// Registers a callback that gets the reason if the connection is lost.
+    fn on_loss(&self, callback: Box<dyn FnOnce(String) + Send>);
+}

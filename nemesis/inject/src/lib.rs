@@ -1,0 +1,25 @@
+//! Fault injection on real machines. [`host`] starts, kills and pauses processes and injects clock and disk faults, [`net`] cuts
+//! and delays the links between them, and [`remote`] does both on other hosts.
+//!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+
+pub mod host;
+pub mod net;
+pub mod remote;
+pub mod subprocess;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+/// Runs one of this crate's helper processes, if the arguments (without the program's name) name one.
+pub fn run_helper(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
+    match arguments.next()?.to_str()? {
+        subprocess::GUARD => Some(host::guard::main()),
+        subprocess::KEEPER => Some(host::keeper::main(arguments)),
+        #[cfg(target_os = "linux")]
+        subprocess::NAMESPACES => Some(net::namespaces::helper::main(arguments)),
+        #[cfg(target_os = "linux")]
+        subprocess::AGENT => Some(remote::agent::main(arguments)),
+        _ => None,
+    }
+}

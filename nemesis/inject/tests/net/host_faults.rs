@@ -1,0 +1,172 @@
+//! What a keeper's disk keeps in a crash, and how long timed waits take while its clock is skewed.
+
+use std::io::{BufRead, BufReader, Lines};
+use std::process::{ChildStdout, Stdio};
+use std::time::{Duration, Instant};
+
+use perjury_inject::host::Supervised;
+use perjury_inject::host::keeper::{self, KeeperHandle, LostWrites, Order, Report, Tail};
+use tempfile::TempDir;
+
+/// A Python script under a keeper, in a directory of its own. `step(name)` in the script waits for the test.
+struct Script {
+    keeper: KeeperHandle,
+    reports: Lines<BufReader<ChildStdout>>,
+    directory: TempDir,
+}
+
+const PRELUDE: &str = "
+import ctypes, mmap, os, sys, threading, time
+libc = ctypes.CDLL(None)
+os.chdir(sys.argv[1] + '/data')
+def step(name):
+    open('../' + name, 'w').close()
+    while os.path.exists('../' + name): time.sleep(0.01)
+def write(name, size=4096):
+    file = os.open(name, os.O_CREAT | os.O_RDWR | os.O_APPEND)
+    os.write(file, b'x' * size)
+    return file
+";
+
+impl Script {
+    fn start(script: &str, disk: bool) -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        let data = directory.path().join("data");
+        std::fs::create_dir(&data).expect("a directory");
+        let mut command = keeper::command(None, disk.then_some(&data)).expect("a command");
+        command
+            .args(["python3", "-c", &format!("{PRELUDE}{script}\nstep('end')")])
+            .arg(directory.path())
+            .stderr(Stdio::inherit());
+        let mut keeper = KeeperHandle::new(command.spawn().expect("started"));
+        let reports = BufReader::new(keeper.reports().expect("piped")).lines();
+        Script {
+            keeper,
+            reports,
+            directory,
+        }
+    }
+
+    fn reach(&self, step: &str) {
+        // `sync` flushes the whole machine, which can take long.
+        let deadline = Instant::now() + Duration::from_secs(120);
+        while !self.directory.path().join(step).exists() {
+            assert!(Instant::now() < deadline, "the script did not reach {step}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
+    fn resume(&self, step: &str) {
+        std::fs::remove_file(self.directory.path().join(step)).expect("the script waits there");
+    }
+
+    fn order(&mut self, order: Order) -> Report {
+        self.keeper.send_order(order).expect("sent");
+        Report::parse(&self.reports.next().expect("a report").expect("a line")).expect("a report")
+    }
+
+    fn crash(&mut self) -> LostWrites {
+        self.reach("end");
+        match self.order(Order::Crash(Tail::Lost)) {
+            Report::Crashed(lost) => lost,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.directory.path().join("data").join(name)).expect("a file")
+    }
+}
+
+/// Whether the scripts can run here, and their system calls can be intercepted.
+pub fn requirements() -> Result<(), String> {
+    let python = std::process::Command::new("python3")
+        .args(["-c", "import ctypes"])
+        .status();
+    if !python.is_ok_and(|status| status.success()) {
+        return Err("python3 is not installed".to_owned());
+    }
+    perjury_inject::host::allowed::system_calls()
+}
+
+pub fn sync_and_syncfs_make_earlier_writes_durable() {
+    for call in ["os.sync()", "libc.syncfs(file)"] {
+        let script = format!(
+            "
+file = write('written')
+mapped = os.open('mapped', os.O_CREAT | os.O_RDWR)
+os.ftruncate(mapped, 4096)
+pages = mmap.mmap(mapped, 4096)
+pages.write(b'x' * 4096)
+{call}
+write('written', 10)
+os.mkdir('log')
+write('log/later', 100)"
+        );
+        let mut script = Script::start(&script, true);
+        let lost = script.crash();
+        assert_eq!(script.read("written"), "x".repeat(4096), "{call}");
+        assert_eq!(script.read("mapped"), "x".repeat(4096), "{call}");
+        assert_eq!(
+            lost.to_string(),
+            "lost 110 unsynced bytes in 2 files: log/later (100), written (10)"
+        );
+    }
+}
+
+pub fn setup_can_be_made_durable() {
+    let mut script = Script::start("write('setup'); step('ready'); write('later')", true);
+    script.reach("ready");
+    script.keeper.send_order(Order::WriteBack).expect("sent");
+    // That order has no report, and the next one is carried out after it.
+    script.order(Order::SlowDisk { fsync_ms: 0 });
+    script.resume("ready");
+    script.crash();
+    assert_eq!(
+        (script.read("setup").len(), script.read("later").len()),
+        (4096, 0)
+    );
+}
+
+pub fn a_crash_tests_a_store_only_if_it_wrote_something() {
+    let synced = Script::start("os.fsync(write('file'))", true).crash();
+    assert!(synced.was_written && synced.bytes == 0, "{synced:?}");
+    let elsewhere = Script::start("write('../file')", true).crash();
+    assert!(!elsewhere.was_written, "{elsewhere:?}");
+    assert!(
+        elsewhere
+            .to_string()
+            .contains("nothing was written to the data directory")
+    );
+}
+
+/// With the clock an hour off, a wait that the kernel measures either ends at once or outlasts the test.
+pub fn timed_waits_follow_the_skewed_clock() {
+    const WAITS: &str = "
+def deadline(seconds):
+    return (ctypes.c_long * 2)(*divmod(time.time_ns() + int(seconds * 1e9), 10**9))
+mutex, condition, semaphore = ((ctypes.c_long * 8)() for _ in range(3))
+libc.sem_init(semaphore, 0, 0)
+libc.pthread_mutex_lock(mutex)
+step('ready')
+results = []
+for wait in (lambda until: libc.pthread_cond_timedwait(condition, mutex, until),
+             lambda until: libc.clock_nanosleep(0, 1, until, None)):
+    began = time.monotonic()
+    results += [wait(deadline(0.2)), time.monotonic() - began > 0.19]
+threading.Timer(0.1, libc.sem_post, [semaphore]).start()
+results.append(libc.sem_timedwait(semaphore, deadline(600)))
+open('results', 'w').write(str(results))";
+    for offset_ms in [3_600_000, -3_600_000] {
+        let mut script = Script::start(WAITS, false);
+        script.reach("ready");
+        let report = script.order(Order::Clock {
+            offset_ms,
+            flips_every_ms: None,
+        });
+        assert!(matches!(report, Report::Bent(1..)), "{report:?}");
+        script.resume("ready");
+        script.reach("end");
+        assert_eq!(script.read("results"), "[110, True, 0, True, 0]", "{offset_ms}");
+    }
+}

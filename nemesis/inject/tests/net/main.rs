@@ -1,0 +1,31 @@
+//! Networks around programs that we did not write: small processes of our own talk to each other, and the links
+//! between them are broken.
+
+#[cfg(target_os = "linux")]
+mod host_faults;
+mod peer;
+#[cfg(target_os = "linux")]
+mod scenes;
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    // This program is also what the tests start: keepers, helpers, and peers.
+    if let Some(code) = perjury_inject::run_helper(std::env::args_os().skip(1)) {
+        return code;
+    }
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if arguments.first().is_some_and(|first| first == peer::PEER) {
+        return peer::main(&arguments[1..]);
+    }
+    #[cfg(target_os = "linux")]
+    if arguments.first().is_some_and(|first| first == scenes::CONTROL) {
+        return scenes::control();
+    }
+    let arguments = libtest_mimic::Arguments::from_args();
+    #[cfg(target_os = "linux")]
+    let trials = scenes::trials();
+    #[cfg(not(target_os = "linux"))]
+    let trials = Vec::new();
+    libtest_mimic::run(&arguments, trials).exit_code()
+}

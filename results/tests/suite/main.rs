@@ -1,0 +1,8 @@
+//! Tests of the store and the reports. They are one program, so that it is linked once.
+
+mod report;
+mod samples;
+mod schema;
+mod store;
+mod stories;
+mod text;

@@ -1,0 +1,4 @@
+//! Tests of OM(m) and SM(m). They are one program, so that it is linked once.
+
+mod agreement;
+mod rates;

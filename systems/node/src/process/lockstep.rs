@@ -1,0 +1,433 @@
+//! Leads real processes through a run that was simulated, in step: one of them does one thing at a time, with the
+//! clocks that it had there, and the next thing happens when it has. So what the run shows does not depend on how fast
+//! this machine is; whether the processes do the same as the simulated nodes is seen after every turn.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use mio::Events;
+use perjury_nemesis::{Link, Node};
+use perjury_runner::{Action, Answer, Attempt, Input, Notice};
+use perjury_simulator::lockstep::{Lockstep, LockstepEvent, Turn as Simulated, TurnKind};
+use perjury_systems::replica::NodeId;
+
+use super::link::{Arrivals, HoldSchedule};
+use super::nodes::NodeNews;
+use super::{ProcessEnvironment, Tag};
+use crate::environment::{LockstepResult, Summary};
+use crate::http::client::{OutgoingRequest, RequestEnd};
+use crate::http::{answer, request};
+use crate::node::{ClockReadings, NextTurn, NodeAction};
+use perjury_engine::event_loop::Step;
+
+/// How long a turn may take.
+const TURN_LIMIT: Duration = Duration::from_secs(20);
+
+/// How long to wait for frames that are on their way to the links.
+const LOOK_EVERY: Duration = Duration::from_micros(50);
+
+/// A run to be done again, and since when.
+#[derive(Debug)]
+pub(super) struct LockstepRun {
+    lockstep: Arc<Lockstep>,
+    pub holding: Arc<HoldSchedule>,
+    /// The names of the system's messages by their numbers.
+    kinds: &'static [&'static str],
+    pub begin: Instant,
+    /// The same, since the Unix epoch.
+    pub began: Duration,
+}
+
+impl LockstepRun {
+    pub fn new(lockstep: Arc<Lockstep>, kinds: &'static [&'static str]) -> Self {
+        let begin = Instant::now();
+        let mut arrivals: BTreeMap<Link, Arrivals> = BTreeMap::new();
+        for (at, event) in &lockstep.log.events {
+            if let LockstepEvent::Turn(Simulated {
+                node,
+                what: TurnKind::Message { from, name, nth },
+                ..
+            }) = event
+                && let Some(kind) = kinds.iter().position(|kind| kind == name)
+            {
+                let link = Link {
+                    from: *from,
+                    to: *node,
+                };
+                let times = arrivals.entry(link).or_default().entry((kind, *nth)).or_default();
+                times.push(begin + Duration::from_nanos(*at));
+            }
+        }
+        LockstepRun {
+            lockstep,
+            holding: HoldSchedule::new(arrivals, begin),
+            kinds,
+            begin,
+            began: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct NodeOutputs {
+    sent: IncarnationCount,
+    answered: IncarnationCount,
+}
+
+/// Counted in earlier incarnations, and in this one.
+#[derive(Debug, Default)]
+struct IncarnationCount {
+    before: u64,
+    now: u64,
+}
+
+impl IncarnationCount {
+    fn total(&self) -> u64 {
+        self.before + self.now
+    }
+
+    fn ends(&mut self) {
+        self.before += std::mem::take(&mut self.now);
+    }
+}
+
+/// The reason why the replay stopped.
+type Stopped = String;
+
+struct LockstepReplay<'a> {
+    environment: ProcessEnvironment,
+    lockstep_run: LockstepRun,
+    step: Step<'a>,
+    listener: &'a mut dyn FnMut(&Notice),
+    actions: Vec<Action>,
+    /// The runner's attempts that no node has got yet.
+    attempts: BTreeMap<u64, Attempt>,
+    /// The nodes' answers that the runner has not got yet.
+    answers: BTreeMap<u64, Answer>,
+    /// How far in the system's order each client has seen it.
+    seen: BTreeMap<usize, u64>,
+    /// How many requests were sent: each has a connection of its own, since many are never answered.
+    requests_sent: u64,
+    outputs: BTreeMap<Node, NodeOutputs>,
+    /// How many answers have arrived.
+    responses: u64,
+    /// What was heard last.
+    last_turn: Option<(Node, u64)>,
+    exited: Option<(Node, String)>,
+    /// How those died that died by themselves.
+    died: BTreeMap<Node, String>,
+    finished: bool,
+    result: LockstepResult,
+}
+
+impl ProcessEnvironment {
+    /// The same as [`ProcessEnvironment::run`], of a run that is led in step.
+    pub(super) fn run_in_lockstep(
+        self,
+        lockstep_run: LockstepRun,
+        step: Step<'_>,
+        listener: &mut dyn FnMut(&Notice),
+    ) -> Summary {
+        let begin = lockstep_run.begin;
+        let lockstep = Arc::clone(&lockstep_run.lockstep);
+        let mut replay = LockstepReplay {
+            environment: self,
+            lockstep_run,
+            step,
+            listener,
+            actions: Vec::new(),
+            attempts: BTreeMap::new(),
+            answers: BTreeMap::new(),
+            seen: BTreeMap::new(),
+            requests_sent: 0,
+            outputs: BTreeMap::new(),
+            responses: 0,
+            last_turn: None,
+            exited: None,
+            died: BTreeMap::new(),
+            finished: false,
+            result: LockstepResult::default(),
+        };
+        for (number, (at, event)) in lockstep.log.events.iter().enumerate() {
+            if replay.finished {
+                break;
+            }
+            if replay.environment.interrupter.take() {
+                // The runner says so; there is nothing to heal.
+                let _ = replay.feed_runner(*at, &Input::Interrupt, false);
+                break;
+            }
+            if let Err(why) = replay.replay_event(number, *at, event) {
+                let seconds = *at as f64 / 1e9;
+                replay.result.stopped = Some(format!("at {seconds:.6} s {why}"));
+                break;
+            }
+        }
+        let LockstepReplay {
+            environment,
+            result: led,
+            ..
+        } = replay;
+        Summary {
+            led: Some(led),
+            ..environment.stop_since(begin)
+        }
+    }
+}
+
+impl LockstepReplay<'_> {
+    fn replay_event(&mut self, number: usize, at: u64, event: &LockstepEvent) -> Result<(), Stopped> {
+        let since = Duration::from_nanos(at);
+        self.lockstep_run.holding.set_now(self.lockstep_run.begin + since);
+        match event {
+            LockstepEvent::Turn(simulated) => self.take_turn(number, since, simulated),
+            LockstepEvent::Kill { node, keeps } => self.kill(number, since, *node, *keeps),
+            LockstepEvent::Wipe { node } => self
+                .environment
+                .nodes
+                .wipe(*node)
+                .map_err(|error| format!("the disk of {node} cannot be emptied: {error}")),
+            LockstepEvent::Input { input, replied } => self.feed_runner(at, input, *replied),
+        }
+    }
+
+    fn turn(
+        &self,
+        number: usize,
+        since: Duration,
+        what: NodeAction,
+        simulated: Option<&Simulated>,
+    ) -> NextTurn {
+        let (monotonic, wall) = simulated.map_or_else(Default::default, |simulated| simulated.clocks);
+        NextTurn {
+            // Traces of several nodes are put in order by it.
+            at: self.lockstep_run.began + since + Duration::from_nanos(number as u64),
+            clocks: ClockReadings { monotonic, wall },
+            what,
+            done: simulated.and_then(|simulated| simulated.done),
+        }
+    }
+
+    fn take_turn(&mut self, number: usize, since: Duration, simulated: &Simulated) -> Result<(), Stopped> {
+        let node = simulated.node;
+        let what = match &simulated.what {
+            TurnKind::Boot => NodeAction::Start,
+            TurnKind::Timers => NodeAction::Timers,
+            TurnKind::Durable { lsn } => NodeAction::Durable { lsn: *lsn },
+            TurnKind::Disconnected { peer } => NodeAction::Disconnected { peer: *peer },
+            TurnKind::Message { from, name, nth } => {
+                let kind = self.lockstep_run.kinds.iter().position(|kind| kind == name);
+                let kind = kind.ok_or_else(|| format!("there is no message {name}"))?;
+                let link = Link {
+                    from: *from,
+                    to: node,
+                };
+                self.environment.links.let_through(link, (kind, *nth));
+                NodeAction::Message { from: NodeId(from.0) }
+            }
+            TurnKind::Request { ticket, request } => {
+                let attempt = self.attempts.remove(ticket);
+                let (bytes, tag) = match attempt {
+                    Some(Attempt {
+                        id,
+                        client,
+                        call,
+                        session,
+                        ..
+                    }) => {
+                        let seen = self.seen.get(&client).copied().unwrap_or(0);
+                        (
+                            request::encode_call(&call, session, seen),
+                            Tag::Attempt { id, client, call },
+                        )
+                    }
+                    None => (Ok(request::encode_request(request)), Tag::Operator),
+                };
+                let bytes = bytes.map_err(|why| format!("{node} cannot be asked: {why}"))?;
+                self.send_request(node, bytes, tag)?;
+                NodeAction::Request
+            }
+        };
+        let turn = self.turn(number, since, what, Some(simulated));
+        if what == NodeAction::Start {
+            self.environment.nodes.starts_in_lockstep(node, turn);
+            self.environment
+                .start_node(node)
+                .map_err(|error| format!("{node} cannot be started: {error}"))?;
+        } else {
+            self.environment.nodes.take_turn(node, turn);
+        }
+        if simulated.dies {
+            let how = self.await_exit(node)?;
+            self.died.insert(node, how);
+            return Ok(());
+        }
+        let effect = self.await_turn(node, &format!("{what:?}"))?;
+        self.result.turns += 1;
+        if effect != simulated.effect && self.result.difference.is_none() {
+            self.result.difference = Some(format!(
+                "turn {} ({node}, {:.6} s: {what:?}) came out otherwise than in the simulation",
+                self.result.turns,
+                since.as_secs_f64()
+            ));
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self, number: usize, since: Duration, node: Node, keeps: u64) -> Result<(), Stopped> {
+        if self.environment.nodes.http_address(node).is_none() {
+            return Ok(());
+        }
+        if keeps > 0 {
+            let turn = self.turn(number, since, NodeAction::Keep { writes: keeps }, None);
+            self.environment.nodes.take_turn(node, turn);
+            self.await_turn(node, "Keep")?;
+        }
+        self.environment.nodes.kill(node);
+        self.await_exit(node)?;
+        Ok(())
+    }
+
+    fn feed_runner(&mut self, at: u64, input: &Input, replied: bool) -> Result<(), Stopped> {
+        let mut input = input.clone();
+        match &mut input {
+            Input::Answer { attempt, answer } if replied => *answer = self.await_answer(*attempt)?,
+            Input::NodeDied { node, reason } => {
+                if let Some(how) = self.died.remove(node) {
+                    *reason = how;
+                }
+            }
+            _ => {}
+        }
+        (self.step)(at, input, &mut self.actions);
+        for action in self.actions.drain(..) {
+            match action {
+                Action::Send(attempt) => drop(self.attempts.insert(attempt.id, attempt)),
+                Action::Notice(notice) => (self.listener)(&notice),
+                Action::Finish => self.finished = true,
+                // What faults did is in the nodes' turns, and the runner is woken as it was.
+                Action::Inject { .. } | Action::Heal { .. } | Action::Wake(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn send_request(&mut self, node: Node, bytes: Vec<u8>, tag: Tag) -> Result<(), Stopped> {
+        let address = self.environment.nodes.http_address(node);
+        let address = address.ok_or_else(|| format!("{node} serves nobody"))?;
+        self.requests_sent += 1;
+        self.environment.connections.send(OutgoingRequest {
+            lane: self.requests_sent,
+            place: node.0,
+            address,
+            bytes,
+            deadline: Instant::now() + Duration::from_secs(24 * 60 * 60),
+            tag,
+        });
+        Ok(())
+    }
+
+    /// Waits until a node has taken its turn, and until what it sent and answered has left it: it may be killed next. Says
+    /// what came of the turn.
+    fn await_turn(&mut self, node: Node, what: &str) -> Result<u64, Stopped> {
+        let deadline = Instant::now() + TURN_LIMIT;
+        self.last_turn = None;
+        let effect = loop {
+            if let Some((_, effect)) = self.last_turn.filter(|(turned, _)| *turned == node) {
+                break effect;
+            }
+            if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
+                return Err(format!("{node}, which was to take a turn ({what}), {how}"));
+            }
+            self.listen(deadline, || {
+                format!(
+                    "{node} was to take a turn ({what}) and did not within {} s",
+                    TURN_LIMIT.as_secs()
+                )
+            })?;
+        };
+        let sent = self.outputs.get(&node).map_or(0, |life| life.sent.total());
+        while self.environment.links.arrived_from(node) < sent {
+            if Instant::now() > deadline {
+                return Err(format!("what {node} sent did not leave it"));
+            }
+            std::thread::sleep(LOOK_EVERY);
+        }
+        while self.responses < self.outputs.values().map(|life| life.answered.total()).sum() {
+            self.listen(deadline, || format!("what {node} answered did not leave it"))?;
+        }
+        Ok(effect)
+    }
+
+    /// Waits until a node is dead. Says how it died.
+    fn await_exit(&mut self, node: Node) -> Result<String, Stopped> {
+        let deadline = Instant::now() + TURN_LIMIT;
+        loop {
+            if let Some((_, how)) = self.exited.take_if(|(exited, _)| *exited == node) {
+                let life = self.outputs.entry(node).or_default();
+                life.sent.ends();
+                life.answered.ends();
+                return Ok(how);
+            }
+            self.listen(deadline, || format!("{node} was to die and did not"))?;
+        }
+    }
+
+    fn await_answer(&mut self, attempt: u64) -> Result<Answer, Stopped> {
+        let deadline = Instant::now() + TURN_LIMIT;
+        loop {
+            if let Some(answer) = self.answers.remove(&attempt) {
+                return Ok(answer);
+            }
+            self.listen(deadline, || {
+                "a client was to have an answer and has none".to_owned()
+            })?;
+        }
+    }
+
+    /// Waits until something is heard.
+    fn listen(&mut self, deadline: Instant, too_late: impl FnOnce() -> String) -> Result<(), Stopped> {
+        let Some(left) = deadline.checked_duration_since(Instant::now()) else {
+            return Err(too_late());
+        };
+        let mut events = Events::with_capacity(64);
+        self.environment
+            .wait(&mut events, Some(left))
+            .map_err(|error| format!("nothing can be waited for: {error}"))?;
+        for event in &events {
+            if event.token().0 >= super::FIRST_CONNECTION {
+                self.environment.connections.on_ready(event);
+                continue;
+            }
+            for (node, heard) in self.environment.read_node_output(event.token()) {
+                match heard {
+                    NodeNews::Ready | NodeNews::Slowed | NodeNews::Crashing { .. } => {}
+                    NodeNews::Turned {
+                        effect,
+                        sent,
+                        answered,
+                    } => {
+                        self.last_turn = Some((node, effect));
+                        let life = self.outputs.entry(node).or_default();
+                        life.sent.now = sent;
+                        life.answered.now = answered;
+                    }
+                    NodeNews::Exited { reason, .. } => self.exited = Some((node, reason)),
+                }
+            }
+        }
+        for ended in self.environment.connections.take_finished() {
+            self.responses += u64::from(matches!(ended.end, RequestEnd::Response { .. }));
+            if let Tag::Attempt { id, client, call } = ended.tag {
+                let (answer, position) = answer::interpret_response(&call, &ended.end);
+                if let Some(position) = position {
+                    let seen = self.seen.entry(client).or_default();
+                    *seen = position.max(*seen);
+                }
+                self.answers.insert(id, answer);
+            }
+        }
+        Ok(())
+    }
+}

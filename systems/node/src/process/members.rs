@@ -1,0 +1,238 @@
+//! Changing the members of a cluster by its own means, as an operator would: ask the leader, or any node where none
+//! leads, until it is done.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use perjury_nemesis::Node;
+use perjury_systems::api::Reconfigure;
+use perjury_systems::replica::NodeId;
+use serde::Deserialize;
+
+use super::Tag;
+use super::nodes::Nodes;
+use super::status_poller::StatusPoller;
+use crate::http::client::{Connections, OutgoingRequest, RequestEnd};
+use crate::http::request;
+
+/// How long a cluster may take to let a node go.
+const LEAVE_LIMIT: Duration = Duration::from_secs(10);
+
+/// How long it may take to let it in again: it may have to catch up from a snapshot.
+const JOIN_LIMIT: Duration = Duration::from_secs(30);
+
+/// How long one answer may take.
+const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+
+const EVERY: Duration = Duration::from_millis(100);
+
+/// The lanes of these requests: no client has them.
+const FIRST_LANE: u64 = 1 << 48;
+
+/// How often it is looked whether all members are there, once everything is healed.
+const REPAIR_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Once everything is healed, members that are missing are asked back until all are there: a change that nobody heard of any
+/// more may be carried out in the end.
+#[derive(Debug)]
+pub(super) struct MembershipRepair {
+    since: Instant,
+    next: Instant,
+}
+
+impl MembershipRepair {
+    pub fn new(now: Instant) -> Self {
+        MembershipRepair {
+            since: now,
+            next: now + REPAIR_INTERVAL,
+        }
+    }
+
+    /// When to go on.
+    pub fn next(&self) -> Instant {
+        self.next
+    }
+
+    /// Asks a member back, if it is time to look and one is missing.
+    pub fn go_on(
+        &mut self,
+        now: Instant,
+        nodes: &Nodes,
+        watch: &StatusPoller,
+        connections: &mut Connections<Tag>,
+    ) {
+        if now < self.next {
+            return;
+        }
+        self.next = now + REPAIR_INTERVAL;
+        let spokesman = watch.reconfiguration_target(nodes);
+        let Some((asked, (voters, _))) =
+            spokesman.and_then(|node| Some((node, watch.members_known_to(node, self.since)?)))
+        else {
+            return;
+        };
+        let missing = nodes
+            .members()
+            .into_iter()
+            .find(|member| !voters.contains(member));
+        if let (Some(missing), Some(address)) = (missing, nodes.http_address(asked)) {
+            let join = OutgoingRequest {
+                lane: FIRST_LANE - 1,
+                place: asked.0,
+                address,
+                bytes: request::reconfigure(Reconfigure::Join(NodeId(missing.0))),
+                deadline: now + ANSWER_LIMIT,
+                tag: Tag::Operator,
+            };
+            connections.send(join);
+        }
+    }
+}
+
+/// How far a change is.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ChangeProgress {
+    Waiting,
+    /// With what was seen.
+    Done(String),
+    /// With why.
+    Failed(String),
+}
+
+/// Nodes that leave, or join again, one after the other.
+#[derive(Debug)]
+pub(super) struct MembershipChange {
+    fault: u32,
+    leaving: bool,
+    nodes: VecDeque<Node>,
+    names: String,
+    since: Instant,
+    deadline: Instant,
+    next: Instant,
+    request_open: bool,
+    /// Whether the last answer called the change invalid, as one that is done already may be.
+    refused: bool,
+    /// The leader that a node named.
+    hint: Option<Node>,
+    /// What the last answer said.
+    last: String,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    error: String,
+    #[serde(default)]
+    message: String,
+    leader: Option<Node>,
+}
+
+impl MembershipChange {
+    pub fn new(fault: u32, nodes: &BTreeSet<Node>, leaving: bool, now: Instant) -> Self {
+        MembershipChange {
+            fault,
+            leaving,
+            nodes: nodes.iter().copied().collect(),
+            names: perjury_nemesis::list_nodes(nodes),
+            since: now,
+            deadline: now + if leaving { LEAVE_LIMIT } else { JOIN_LIMIT },
+            next: now,
+            request_open: false,
+            refused: false,
+            hint: None,
+            last: "nobody could be asked".to_owned(),
+        }
+    }
+
+    /// When to go on.
+    pub fn next(&self) -> Instant {
+        if self.request_open {
+            self.deadline
+        } else {
+            self.next.min(self.deadline)
+        }
+    }
+
+    /// Takes in an answer.
+    pub fn on_answered(&mut self, end: &RequestEnd, now: Instant) {
+        self.request_open = false;
+        self.refused = matches!(end, RequestEnd::Response { status: 400, .. });
+        self.hint = None;
+        self.next = now + EVERY;
+        match end {
+            RequestEnd::Response { status: 200, .. } => {
+                self.nodes.pop_front();
+                self.next = now;
+            }
+            RequestEnd::Response { status, body } => {
+                self.last = format!("status {status}");
+                if let Ok(refusal) = serde_json::from_slice::<Refusal>(body) {
+                    self.hint = refusal.leader;
+                    self.last = format!("{}: {}", refusal.error, refusal.message);
+                }
+            }
+            RequestEnd::NotSent(why) | RequestEnd::Lost(why) => self.last = (*why).to_owned(),
+            RequestEnd::TimedOut => self.last = "no answer in time".to_owned(),
+        }
+    }
+
+    /// Asks for the next step, if it is time to.
+    pub fn go_on(
+        &mut self,
+        now: Instant,
+        nodes: &Nodes,
+        watch: &StatusPoller,
+        connections: &mut Connections<Tag>,
+    ) -> ChangeProgress {
+        let spokesman = watch.reconfiguration_target(nodes);
+        let members = spokesman.and_then(|node| watch.members_known_to(node, self.since));
+        while let (Some(node), Some((voters, learners))) = (self.nodes.front(), &members)
+            && !self.request_open
+        {
+            let out = !voters.contains(node) && !learners.contains(node);
+            // Without a leader, the spokesman may not have heard yet that the node left.
+            let back = voters.contains(node) && (!watch.is_leaderless() || self.refused);
+            if (self.leaving && out) || (!self.leaving && back) {
+                self.nodes.pop_front();
+            } else {
+                break;
+            }
+        }
+        let Some(&node) = self.nodes.front() else {
+            let word = if self.leaving { "left" } else { "joined again" };
+            return ChangeProgress::Done(format!(
+                "{} {word} after {:.1} s",
+                self.names,
+                (now - self.since).as_secs_f64()
+            ));
+        };
+        if now >= self.deadline {
+            let word = if self.leaving { "let go" } else { "let in again" };
+            let limit = (self.deadline - self.since).as_secs();
+            return ChangeProgress::Failed(format!("{node} was not {word} within {limit} s: {}", self.last));
+        }
+        if self.request_open || now < self.next {
+            return ChangeProgress::Waiting;
+        }
+        self.next = now + EVERY;
+        if let Some(asked) = self.hint.take().or(spokesman)
+            && let Some(address) = nodes.http_address(asked)
+        {
+            let member = NodeId(node.0);
+            let change = if self.leaving {
+                Reconfigure::Leave(member)
+            } else {
+                Reconfigure::Join(member)
+            };
+            self.request_open = true;
+            connections.send(OutgoingRequest {
+                lane: FIRST_LANE + u64::from(self.fault),
+                place: asked.0,
+                address,
+                bytes: request::reconfigure(change),
+                deadline: now + ANSWER_LIMIT,
+                tag: Tag::Member { fault: self.fault },
+            });
+        }
+        ChangeProgress::Waiting
+    }
+}
