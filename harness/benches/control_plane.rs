@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Usage, UsageWho, getrusage};
-use perjury_node::{ClusterConfig, ProcessEnvironment};
 use perjury_nemesis::Plan;
+use perjury_node::{ClusterConfig, ProcessEnvironment};
 use perjury_results::{MachineRecord, RunStore, SCHEMA, TestRecord, Timestamp, run_id};
 use perjury_runner::{Notice, Options, Phase, Runner};
 

@@ -20,8 +20,10 @@ use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury_external::foreign::systems;
 use perjury_inject::host::processes;
 use perjury_inject::net::{self, NetworkKind};
-use perjury::subprocess;
+// Linking it lets this program start its own helper processes.
+use perjury as _;
 use perjury_checker::EventKind;
+use perjury_inject::subprocess;
 use perjury_nemesis::Plan;
 use perjury_runner::{Notice, Options, Phase, Runner};
 
@@ -32,10 +34,6 @@ const NODES: u16 = 3;
 const CLIENTS: usize = 10;
 
 fn main() -> ExitCode {
-    // This program is also what it starts.
-    if let Some(code) = subprocess::dispatch(std::env::args_os().skip(1)) {
-        return code;
-    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [first, listen, leader] = &arguments[..]
         && first == STORE
@@ -51,10 +49,10 @@ fn main() -> ExitCode {
     println!("| system | network | operations/s | half within | 99 % within | control |");
     println!("|---|---|---|---|---|---|");
     let none = BTreeMap::new();
-    let memory = Description::parse("memory.toml", Path::new("/"), &description(), &none);
-    let etcd = systems::find("etcd", &none).expect("it is described");
+    let memory =
+        Description::parse("memory.toml", Path::new("/"), &description(), &none).expect("a good description");
+    let etcd = systems::open("etcd", &none, true).expect("a good description");
     for described in [memory, etcd] {
-        let described = described.expect("a good description");
         if !described.missing_programs().is_empty() {
             println!("{} is not installed", described.name);
             continue;
@@ -97,15 +95,7 @@ fn measure(described: &Description, net: Box<dyn net::Net>, kind: NetworkKind, t
     let workload =
         perjury_workloads::build("register", &perjury_workloads::Options::default()).expect("a workload");
     let mut runner = Runner::new(options, workload, Plan::default()).expect("a runner");
-    let config = ForeignConfig {
-        description: described.clone(),
-        nodes: NODES,
-        workload: "register".to_owned(),
-        folder: folder.path().to_owned(),
-        disks: false,
-        clocks: false,
-        program: None,
-    };
+    let config = ForeignConfig::new(described.clone(), NODES, folder.path().to_owned());
     let before = (used(UsageWho::RUSAGE_SELF), used(UsageWho::RUSAGE_CHILDREN));
     let cluster = ForeignCluster::start(config, net).expect("the cluster starts");
     let mut seen = Seen {

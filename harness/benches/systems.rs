@@ -22,9 +22,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury_node::{ClusterConfig, ProcessEnvironment};
 use perjury_checker::{EventKind, Function, Outcome};
 use perjury_nemesis::Plan;
+use perjury_node::{ClusterConfig, ProcessEnvironment};
 use perjury_runner::{Notice, Options, Phase, Runner};
 use perjury_simulator::{RunOptions, Setup, run};
 use perjury_systems::ring::{CorrectPlacement, Ring};

@@ -1,10 +1,5 @@
 //! The command line.
 
-use std::process::ExitCode;
-
-fn main() -> ExitCode {
-    if let Some(code) = perjury::subprocess::dispatch(std::env::args_os().skip(1)) {
-        return code;
-    }
+fn main() -> std::process::ExitCode {
     perjury::cli::main()
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_nemesis::generals::{MessageKind, Order, ReportedMessage};
 use perjury_nemesis::Node;
+use perjury_nemesis::generals::{MessageKind, Order, ReportedMessage};
 use serde::{Deserialize, Serialize};
 
 use crate::words;

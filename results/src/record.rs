@@ -117,6 +117,9 @@ pub struct DescriptionRecord {
     /// What was asked for to link its nodes: `namespaces`, `proxies`, `loopback`; none for what suits the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
+    /// Whether a Rust test supplied the client or the workload, so that only that test can repeat the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub embedded: bool,
 }
 
 impl TestRecord {

@@ -1,9 +1,8 @@
-//! The workloads by name: what `--workload` takes and `list workloads` shows.
+//! The table of workloads. A row declares everything that the rest of Perjury needs to know about one.
 
 use std::fmt;
 
-use perjury_checker::quorum::Promise;
-
+use crate::guarantees::Guarantees;
 use crate::options::Options;
 use crate::workload::Workload;
 use crate::{
@@ -11,22 +10,47 @@ use crate::{
     transactions, transfers, view,
 };
 
-/// A workload that has a name.
+/// A row of the table.
 #[derive(Clone, Copy)]
 pub struct NamedWorkload {
-    /// The name on the command line.
+    /// The name that `--workload` takes.
     pub name: &'static str,
     /// A description in one sentence.
     pub about: &'static str,
-    /// The models that judge it, as `check --model` takes them.
+    /// The models that check it, as `check --model` takes them.
     pub models: &'static [&'static str],
+    /// What it needs from the system under test.
+    pub needs: Needs,
+    /// The guarantees that it can check.
+    pub guarantees: Guarantees,
     pub(crate) make: fn(&Options) -> Box<dyn Workload>,
 }
 
+/// What a workload needs from the system under test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needs {
+    /// These operations, as keys under `[client]` in a system file.
+    Operations(&'static [&'static str]),
+    /// A bundled system that lists the workload.
+    Bundled,
+    /// A Maelstrom node, or a client that knows Maelstrom's operations.
+    MaelstromOperations,
+    /// A Maelstrom node: the driver protocol cannot express the results.
+    MaelstromNode,
+}
+
 impl NamedWorkload {
-    /// A workload of this name.
+    /// Builds the workload.
     pub fn make(&self, options: &Options) -> Box<dyn Workload> {
         (self.make)(options)
+    }
+
+    /// The keys under `[client]` that it needs; empty if a system file cannot express it.
+    pub fn operations(&self) -> &'static [&'static str] {
+        match self.needs {
+            Needs::Operations(keys) => keys,
+            _ => &[],
+        }
     }
 }
 
@@ -36,141 +60,172 @@ impl fmt::Debug for NamedWorkload {
     }
 }
 
-/// Every workload, as `list workloads` shows them.
+/// Every workload but Maelstrom's, in the order of `list workloads`.
 pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "register",
-        about: "reads and writes of a few keys; no value is written twice",
+        about: "reads and writes of a few keys, with unique values",
         models: &["register"],
+        needs: Needs::Operations(&["read", "write"]),
+        guarantees: Guarantees::REGISTERS,
         make: |options| Box::new(register::RegisterWorkload::new(options)),
     },
     NamedWorkload {
         name: "cas",
-        about: "reads, writes and compare-and-sets that fight over a few keys; no value is written twice",
+        about: "reads, writes and compare-and-sets that contend for a few keys, with unique values",
         models: &["cas-register"],
+        needs: Needs::Operations(&["read", "write", "cas"]),
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(cas::CasWorkload::new(options)),
     },
     NamedWorkload {
         name: "append",
-        about: "appends a unique element to a key's list, reads the whole list: what is lost, doubled or reordered shows; \
-                unknown outcomes are retried in the same session",
+        about: "appends unique elements to lists and reads them; detects lost, duplicated and reordered elements",
         models: &["append-list"],
+        needs: Needs::Operations(&["members", "append"]),
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(append::AppendWorkload::new(options)),
     },
     NamedWorkload {
         name: "counter",
-        about: "increments that must not be applied twice, though unknown outcomes are retried in the same session",
+        about: "increments and reads; detects increments that are lost or applied twice",
         models: &["counter"],
+        needs: Needs::Operations(&["read", "increment"]),
+        guarantees: Guarantees::UPDATES,
         make: |options| Box::new(counter::CounterWorkload::new(options)),
     },
     NamedWorkload {
         name: "delete",
-        about: "reads, writes and removals of a few keys: what was removed must not come back",
+        about: "reads, writes and deletes of a few keys; detects deleted values that reappear",
         models: &["key-value"],
+        needs: Needs::Operations(&["read", "write", "delete"]),
+        guarantees: Guarantees::DELETES,
         make: |options| Box::new(delete::DeleteWorkload::new(options)),
     },
     NamedWorkload {
         name: "once",
-        about: "compare-and-sets from nil and reads of registers that are written once",
+        about: "compare-and-sets from nil and reads, on write-once registers",
         models: &["cas-register"],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(once::OnceWorkload::new(options)),
     },
     NamedWorkload {
         name: "probe",
-        about: "reads and writes at every node, steadily: each client stays at its node, as one that a partition holds there",
+        about: "steady reads and writes, with each client pinned to one node; used by `perjury probe`",
         models: &["register"],
+        needs: Needs::Operations(&["read", "write"]),
+        guarantees: Guarantees::REGISTERS,
         make: |options| Box::new(probe::ProbeWorkload::new(options)),
     },
     NamedWorkload {
         name: "probe-once",
-        about: "the same for registers that are written once",
+        about: "the probe workload for write-once registers",
         models: &["cas-register"],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(probe::ProbeWorkload::once(options)),
     },
     NamedWorkload {
         name: "probe-add",
-        about: "the same for stores that cannot overwrite: one addition to each key",
+        about: "the probe workload for stores that cannot overwrite: one addition to each key",
         models: &[],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(probe::ProbeWorkload::adding(options)),
     },
     NamedWorkload {
         name: "view",
-        about: "reads, writes, removals and members' lists at every node: once nothing is written any more all nodes agree, nothing \
-                acknowledged is missing, nothing removed comes back, and failures are detected",
+        about: "reads, writes, deletes and membership queries at every node; checks convergence and failure detection",
         models: &["key-value"],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(view::ViewWorkload::new(options)),
     },
     NamedWorkload {
         name: "set",
-        about: "adds unique elements, reads all at the end: nothing acknowledged is lost, nothing comes back twice",
+        about: "adds unique elements and reads them all at the end; detects lost and duplicated elements",
         models: &["set"],
+        needs: Needs::Operations(&["members", "add"]),
+        guarantees: Guarantees::UPDATES,
         make: |options| Box::new(set::SetWorkload::new(options)),
     },
     NamedWorkload {
         name: "txn-append",
-        about: "transactions that append unique elements to several lists and read them whole: they must be strictly \
-                serializable, also when unknown outcomes are retried in the same session",
+        about: "transactions that append unique elements to several lists and read them; checks an isolation level",
         models: &["list-append"],
+        needs: Needs::Operations(&["txn"]),
+        guarantees: Guarantees::LIST_TRANSACTIONS,
         make: |options| Box::new(transactions::TransactionsWorkload::append(options)),
     },
     NamedWorkload {
         name: "txn-register",
-        about: "transactions that write and read several registers; no value is written twice",
+        about: "transactions that read and write several registers, with unique values; checks an isolation level",
         models: &["rw-register"],
+        needs: Needs::Operations(&["txn"]),
+        guarantees: Guarantees::TRANSACTIONS,
         make: |options| Box::new(transactions::TransactionsWorkload::register(options)),
     },
     NamedWorkload {
         name: "bank",
-        about: "transfers among accounts, and reads of all: what they hold together never changes",
+        about: "transfers between accounts and reads of all of them; the total must not change",
         models: &["bank"],
+        needs: Needs::Operations(&["txn"]),
+        guarantees: Guarantees::BANK,
         make: |options| Box::new(bank::Bank::new(options)),
     },
     NamedWorkload {
         name: "long-fork",
-        about: "keys that are written once and read in groups: no two reads see two writes in different orders",
+        about: "keys that are written once and read in groups; no two reads may see two writes in opposite orders",
         models: &["long-fork", "rw-register"],
+        needs: Needs::Operations(&["txn"]),
+        guarantees: Guarantees::LONG_FORK,
         make: |options| Box::new(long_fork::LongFork::new(options)),
     },
     NamedWorkload {
         name: "commit",
-        about: "transactions that append to rows of several participants, some of which have to refuse: each takes effect \
-                everywhere or nowhere",
+        about: "transactions across participants, some of which must vote no; each takes effect everywhere or nowhere",
         models: &[],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(commit::CommitWorkload::new(options)),
     },
     NamedWorkload {
         name: "orders",
-        about: "orders that one participant takes or refuses, and of which others hear: each has its effect once, in the same \
-                order",
+        about: "orders that one participant accepts or rejects and publishes to the others; each takes effect once, in order",
         models: &[],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(orders::OrdersWorkload::new(options)),
     },
     NamedWorkload {
         name: "transfers",
-        about: "transfers between accounts of several participants: the sum stays what was paid in, and no account is overdrawn",
+        about: "transfers between accounts of several participants; the total must match the deposits, with no overdraft",
         models: &[],
+        needs: Needs::Bundled,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(transfers::TransfersWorkload::new(options)),
     },
 ];
 
-/// A workload by its name.
-///
-/// # Errors
-/// If none has this name; the error lists those that there are.
-pub fn build(name: &str, options: &Options) -> Result<Box<dyn Workload>, UnknownWorkload> {
-    match CATALOGUE
-        .iter()
-        .chain(maelstrom::CATALOGUE)
-        .find(|entry| entry.name == name)
-    {
-        Some(entry) => Ok(entry.make(options)),
-        None => Err(UnknownWorkload(name.to_owned())),
-    }
+/// The row of a workload, in either table.
+pub fn find(name: &str) -> Option<&'static NamedWorkload> {
+    let mut rows = CATALOGUE.iter().chain(maelstrom::CATALOGUE);
+    rows.find(|row| row.name == name)
 }
 
-/// Whether a workload can judge a system that promises so much of its registers.
-pub fn can_judge(name: &str, promise: Promise) -> bool {
-    promise != Promise::Sequential || matches!(name, "register" | "probe")
+/// The guarantees that a workload can check. One that is in no table checks linearizability.
+pub fn guarantees_of(name: &str) -> Guarantees {
+    find(name).map_or(Guarantees::LINEARIZABILITY, |row| row.guarantees)
+}
+
+/// Builds a workload by its name.
+///
+/// # Errors
+/// If no workload has this name.
+pub fn build(name: &str, options: &Options) -> Result<Box<dyn Workload>, UnknownWorkload> {
+    let row = find(name).ok_or_else(|| UnknownWorkload(name.to_owned()))?;
+    Ok(row.make(options))
 }
 
 /// No workload has this name.
@@ -182,7 +237,7 @@ impl fmt::Display for UnknownWorkload {
         let names: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
         write!(
             f,
-            "no workload is called {:?}; there are: {}",
+            "unknown workload {:?}; expected one of: {}",
             self.0,
             names.join(", ")
         )

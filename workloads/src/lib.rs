@@ -1,12 +1,12 @@
-//! The clients' workloads, each with its checkers.
+//! Workloads: the operations that clients perform, and the checks of the resulting history.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! A [`Workload`] draws one [`Call`] after the other; it neither sends them nor knows how a store carries them
-//! out. Whoever does maps them: `read`, `write` and `cas` as they are; `append` and `add` to an append to the
-//! key's list, `increment` to an addition to the key's integer; `read` reads any of them.
+//! A [`Workload`] generates one [`Call`] after another and performs no I/O. The environment maps each call to a request.
+//! To add a workload, write one file that implements the trait, and add a row to [`CATALOGUE`].
 
 mod common;
+mod guarantees;
 mod keys;
 mod options;
 mod rows;
@@ -33,6 +33,7 @@ pub mod transfers;
 pub mod view;
 pub mod workload;
 
-pub use catalogue::{CATALOGUE, NamedWorkload, UnknownWorkload, build, can_judge};
+pub use catalogue::{CATALOGUE, NamedWorkload, Needs, UnknownWorkload, build, find, guarantees_of};
+pub use guarantees::Guarantees;
 pub use options::Options;
 pub use workload::{Call, Coverage, Failovers, FaultCounts, MinimumCoverage, OutcomeCounts, Workload};

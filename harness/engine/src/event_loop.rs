@@ -22,6 +22,11 @@ pub type Step<'a> = &'a mut dyn FnMut(u64, Input, &mut Vec<Action>);
 pub struct Interrupter(Arc<dyn Fn() + Send + Sync>);
 
 impl Interrupter {
+    /// A handle that calls `interrupt`.
+    pub fn new(interrupt: impl Fn() + Send + Sync + 'static) -> Self {
+        Interrupter(Arc::new(interrupt))
+    }
+
     /// One that puts an event into a cluster's queue.
     pub fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
         // Sending fails only if the run is over.
@@ -36,10 +41,13 @@ impl Interrupter {
 
 /// A cluster as the loop sees it. Results go into the inbox, at once or later.
 pub trait Cluster {
+    /// Sends a client's request.
     fn send(&mut self, attempt: Attempt, inbox: &mut Inbox);
 
+    /// Injects a fault.
     fn inject_fault(&mut self, id: u32, fault: ResolvedFault, inbox: &mut Inbox);
 
+    /// Heals a fault.
     fn heal_fault(&mut self, id: u32, inbox: &mut Inbox);
 
     /// Handles one event, if one comes in time; returns whether it did.
@@ -48,6 +56,7 @@ pub trait Cluster {
     /// Does what is due, and returns when more will be.
     fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
 
+    /// Which nodes run, and which one leads.
     fn current_view(&mut self) -> ClusterView;
 }
 
@@ -70,10 +79,12 @@ impl Inbox {
         self.begin + Duration::from_nanos(at_ns)
     }
 
+    /// Queues an input for the runner.
     pub fn push(&mut self, input: Input) {
         self.inputs.push_back(input);
     }
 
+    /// Queues the outcome of an attempt.
     pub fn answer(&mut self, attempt: u64, answer: Answer) {
         self.push(Input::Answer { attempt, answer });
     }

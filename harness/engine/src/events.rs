@@ -6,17 +6,22 @@ use std::sync::Arc;
 use perjury_results::TestRecord;
 use perjury_runner::Notice;
 
+use crate::event_loop::Interrupter;
+
 /// Something that happened during a test.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub enum Event<'a> {
-    /// The run has its folder, and the cluster is about to start. The record has no credentials.
-    Started(&'a TestRecord),
+    /// The run has its folder, and the cluster is about to start. The record has no credentials. The line, if
+    /// there is one, says what will be checked.
+    Started(&'a TestRecord, Option<&'a str>),
     /// A line for the user. It may quote a node's output, so it has to be sanitized before it goes to a terminal.
     Note(&'a str),
+    /// The cluster is up. Until [`Event::Stopped`], the handle ends the run early, and the history so far is checked.
+    Running(&'a Interrupter),
     /// A phase, operation or fault.
     Notice(&'a Notice),
-    /// The cluster has stopped, and the history is being checked.
-    Checking,
+    /// The cluster has stopped, or did not start.
+    Stopped,
 }
 
 /// A listener for the events of a test. The default one discards them.

@@ -1,10 +1,37 @@
-//! The engine.
+//! The test engine: plans, runs, checks and stores one test, in any environment.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
+//! A [`TestSpec`] says what to test, and an [`Environment`] knows how to run its [`Target`]. [`run`] takes both and returns a
+//! [`StoredRun`]. It has two steps, which `replay` and `probe` call separately: [`plan`] turns the spec into the
+//! [`TestRecord`](perjury_results::TestRecord) that is stored as `test.json`, and [`execute`] runs a record. Progress goes to
+//! [`Events`]; nothing here prints.
 
+pub mod checks;
+mod environment;
 mod error;
 pub mod event_loop;
 mod events;
+mod executed;
+mod expect;
+mod full_disk;
+mod guarantee;
+mod notices;
+mod overload;
+mod plan;
+pub mod record;
+pub mod repeat;
+mod run;
+mod spec;
+pub mod timing;
+pub mod verdict;
 
-pub use error::StartError;
+pub use environment::{Environment, Profile, RunContext, UnsupportedFaults, reject_kinds};
+pub use error::{Error, Result, StartError};
 pub use events::{Event, Events};
+pub use executed::ExecutedTest;
+pub use expect::{Expectation, validate_isolation};
+pub use guarantee::Guarantee;
+pub use plan::plan;
+pub use run::{RunOptions, StoredRun, execute, run, store_history};
+pub use spec::{Bundled, Concurrency, MAX_NODES, Target, TestSpec};

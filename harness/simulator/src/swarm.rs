@@ -218,7 +218,8 @@ impl Swarm {
         let promise = systems::promise_for(&setup.system, &cluster);
         // A planted bug names its workload together with its settings.
         let can_pass = |name: &str| hint.is_some() || systems::can_pass(&setup.system, &cluster, name);
-        let judges = |name: &str| perjury_workloads::can_judge(name, promise) && can_pass(name);
+        let judges =
+            |name: &str| perjury_workloads::guarantees_of(name).suits_bundled(promise) && can_pass(name);
         if !judges(&setup.workload.name)
             && let Some(fit) = drawing.workloads.iter().find(|name| judges(name))
         {

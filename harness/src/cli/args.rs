@@ -12,19 +12,19 @@ use perjury_simulator::Scheduler;
 use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
-use super::feasible::NetworkArg;
-use super::maelstrom_args::{ConcurrencyArg, MaelstromArgs, NodesArg};
+use super::maelstrom_args::{MaelstromArgs, NodesArg};
 use super::parse::{duration, permille, rate, seconds_or_duration, setting};
 use super::quorums::QuorumArgs;
 use super::shards::ShardArg;
 use super::store::StoreArg;
-use perjury_external::foreign::description::Guarantee;
+use perjury_engine::{Concurrency, Guarantee};
+use perjury_inject::net::NetworkKind;
 
 /// What stands for every bundled system.
 pub const ALL_SYSTEMS: &str = "all";
 
-/// Maximum size of a cluster.
-pub(super) const MAX_NODES: u16 = 15;
+/// The system under test if none is named.
+pub const DEFAULT_SYSTEM: &str = "raft";
 
 /// Where nodes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -35,12 +35,37 @@ pub enum EnvironmentArg {
     Sim,
 }
 
+/// The kind of network between the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum NetworkArg {
+    /// As the faults need it: loopback if links stay whole, otherwise namespaces, or proxies where there are none.
+    Auto,
+    /// Each node in a network namespace of its own: partitions, delays, loss, duplicates, reordering.
+    Namespaces,
+    /// A proxy before each port, for machines without namespaces: partitions and delays of TCP.
+    Proxies,
+    /// Nodes talk to each other directly: no partitions.
+    Loopback,
+}
+
+impl NetworkArg {
+    /// The kind that was chosen, if one was.
+    pub fn name(self) -> Option<&'static str> {
+        match self {
+            NetworkArg::Auto => None,
+            NetworkArg::Namespaces => Some(NetworkKind::Namespaces.name()),
+            NetworkArg::Proxies => Some(NetworkKind::Proxies.name()),
+            NetworkArg::Loopback => Some(NetworkKind::Loopback.name()),
+        }
+    }
+}
+
 /// The options of a test.
 #[derive(Clone, Debug, Args)]
 pub struct TestArgs {
     /// System under test; `perjury list systems` names them. `all` tests each bundled one in turn. For your own system, the
     /// file that describes it, such as ./mykv.toml.
-    #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
+    #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
     /// Program of a node that speaks Maelstrom's protocol, with its arguments: it is tested instead of a system. The workload
     /// is one of Maelstrom's, `lin-kv` if not given.
@@ -73,7 +98,7 @@ pub struct TestArgs {
     pub nodes: Option<NodesArg>,
     /// Number of concurrent clients; 2n for two per node.
     #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value = "10")]
-    pub concurrency: ConcurrencyArg,
+    pub concurrency: Concurrency,
     /// Operations per second, of all clients together; 0 for as many as the cluster can take.
     #[arg(long, env = "PERJURY_RATE", default_value = "200", value_parser = rate)]
     pub rate: f64,
@@ -191,7 +216,7 @@ pub enum TargetArg {
 #[derive(Clone, Debug, Args, serde::Serialize, serde::Deserialize)]
 pub struct DrawArgs {
     /// System under test; `perjury list systems` names them.
-    #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
+    #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
     /// Faults to draw from for each run, comma-separated; `perjury list nemeses` names them.
     #[arg(
@@ -258,7 +283,7 @@ pub struct HuntArgs {
 #[derive(Debug, Args)]
 pub struct MatrixArgs {
     /// System under test; `perjury list systems` names them. `all` for the planted bugs of all of them.
-    #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
+    #[arg(long, env = "PERJURY_SYSTEM", default_value = DEFAULT_SYSTEM)]
     pub system: String,
     /// Only planted bugs whose names contain one of these texts, comma-separated.
     #[arg(long, env = "PERJURY_ONLY", value_delimiter = ',')]

@@ -1,11 +1,17 @@
 //! `perjury cluster`: starts a cluster and keeps it up, to be poked by hand.
 
 use std::io::Write;
+use std::path::Path;
 
-use perjury_runner::{Input, exit};
+use perjury_external::foreign::description::Description;
+use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
+use perjury_external::foreign::feasible;
+use perjury_runner::{Action, Input, exit};
 
+use super::interrupt::InterruptGuard;
+use super::listener::{self, Detail};
 use super::parse::setting;
-use super::{CommandError, Outcome, foreign};
+use super::{CommandError, Outcome};
 use perjury_node::cluster::RunningCluster;
 use perjury_node::environment::ClusterConfig;
 
@@ -32,18 +38,18 @@ const DEFAULT_NODES: u16 = 3;
 /// Starts a cluster, prints where it is, and keeps it up until Ctrl-C.
 pub fn cluster_command(args: &ClusterArgs) -> Outcome {
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
-    if let Some(description) = foreign::find(&args.system, &args.settings)? {
+    if let Some(description) = super::systems::find(&args.system, &args.settings)? {
         if args.mutant.is_some() {
             return Err(CommandError::Usage(
                 "bugs are planted in bundled systems only".to_owned(),
             ));
         }
-        return foreign::keep_up(description, args.nodes, logs.path());
+        return keep_up(description, args.nodes, logs.path());
     }
     let nodes = args.nodes.unwrap_or(DEFAULT_NODES);
     let mut config = ClusterConfig::new(&args.system, nodes, logs.path().to_owned());
     let (mutant, settings) =
-        super::spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
+        perjury_node::testing::choices::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     config.setup.settings = settings;
     config.setup.mutant = mutant.and_then(|name| Some(name.split_once('/')?.1.to_owned()));
     config.setup.options.seed = super::repeat::draw_seed();
@@ -81,5 +87,52 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
         Input::Trouble(problem) => say!("trouble: {problem}"),
         _ => {}
     });
+    Ok(exit::VALID)
+}
+
+/// Starts a cluster without a test, prints where it is, and keeps it up until Ctrl-C.
+fn keep_up(description: Description, nodes: Option<u16>, logs: &Path) -> Outcome {
+    let nodes = nodes.unwrap_or(description.nodes());
+    let progress = listener::events(Detail::Quiet);
+    let net = feasible::direct_network(&description, nodes, &progress)?;
+    let config = ForeignConfig {
+        progress,
+        ..ForeignConfig::new(description, nodes, logs.to_owned())
+    };
+    let mut cluster = ForeignCluster::prepare(config, net).map_err(CommandError::harness)?;
+    cluster.bring_up().map_err(CommandError::harness)?;
+    let interrupter = cluster.interrupter();
+    let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
+    let mut out = super::stdout::lock();
+    for (node, ports) in cluster.client_addresses() {
+        let ports: Vec<String> = ports
+            .iter()
+            .map(|(name, address)| format!("{name}={address}"))
+            .collect();
+        writeln!(out, "{node} {}", ports.join(" "))?;
+    }
+    out.flush()?;
+    drop(out);
+    say!(
+        "\nlogs are in {}\nCtrl-C stops it and removes its data",
+        logs.display()
+    );
+    if let Some(path) = cluster.write_password()? {
+        say!("the generated password is in {}", path.display());
+    }
+    let mut led = None;
+    let mut step = |_: u64, input: Input, actions: &mut Vec<Action>| match input {
+        Input::Interrupt => actions.push(Action::Finish),
+        Input::View(view) if view.leader != led => {
+            led = view.leader;
+            if let Some((node, _)) = led {
+                say!("{node} leads");
+            }
+        }
+        Input::NodeDied { node, reason } => say!("{node} died by itself: {reason}"),
+        Input::Trouble(problem) => say!("trouble: {problem}"),
+        _ => {}
+    };
+    cluster.run(&mut step, &mut |_| {});
     Ok(exit::VALID)
 }

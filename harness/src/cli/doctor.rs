@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use perjury_results::MachineRecord;
 use perjury_runner::exit;
 
-use super::{Outcome, foreign};
+use super::Outcome;
 use perjury_inject::host::allowed;
 #[cfg(target_os = "linux")]
 use perjury_inject::net::{Namespaces, Proxies};
@@ -185,7 +185,7 @@ fn check_root() -> Diagnostic {
 
 /// Which of the systems that come as descriptions have their programs here.
 fn check_systems() -> Diagnostic {
-    let found: Vec<String> = foreign::described_systems()
+    let found: Vec<String> = super::systems::described_systems()
         .into_iter()
         .map(|system| match system.install_hint {
             None => format!("{} is installed", system.name),

@@ -5,10 +5,12 @@ use std::io::Write;
 use clap::Args;
 use perjury_runner::exit;
 
+use super::listener::{self, Detail};
 use super::parse::setting;
-use super::{CommandError, Outcome, feasible, foreign};
+use super::{CommandError, Outcome};
 use perjury_external::foreign::environment::{ForeignCluster, ForeignConfig};
 use perjury_external::foreign::examine::{self, Examination};
+use perjury_external::foreign::feasible;
 
 /// The options of `try`.
 #[derive(Debug, Args)]
@@ -25,7 +27,7 @@ pub struct TryArgs {
 
 /// Shows what would be run, runs it, asks everything once, and names mistakes. Exits 0 if there are none.
 pub fn examine_command(args: &TryArgs) -> Outcome {
-    let description = foreign::find(&args.system, &args.settings)?.ok_or_else(|| {
+    let description = super::systems::find(&args.system, &args.settings)?.ok_or_else(|| {
         CommandError::Usage(format!(
             "{} comes with the program and needs no description; name a file: ./mykv.toml",
             args.system
@@ -39,17 +41,13 @@ pub fn examine_command(args: &TryArgs) -> Outcome {
         mistakes += 1;
         writeln!(out, "MISTAKE  {problem}\n")?;
     }
+    let progress = listener::events(Detail::Quiet);
+    let net = feasible::direct_network(&description, nodes, &progress)?;
     let config = ForeignConfig {
-        description: description.clone(),
-        nodes,
-        workload: "register".to_owned(),
-        folder: logs.path().to_owned(),
-        disks: false,
-        clocks: false,
-        program: None,
+        progress,
+        ..ForeignConfig::new(description.clone(), nodes, logs.path().to_owned())
     };
     let failed = |error: perjury_engine::StartError| CommandError::Usage(error.to_string());
-    let net = feasible::direct_network(&description, nodes)?;
     let mut cluster = ForeignCluster::prepare(config, net).map_err(failed)?;
     writeln!(out, "these commands are run, as you:")?;
     for (name, line) in cluster.commands() {

@@ -11,7 +11,7 @@ use perjury_simulator::explore::{
 
 use super::interrupt::{InterruptGuard, is_interrupted};
 use super::parse::setting;
-use super::{CommandError, Outcome, spec};
+use super::{CommandError, Outcome};
 
 /// The options of `explore`. Each bound is a total over all nodes.
 #[derive(Debug, Args)]
@@ -134,7 +134,8 @@ pub fn explore(args: &ExploreArgs) -> Outcome {
 }
 
 fn build_exploration(args: &ExploreArgs) -> Result<Exploration, CommandError> {
-    let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
+    let (mutant, settings) =
+        perjury_node::testing::choices::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
     let disk = match args.disk {
         Some(DiskArg::Instant) => DiskModel::Instant,
         Some(DiskArg::Later) => DiskModel::Later,

@@ -10,7 +10,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::check::model::Model;
 use super::store::StoreArg;
-use super::{Outcome, foreign, generals};
+use super::{Outcome, generals};
 use perjury_systems::registry::SYSTEMS;
 use perjury_systems::skeleton::settings::Setting;
 
@@ -124,7 +124,7 @@ pub fn list_command(args: &ListArgs) -> Outcome {
         render_table(&mut out, &rows)?;
     }
     if args.what == ListSubject::Systems && !args.json {
-        for system in foreign::described_systems() {
+        for system in super::systems::described_systems() {
             if let Some(how) = system.install_hint {
                 say!("{} is not installed here: {how}", system.name);
             }
@@ -164,7 +164,7 @@ fn list_systems() -> Vec<ListRow> {
     bundled
         .chain(generals)
         .chain([ListRow::new("memory", &columns)])
-        .chain(foreign::described_systems().iter().map(|system| {
+        .chain(super::systems::described_systems().iter().map(|system| {
             let columns = [
                 ("promise", system.promise),
                 ("workloads", &*system.workloads),

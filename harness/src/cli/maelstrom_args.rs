@@ -1,7 +1,6 @@
 //! The options of Maelstrom's own `test` command. They are translated into Perjury's options and settings, which are what a
 //! run stores and what its rerun command prints.
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -170,48 +169,5 @@ impl FromStr for NodesArg {
         count
             .map(|count| NodesArg { count, first })
             .ok_or("expected a number from 1 to 2000, or consecutive names from n0 or n1, such as n1,n2,n3")
-    }
-}
-
-/// A value of `--concurrency`: `10`, or `2n` for two clients per node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConcurrencyArg {
-    clients: u32,
-    per_node: bool,
-}
-
-impl ConcurrencyArg {
-    /// The number of clients of a cluster of this size.
-    pub fn total(self, nodes: u16) -> usize {
-        self.clients as usize * if self.per_node { usize::from(nodes) } else { 1 }
-    }
-}
-
-impl fmt::Display for ConcurrencyArg {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.clients, if self.per_node { "n" } else { "" })
-    }
-}
-
-impl From<u32> for ConcurrencyArg {
-    fn from(clients: u32) -> Self {
-        ConcurrencyArg {
-            clients,
-            per_node: false,
-        }
-    }
-}
-
-impl FromStr for ConcurrencyArg {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (number, per_node) = text
-            .strip_suffix('n')
-            .map_or((text, false), |number| (number, true));
-        let clients = number.parse().ok().filter(|clients| (1..=1000).contains(clients));
-        clients
-            .map(|clients| ConcurrencyArg { clients, per_node })
-            .ok_or("expected a number from 1 to 1000, or a multiple of the number of nodes, such as 2n")
     }
 }

@@ -1,40 +1,40 @@
 //! The command line: parses, dispatches, and turns what came of it into an exit code.
 
+/// Writes a message to standard error, without the control characters of any text that it quotes. A failed write is ignored.
+macro_rules! say {
+    ($($text:tt)*) => {{
+        let text = perjury_checker::words::sanitize_lines(&format!($($text)*)) + "\n";
+        let _ = std::io::Write::write_all(&mut std::io::stderr().lock(), text.as_bytes());
+    }};
+}
+
 mod args;
 mod check;
-mod checks;
 mod ci;
 mod cluster;
 mod command;
 mod config;
-mod credentials;
 mod doctor;
+mod environments;
 mod examine;
-mod execute;
-mod executed;
-mod expect;
 mod explore;
 mod export;
-mod feasible;
-mod foreign;
-mod full_disk;
 mod generals;
 mod generate;
 mod hunt;
 mod interrupt;
 mod list;
+mod listener;
 mod maelstrom;
 mod maelstrom_args;
 mod matrix;
 mod merge;
-mod overload;
 mod parse;
 mod play;
 mod probe;
 mod progress;
 mod proof_of_work;
 mod quorums;
-mod repeat;
 mod replay;
 mod run_file;
 mod runs;
@@ -44,12 +44,9 @@ mod shrink;
 mod spec;
 mod stdout;
 mod store;
+mod systems;
 mod table;
 mod test;
-mod test_record;
-mod timing;
-mod traitors;
-mod verdict;
 
 use std::io::Write;
 use std::path::Path;
@@ -58,6 +55,7 @@ use std::process::ExitCode;
 use clap::builder::FalseyValueParser;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgAction, CommandFactory, FromArgMatches};
+use perjury_engine::{Error as CommandError, repeat};
 use perjury_runner::exit;
 
 use command::{Cli, Command};
@@ -66,41 +64,18 @@ use command::{Cli, Command};
 const SLOW_BUILD: &str = "this is a development build, which simulates about ten times slower than a release build: \
                           `cargo run --release -- …` is worth its compile time here";
 
-/// Why a command could not do its work, and the exit code that says so.
-#[derive(Debug)]
-pub enum CommandError {
-    /// The user asked for something that there is not.
-    Usage(String),
-    /// The harness or the machine failed.
-    Harness(String),
-    /// A run came to an end, but not all of it could be kept.
-    Unkept {
-        /// How it ended.
-        code: u8,
-        /// What went wrong, and what the run proved.
-        problem: String,
-    },
-}
-
-impl From<std::io::Error> for CommandError {
-    fn from(error: std::io::Error) -> Self {
-        CommandError::Harness(error.to_string())
-    }
-}
-
 /// The result of a command: an exit code, or why there is none.
-pub type Outcome = Result<u8, CommandError>;
+type Outcome = Result<u8, CommandError>;
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
+    // A copy of this program under another name is not recognized as a helper process before `main`.
+    if let Some(code) = crate::subprocess::dispatch(std::env::args_os().skip(1)) {
+        return code;
+    }
     let code = dispatch().unwrap_or_else(|error| {
-        let (code, problem) = match error {
-            CommandError::Usage(problem) => (exit::USAGE, problem),
-            CommandError::Harness(problem) => (exit::HARNESS, problem),
-            CommandError::Unkept { code, problem } => (code, problem),
-        };
-        say!("error: {problem}");
-        code
+        say!("error: {error}");
+        error.exit_code()
     });
     ExitCode::from(stdout::finish(code))
 }

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use super::CommandError;
-
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
 }
@@ -42,12 +40,4 @@ pub fn permille(text: &str) -> Result<u64, String> {
         Ok(share) if (0.0..=1000.0).contains(&share) => Ok(share.round() as u64),
         _ => Err("write a share as 0.05 or as 5%; it is at most 1 or 100%".to_owned()),
     }
-}
-
-/// The options of a command, as if only these words had been given.
-pub fn parse_options<T: clap::Args>(words: &str) -> Result<T, CommandError> {
-    T::augment_args(clap::Command::new("perjury").no_binary_name(true))
-        .try_get_matches_from(words.split_whitespace())
-        .and_then(|matches| T::from_arg_matches(&matches))
-        .map_err(|error| CommandError::Harness(format!("cannot read the default options: {error}")))
 }

@@ -48,7 +48,7 @@ pub fn play_command(args: &PlayArgs) -> Outcome {
         .as_deref()
         .map(|mutant| {
             let mend = |_: &str| format!("{name} is a schedule of {}", schedule.system);
-            super::spec::mutant_of(&schedule.system, mutant, mend)
+            perjury_node::testing::choices::mutant_of(&schedule.system, mutant, mend)
         })
         .transpose()?;
     let played = schedule

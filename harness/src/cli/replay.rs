@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
+use perjury_engine::{RunOptions, execute};
+use perjury_external::foreign::credentials;
+use perjury_node::BundledSystem;
 use perjury_results::{Timestamp, run_id};
 use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};
 
 use super::args::DrawArgs;
-use super::execute::PreparedTest;
+use super::listener::{Detail, run_options};
 use super::parse::duration;
 use super::run_file::{self, RunSource};
 use super::store::StoreArg;
-use super::test::{RunContext, run_once};
-use super::{CommandError, Outcome, credentials, hunt, test_record};
+use super::test::conclude;
+use super::{CommandError, Outcome, environments, hunt};
 
 /// The options of `replay`.
 #[derive(Debug, clap::Args)]
@@ -45,11 +48,7 @@ fn hash(text: &str) -> Result<String, String> {
 
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {
-    let how = RunContext {
-        store: &args.store,
-        check_limit: args.check_limit,
-        json: args.json,
-    };
+    let options = run_options(&args.store, args.check_limit, Detail::of_test(args.json));
     match run_file::find(&args.store, &args.run)? {
         RunSource::Run(folder) => {
             let mut record = folder.read_test()?;
@@ -61,11 +60,14 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
             if record.environment != "sim" {
                 say!("repeating the same faults and operations; real processes do not repeat bit for bit");
             }
-            run_once(&record, PreparedTest::new(&record)?, &how).map(|(code, ..)| code)
+            conclude(
+                &execute(&mut *environments::of_record(&record), &record, &options)?,
+                args.json,
+            )
         }
         RunSource::Case(case, path) => {
             let command = run_file::replay_command(&path);
-            replay_case(*case, command, &how)
+            replay_case(*case, command, &options, args.json)
         }
         RunSource::Seed(seed) => {
             let swarm = hunt::build_swarm(&args.drawn)?;
@@ -73,7 +75,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
                 .draw_setup(seed)
                 .map_err(|error| CommandError::Usage(error.to_string()))?;
             perjury_simulator::validate(&setup).map_err(|error| CommandError::Usage(error.to_string()))?;
-            let mut case = run_file::new(setup, !args.drawn.black_box);
+            let mut case = perjury_node::testing::new_case(setup, !args.drawn.black_box);
             case.expected = args.hash.clone().map(|hash| ExpectedOutcome {
                 property: None,
                 hash,
@@ -81,7 +83,7 @@ pub fn replay(args: &ReplayArgs) -> Outcome {
                 steps: String::new(),
             });
             let command = hunt::rerun_command(&args.drawn, seed, args.hash.as_deref());
-            replay_case(case, command, &how)
+            replay_case(case, command, &options, args.json)
         }
     }
 }
@@ -94,11 +96,12 @@ fn version_warning(version: &str) {
     }
 }
 
-fn replay_case(case: ReplayCase, command: String, how: &RunContext<'_>) -> Outcome {
+fn replay_case(case: ReplayCase, command: String, options: &RunOptions, json: bool) -> Outcome {
     version_warning(&case.version);
-    let record = test_record::from_setup(&case.setup, "replay", "sim", command);
-    let (code, _, compared) = run_once(&record, PreparedTest::Simulation(Box::new(case)), how)?;
-    match compared {
+    let record = perjury_node::testing::setup::from_setup(&case.setup, "replay", "sim", command);
+    let mut system = BundledSystem::repeating(case);
+    let code = conclude(&execute(&mut system, &record, options)?, json)?;
+    match system.comparison.unwrap_or(Comparison::Nothing) {
         Comparison::Nothing => {}
         Comparison::Identical => say!("bit-identical: same trace hash"),
         Comparison::Different { event, now } => {

@@ -2,20 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use perjury_checker::quorum::{VISIBILITY_NS, Visibility};
+use perjury_node::testing::{PLAN, serialize_case};
 use perjury_results::{RunFolder, RunStore};
-use perjury_simulator::{ReplayCase, Setup};
-use perjury_systems::nwr::Nwr;
-use perjury_systems::replica::Replica;
+use perjury_simulator::ReplayCase;
 
 use super::store::StoreArg;
 use super::{CommandError, repeat};
-
-/// The file in a simulated run's folder that has everything that the run depends on.
-pub const PLAN: &str = "plan.json";
-
-/// Trials of a prediction of visibility: its shares are right to a percent.
-const TRIALS: u64 = 20_000;
 
 /// The source of a run that is to be repeated.
 pub enum RunSource {
@@ -103,29 +95,8 @@ fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
 
 /// Writes a run to a file.
 pub fn write(path: &Path, case: &ReplayCase) -> Result<(), CommandError> {
-    let failed = |error: std::io::Error| CommandError::Harness(format!("{}: {error}", path.display()));
-    let mut json = serde_json::to_vec_pretty(case).map_err(|error| failed(error.into()))?;
-    json.push(b'\n');
-    std::fs::write(path, json).map_err(failed)
-}
-
-/// A run that was not run yet.
-pub fn new(setup: Setup, invariants: bool) -> ReplayCase {
-    ReplayCase {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        invariants,
-        setup,
-        expected: None,
-        story: Vec::new(),
-    }
-}
-
-/// How soon after a write its reads should see it; empty unless it is a store of quorums.
-pub fn predicted_visibility(setup: &Setup) -> Vec<Visibility> {
-    if setup.system != Nwr::NAME {
-        return Vec::new();
-    }
-    perjury_simulator::predicted_visibility(setup, &VISIBILITY_NS, TRIALS).unwrap_or_default()
+    std::fs::write(path, serialize_case(case)?)
+        .map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))
 }
 
 /// The command that replays what is at a path.

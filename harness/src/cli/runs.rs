@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, StoreError, Timestamp, console};
+use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, Timestamp, console};
 use perjury_runner::exit;
 
 use super::parse::duration;
@@ -58,12 +58,6 @@ pub struct PruneArgs {
     /// Only print which runs would be deleted.
     #[arg(long, env = "PERJURY_DRY_RUN")]
     pub dry_run: bool,
-}
-
-impl From<StoreError> for CommandError {
-    fn from(error: StoreError) -> Self {
-        CommandError::Harness(error.to_string())
-    }
 }
 
 /// Finds a run that the user named.

@@ -110,7 +110,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
     let story = perjury_simulator::story(&shrunk.setup, case.invariants, most).map_err(usage_error)?;
     let mut small = ReplayCase {
         story: story.iter().map(ToString::to_string).collect(),
-        ..run_file::new(shrunk.setup, case.invariants)
+        ..perjury_node::testing::new_case(shrunk.setup, case.invariants)
     };
     let outcome = perjury_simulator::run(&small.setup, &small.run_options()).map_err(usage_error)?;
     small.expected = Some(ExpectedOutcome::of(&outcome));
@@ -249,7 +249,10 @@ fn record(found: &Likelihood) -> LikelihoodRecord {
 
 /// Draws it in the run's report, if the file is that of a run in a store. Says which report that is.
 fn draw(path: &Path, record: &LikelihoodRecord) -> Result<Option<PathBuf>, CommandError> {
-    let Some(dir) = path.parent().filter(|_| path.ends_with(run_file::PLAN)) else {
+    let Some(dir) = path
+        .parent()
+        .filter(|_| path.ends_with(perjury_node::testing::PLAN))
+    else {
         return Ok(None);
     };
     let folder = RunFolder::at(dir);

@@ -2,6 +2,7 @@
 
 mod containers;
 mod files;
+mod library;
 mod power;
 mod routing;
 mod store;
@@ -20,10 +21,6 @@ use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 
 fn main() -> ExitCode {
-    // Finding out which faults this machine allows starts this program as a keeper.
-    if let Some(code) = perjury::subprocess::dispatch(std::env::args_os().skip(1)) {
-        return code;
-    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.first().is_some_and(|first| first == store::STORE) {
         return store::main(&arguments[1..]);
@@ -45,6 +42,7 @@ fn main() -> ExitCode {
         ),
         Trial::test("faults_that_overlap_at_a_node_are_each_reported", overlapping),
     ];
+    trials.extend(library::trials());
     trials.extend(power::trials());
     trials.extend(files::trials());
     trials.extend(routing::trials());
@@ -284,19 +282,15 @@ fn overlapping() -> Result<(), Failed> {
 /// Has a cluster of one node carry out these actions all at once, and returns what it reports of faults.
 fn reports_on(mut asked: Vec<Action>) -> Result<Vec<String>, Failed> {
     let folder = tempfile::tempdir()?;
+    let description = Description::parse(
+        "mykv.toml",
+        folder.path(),
+        &described("none")?,
+        &Default::default(),
+    )?;
     let config = ForeignConfig {
-        description: Description::parse(
-            "mykv.toml",
-            folder.path(),
-            &described("none")?,
-            &Default::default(),
-        )?,
-        nodes: 1,
-        workload: "register".to_owned(),
-        folder: folder.path().to_owned(),
-        disks: false,
-        clocks: false,
         program: Some(env!("CARGO_BIN_EXE_perjury").into()),
+        ..ForeignConfig::new(description, 1, folder.path().to_owned())
     };
     let mut reported = Vec::new();
     let expected = asked.len();

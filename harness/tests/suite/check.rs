@@ -176,16 +176,11 @@ fn a_history_that_does_not_fit_into_memory_is_unknown() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn the_recorder_of_the_manual_writes_what_is_read() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let recorder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/recorder.py");
-    let recorded = match Command::new("python3").arg(recorder).output() {
-        Ok(recorded) => recorded,
-        Err(error) => {
-            println!("skipped: python3 does not start: {error}");
-            return;
-        }
-    };
+    let recorded = Command::new("python3").arg(recorder).output().expect("Python 3");
     assert!(recorded.status.success(), "{}", told(&recorded));
     std::fs::write(folder.path().join("history.jsonl"), &recorded.stdout).expect("written");
     ends_with(

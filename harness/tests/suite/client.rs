@@ -6,10 +6,10 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use mio::{Events, Poll};
+use perjury_checker::{Function, Value};
 use perjury_node::http::answer::interpret_response;
 use perjury_node::http::client::{Connections, OutgoingRequest, RequestEnd};
 use perjury_node::http::request;
-use perjury_checker::{Function, Value};
 use perjury_runner::Answer;
 use perjury_workloads::Call;
 

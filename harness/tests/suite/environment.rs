@@ -8,9 +8,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use perjury_node::ProcessEnvironment;
 use perjury_checker::Operation;
 use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, Packets, Plan, ResolvedFault};
+use perjury_node::ProcessEnvironment;
 use perjury_runner::{Options, Runner};
 use support::{Closed, Todo, config, run};
 

@@ -10,36 +10,30 @@ fn root() -> PathBuf {
         .to_owned()
 }
 
-/// Crate → what of the house it may stand on.
-const STANDS_ON: [(&str, &[&str]); 10] = [
-    ("checker", &[]),
-    ("systems", &[]),
-    ("nemesis", &[]),
-    ("generals", &["nemesis", "systems"]),
-    ("mining", &[]),
-    ("workloads", &["checker"]),
-    ("runner", &["checker", "nemesis", "workloads"]),
+/// Each crate's folder, and the other crates that it may depend on.
+const STANDS_ON: [(&str, &str); 14] = [
+    ("checker", ""),
+    ("nemesis", ""),
+    ("nemesis/inject", "nemesis"),
+    ("workloads", "checker"),
+    ("harness/runner", "checker nemesis workloads"),
+    ("results", "checker nemesis runner workloads"),
+    ("harness/engine", "checker nemesis results runner workloads"),
     (
-        "simulator",
-        &["checker", "nemesis", "runner", "systems", "workloads"],
+        "harness/external",
+        "checker engine inject nemesis results runner workloads",
     ),
+    ("systems", ""),
+    ("systems/generals", "nemesis systems"),
+    ("systems/mining", ""),
+    ("harness/simulator", "checker nemesis runner systems workloads"),
     (
-        "results",
-        &["checker", "generals", "nemesis", "runner", "workloads"],
+        "systems/node",
+        "checker engine inject nemesis results runner simulator systems workloads",
     ),
     (
         "harness",
-        &[
-            "checker",
-            "generals",
-            "mining",
-            "nemesis",
-            "results",
-            "runner",
-            "simulator",
-            "systems",
-            "workloads",
-        ],
+        "checker engine external generals inject mining nemesis node results runner simulator systems workloads",
     ),
 ];
 
@@ -48,11 +42,11 @@ const WITHOUT_IO: [&str; 8] = [
     "checker",
     "systems",
     "nemesis",
-    "generals",
-    "mining",
+    "systems/generals",
+    "systems/mining",
     "workloads",
-    "runner",
-    "simulator",
+    "harness/runner",
+    "harness/simulator",
 ];
 const IO_CRATES: [&str; 8] = [
     "tokio",
@@ -91,7 +85,10 @@ fn dependencies_point_one_way() {
     for (folder, may) in &allowed {
         for name in dependencies(folder) {
             if let Some(room) = name.strip_prefix("perjury-") {
-                assert!(may.contains(&room), "{folder} must not know of {room}");
+                assert!(
+                    may.split(' ').any(|name| name == room),
+                    "{folder} must not know of {room}"
+                );
             }
             assert_ne!(name, "perjury", "nothing stands on the harness");
         }
@@ -102,7 +99,7 @@ fn dependencies_point_one_way() {
     for member in members {
         let member = member.as_str().expect("a folder");
         assert!(
-            allowed.contains_key(member),
+            allowed.contains_key(member) || member.starts_with("examples/"),
             "say in this test what {member} stands on"
         );
     }
@@ -176,12 +173,12 @@ fn what_decides_takes_time_and_chance_as_inputs() {
 }
 
 #[test]
-fn every_crate_but_the_checker_says_that_it_is_internal() {
+fn every_crate_but_the_two_public_ones_says_that_it_is_internal() {
     for (folder, _) in STANDS_ON {
         let page = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).expect("a library");
         assert_eq!(
             page.contains("This crate is internal"),
-            folder != "checker",
+            !["checker", "harness"].contains(&folder),
             "{folder}"
         );
     }
@@ -215,13 +212,13 @@ fn imported_modules(text: &str, prefix: &str) -> Vec<String> {
 #[test]
 fn modules_import_each_other_in_no_circle() {
     // `models` holds the trait that every method takes, and also the catalogue that calls the methods by a model's name.
-    // `subprocess` is how the program starts itself.
     for (folder, prefix, exempt) in [
         ("checker/src", "crate::", "models"),
         ("results/src", "crate::", ""),
-        ("simulator/src", "crate::", ""),
-        ("harness/src", "crate::", "subprocess"),
-        ("harness/src/bundled", "crate::bundled::", ""),
+        ("harness/simulator/src", "crate::", ""),
+        ("harness/engine/src", "crate::", ""),
+        ("systems/node/src", "crate::", ""),
+        ("harness/src/api", "crate::api::", ""),
         ("harness/src/cli", "crate::cli::", ""),
     ] {
         let source = root().join(folder);
@@ -262,6 +259,25 @@ fn commands_print_through_the_handle_that_cannot_fail() {
             assert!(
                 !text.contains(banned),
                 "{} uses {banned}; use cli::stdout::lock",
+                file.display()
+            );
+        }
+    }
+}
+
+#[test]
+fn the_engine_and_its_environments_leave_printing_to_their_callers() {
+    let mut files = Vec::new();
+    for folder in ["harness/engine", "harness/external", "systems/node/src/testing"] {
+        sources(&root().join(folder), &mut files);
+    }
+    // The built-in driver is a process of its own, whose output is its protocol.
+    for file in files.iter().filter(|file| !file.ends_with("built_in.rs")) {
+        let text = std::fs::read_to_string(file).expect("a source file");
+        for banned in ["println!(", "io::stderr()", "io::stdout()", "clap::"] {
+            assert!(
+                !text.contains(banned),
+                "{} uses {banned}; send an Event",
                 file.display()
             );
         }

@@ -11,6 +11,7 @@ mod lockstep;
 mod maelstrom;
 mod orphans;
 mod probe;
+mod recorder;
 mod shards;
 mod support;
 mod traitors;

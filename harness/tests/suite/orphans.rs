@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use perjury_node::ProcessEnvironment;
 use perjury_nemesis::{Node, ResolvedFault};
+use perjury_node::ProcessEnvironment;
 use support::{Closed, Todo, config};
 
 /// Where the control process puts its files.

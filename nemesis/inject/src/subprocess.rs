@@ -1,5 +1,12 @@
 //! Helper processes. Each is this same program, started again with its role as the first argument.
 
+/// The name under which a helper process is started, whatever its file is called. It tells a helper from a test binary that
+/// was given a filter such as `node`.
+pub const PROGRAM: &str = "perjury";
+
+/// The running program on Linux. A helper process that a keeper starts has this as its name.
+pub const RUNNING: &str = "/proc/self/exe";
+
 /// The first argument of a node's process.
 pub const NODE: &str = "node";
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
 use askama::Template;
-use perjury_nemesis::generals::{Order, ReportedMessage};
 use perjury_nemesis::Node;
+use perjury_nemesis::generals::{Order, ReportedMessage};
 
 use super::page::{build_chips, policy_of};
 use super::picture::px;

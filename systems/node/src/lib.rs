@@ -9,7 +9,9 @@ pub mod environment;
 pub mod http;
 pub mod node;
 pub mod process;
+pub mod testing;
 pub mod traces;
 
 pub use environment::{ClusterConfig, Summary};
 pub use process::ProcessEnvironment;
+pub use testing::BundledSystem;

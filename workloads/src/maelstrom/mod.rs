@@ -1,7 +1,7 @@
-//! The workloads of Maelstrom's workshops, by the names that it has for them.
+//! Maelstrom's workloads, under its names.
 //!
-//! Sets and counters of nodes that gossip only converge. So they are left alone for a while before the final reads, and
-//! only these have to be complete; earlier ones must not show what was never added.
+//! Gossiped sets and counters only converge. The cluster therefore rests before the final reads, and only those have to be
+//! complete. Earlier reads must not return anything that was never added.
 
 mod counter;
 pub(crate) mod echo;
@@ -14,68 +14,89 @@ mod unique_ids;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::{Function, History, Moment, Outcome};
 
-use crate::catalogue::NamedWorkload;
+use crate::catalogue::{NamedWorkload, Needs};
+use crate::guarantees::Guarantees;
 
 /// Maelstrom's workloads.
 pub const CATALOGUE: &[NamedWorkload] = &[
     NamedWorkload {
         name: "echo",
-        about: "Maelstrom's: a node answers what it was sent",
+        about: "Maelstrom: a node responds with the text that it was sent",
         models: &["echo"],
+        needs: Needs::MaelstromNode,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |_| Box::new(echo::Echo::default()),
     },
     NamedWorkload {
         name: "unique-ids",
-        about: "Maelstrom's: nodes give out ids, and none twice",
+        about: "Maelstrom: nodes generate IDs, and no two may be equal",
         models: &["unique-ids"],
+        needs: Needs::MaelstromNode,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |_| Box::new(unique_ids::UniqueIds),
     },
     NamedWorkload {
         name: "broadcast",
-        about: "Maelstrom's: what one node is told, every node knows in the end",
+        about: "Maelstrom: a message sent to one node must eventually reach all",
         models: &["broadcast"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(grow_only::GrowOnly::new("broadcast", options)),
     },
     NamedWorkload {
         name: "g-set",
-        about: "Maelstrom's: a set that only grows, and is the same at every node in the end",
+        about: "Maelstrom: a grow-only set that must converge on every node",
         models: &["g-set"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(grow_only::GrowOnly::new("g-set", options)),
     },
     NamedWorkload {
         name: "g-counter",
-        about: "Maelstrom's: a counter that only grows, and is right at every node in the end",
+        about: "Maelstrom: a grow-only counter that must converge to the right value",
         models: &["g-counter"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(counter::Counter::grow_only(options)),
     },
     NamedWorkload {
         name: "pn-counter",
-        about: "Maelstrom's: the same for a counter that also falls",
+        about: "Maelstrom: a counter with increments and decrements that must converge",
         models: &["pn-counter"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(counter::Counter::both_ways(options)),
     },
     NamedWorkload {
         name: "lin-kv",
-        about: "Maelstrom's: linearizable reads, writes and compare-and-sets of a few keys",
+        about: "Maelstrom: linearizable reads, writes and compare-and-sets of a few keys",
         models: &["cas-register"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(lin_kv::LinKv::new(options)),
     },
     NamedWorkload {
         name: "kafka",
-        about: "Maelstrom's: logs in which each message has one offset, and no consumer skips any",
+        about: "Maelstrom: logs in which each message has one offset, and no consumer skips any",
         models: &["kafka"],
+        needs: Needs::MaelstromNode,
+        guarantees: Guarantees::LINEARIZABILITY,
         make: |options| Box::new(kafka::Kafka::new(options)),
     },
     NamedWorkload {
         name: "txn-list-append",
-        about: "Maelstrom's: transactions that read and append to lists",
+        about: "Maelstrom: transactions that read and append to lists",
         models: &["list-append"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::TRANSACTIONS,
         make: |options| Box::new(txn::Txn::new(TransactionModel::ListAppend, options)),
     },
     NamedWorkload {
         name: "txn-rw-register",
-        about: "Maelstrom's: transactions that read and write registers",
+        about: "Maelstrom: transactions that read and write registers",
         models: &["rw-register"],
+        needs: Needs::MaelstromOperations,
+        guarantees: Guarantees::TRANSACTIONS,
         make: |options| Box::new(txn::Txn::new(TransactionModel::RwRegister, options)),
     },
 ];

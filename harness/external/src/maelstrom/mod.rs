@@ -17,4 +17,7 @@ mod nodes;
 pub mod replies;
 mod services;
 pub mod settings;
+mod system;
 mod topology;
+
+pub use system::{DEFAULT_WORKLOAD, MaelstromNodes, parse_settings};

@@ -181,12 +181,6 @@ impl Nodes {
         self.running.iter().enumerate().filter_map(runs).collect()
     }
 
-    /// How often each node was started again.
-    pub fn restarts(&self) -> impl Iterator<Item = (Node, u64)> + '_ {
-        let restarts = |(place, starts): (usize, &u64)| (Node(place as u16 + 1), starts.saturating_sub(1));
-        self.starts.iter().enumerate().map(restarts)
-    }
-
     /// How a node came to its end that nobody asked to, with what it wrote last.
     pub fn describe_exit(&mut self, node: Node) -> String {
         let status = self

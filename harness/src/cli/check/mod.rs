@@ -19,11 +19,12 @@ use perjury_checker::recorded::{abridge_finding, mark_unknown};
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
+use perjury_engine::{checks, verdict};
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 use perjury_workloads::recorded::WorkloadModel;
 
-use super::{CommandError, Outcome, checks, ci, generals, verdict};
+use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
 use memory::MemoryMonitor;
 use model::Model;
@@ -325,7 +326,12 @@ impl<'a> CheckSettings<'a> {
         }
         let began = Instant::now();
         let mut findings = match has_history {
-            true => checks::judge(&record, &reading.history, &self.build_options())?,
+            true => checks::judge(
+                &*environments::of_record(&record),
+                &record,
+                &reading.history,
+                &self.build_options(),
+            )?,
             false => Vec::new(),
         };
         let stored = run.verdict().map_err(CommandError::from)?;
@@ -408,7 +414,7 @@ impl<'a> CheckSettings<'a> {
     /// What one history may cost.
     fn build_budget(&self) -> Budget {
         let memory = self.memory.clone();
-        let usual = budget_within(self.args.check_limit);
+        let usual = checks::budget_within(self.args.check_limit);
         let bytes = usual.bytes.min(memory.limit);
         usual
             .with_bytes(bytes)
@@ -425,12 +431,6 @@ fn parse_value(text: &str) -> Result<Value, CommandError> {
         ))),
         Err(_) => Ok(Value::from(text)),
     }
-}
-
-/// The default budget, spent after `limit`.
-pub fn budget_within(limit: Duration) -> Budget {
-    let began = Instant::now();
-    Budget::default().within(limit, move || began.elapsed())
 }
 
 /// The result for a history that was not checked.

@@ -3,15 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use perjury_checker::Event;
 use perjury_checker::words::sanitize;
-use perjury_results::{
-    Evidence, MachineRecord, RunStore, SCHEMA, TestRecord, Timestamp, VerdictRecord, report, run_id,
-};
+use perjury_engine::verdict;
+use perjury_results::{Evidence, TestRecord, Timestamp, VerdictRecord, report, run_id};
 
 use super::args::CheckArgs;
 use super::{FileResult, printable};
-use crate::cli::{CommandError, ci, repeat, verdict};
+use crate::cli::{CommandError, ci, repeat};
 
 /// Keeps a judged history, as far as that was asked for.
 pub fn store_judgement(
@@ -77,44 +75,20 @@ pub fn store_judgement(
         say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {
-        let folder = write(store, &evidence.test, &verdict, evidence.history.into_events())?;
-        say!("kept in {}", printable(&folder));
+        let (folder, _) =
+            perjury_engine::store_history(store, &evidence.test, &verdict, &evidence.history.into_events())?;
+        say!("kept in {}", printable(folder.path()));
     }
     Ok(())
 }
 
-fn write(
-    store: &Path,
-    test: &TestRecord,
-    verdict: &VerdictRecord,
-    events: Vec<Event>,
-) -> Result<std::path::PathBuf, CommandError> {
-    let mut writer = RunStore::at(store).create(test)?;
-    for event in &events {
-        writer.write_event(event)?;
-    }
-    let folder = writer.finish(verdict)?;
-    folder.write_reports(&folder.read_evidence()?)?;
-    Ok(folder.path().to_owned())
-}
-
 /// What there is to say of a history from elsewhere: little.
 fn record(args: &CheckArgs, file: &Path) -> TestRecord {
-    let now = Timestamp::now();
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name = if stem == "-" { "history".into() } else { stem };
     TestRecord {
-        schema: SCHEMA,
-        id: run_id(0, now),
-        name: format!("check-{}", sanitize(&name, 200)),
-        system: "recorded elsewhere".to_owned(),
-        workload: args.model.clone().unwrap_or_else(|| "as recorded".to_owned()),
-        environment: TestRecord::RECORDED.to_owned(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: MachineRecord::here(),
-        started_at: now,
         command: rerun_command(args, file),
-        ..TestRecord::default()
+        ..perjury_engine::record::of_history(format!("check-{}", sanitize(&name, 200)), args.model.as_deref())
     }
 }
 

@@ -9,10 +9,11 @@ use perjury_nemesis::catalogue::TRAITORS;
 use perjury_runner::exit;
 
 use super::{AGREEMENTS, Protocol, run_once};
-use crate::cli::args::{HuntArgs, MatrixArgs, TestArgs};
+use crate::cli::args::{HuntArgs, MatrixArgs};
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
-use crate::cli::{CommandError, Outcome, parse, repeat};
+use crate::cli::{CommandError, Outcome, repeat};
+use perjury_engine::{Bundled, Target, TestSpec};
 
 /// Agreements of a hunt, where no limit is given.
 const DEFAULT_AGREEMENTS: u64 = 100_000;
@@ -27,20 +28,29 @@ pub fn hunt(args: &HuntArgs, protocol: &'static Protocol) -> Outcome {
     };
     let otherwise = args.limit.map_or(DEFAULT_AGREEMENTS, |_| 1_000_000_000);
     let agreements = args.runs.unwrap_or(otherwise);
-    let mut test: TestArgs = parse::parse_options("")?;
-    test.system = protocol.name.to_owned();
-    test.nemesis = vec![nemesis];
-    test.nodes = drawn.nodes.map(Into::into);
-    test.mutant.clone_from(&drawn.mutant);
-    test.settings.clone_from(&drawn.settings);
-    if !drawn.settings.iter().any(|(name, _)| name == "agreements") {
-        test.settings
-            .push(("agreements".to_owned(), agreements.to_string()));
+    let mut settings = drawn.settings.clone();
+    if !settings.iter().any(|(name, _)| name == "agreements") {
+        settings.push(("agreements".to_owned(), agreements.to_string()));
     }
-    test.store = args.store.clone();
-    test.json = args.json;
+    let target = Bundled {
+        system: protocol.name.to_owned(),
+        mutant: drawn.mutant.clone(),
+        ..Bundled::default()
+    };
     let seed = args.seed.unwrap_or_else(repeat::draw_seed);
-    let (campaign, planted) = super::campaign(&test, protocol, seed)?;
+    let spec = TestSpec {
+        nemesis,
+        nodes: drawn.nodes,
+        settings,
+        ..TestSpec::new(Target::Bundled(target.clone()), seed)
+    };
+    let test = super::GeneralsTest {
+        target,
+        spec,
+        store: &args.store,
+        json: args.json,
+    };
+    let (campaign, planted) = super::campaign(&test, protocol)?;
     let began = Instant::now();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
     run_once(&test, protocol, &campaign, planted, &over)

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_engine::{Bundled, MAX_NODES, Target, TestSpec, verdict};
 use perjury_generals::planted::{PLANTED, PlantedBug};
 use perjury_generals::rules::Mistake;
 use perjury_generals::{
@@ -24,7 +25,8 @@ use perjury_systems::skeleton::settings::Setting;
 use super::args::TestArgs;
 use super::interrupt::InterruptGuard;
 use super::runs::print_verdict;
-use super::{CommandError, Outcome, repeat, spec, verdict};
+use super::store::StoreArg;
+use super::{CommandError, Outcome, repeat, spec};
 
 /// A protocol for generals.
 #[derive(Debug)]
@@ -89,6 +91,14 @@ pub fn find_protocol(name: &str) -> Option<&'static Protocol> {
     PROTOCOLS.iter().find(|protocol| protocol.name == name)
 }
 
+/// A test of generals. They have no clients or history, so the engine does not run it.
+struct GeneralsTest<'a> {
+    target: Bundled,
+    spec: TestSpec,
+    store: &'a StoreArg,
+    json: bool,
+}
+
 /// Runs the test that these options ask for.
 pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
     let of_clients = ["--workload", "--concurrency", "--rate", "--time-limit"];
@@ -102,8 +112,15 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     for run in 0..args.runs {
         let seed = first.wrapping_add(u64::from(run));
-        let (campaign, planted) = campaign(args, protocol, seed)?;
-        let code = run_once(args, protocol, &campaign, planted, &|| false)?;
+        let target = spec::bundled(args);
+        let test = GeneralsTest {
+            spec: spec::with_target(args, Target::Bundled(target.clone()), seed),
+            target,
+            store: &args.store,
+            json: args.json,
+        };
+        let (campaign, planted) = campaign(&test, protocol)?;
+        let code = run_once(&test, protocol, &campaign, planted, &|| false)?;
         if code != exit::VALID {
             return Ok(code);
         }
@@ -112,27 +129,33 @@ pub fn test_command(args: &TestArgs, protocol: &'static Protocol) -> Outcome {
 }
 
 fn campaign(
-    args: &TestArgs,
+    test: &GeneralsTest<'_>,
     protocol: &Protocol,
-    seed: u64,
 ) -> Result<(Campaign, Option<&'static PlantedBug>), CommandError> {
     let usage = |problem: String| CommandError::Usage(problem);
-    if !args.traitors.is_empty() {
+    if !test.target.traitors.is_empty() {
         return Err(usage(format!(
             "{} tries every set of traitors, so --traitor does not apply: use --set traitors=N and --set strategy=NAME",
             protocol.name
         )));
     }
-    let planted = find_planted_bug(args, protocol)?;
-    let mut settings: BTreeMap<&str, &str> = args
+    let planted = find_planted_bug(test, protocol)?;
+    let mut settings: BTreeMap<&str, &str> = test
+        .spec
         .settings
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    let generals = args
+    let generals = test
+        .spec
         .nodes
-        .map(|nodes| nodes.count)
-        .unwrap_or(planted.map_or(spec::DEFAULT_NODES, |planted| planted.generals));
+        .unwrap_or(planted.map_or(perjury_node::testing::DEFAULT_NODES, |planted| planted.generals));
+    if generals > MAX_NODES {
+        return Err(usage(format!(
+            "--nodes is at most {MAX_NODES} for {}",
+            protocol.name
+        )));
+    }
     let bears = match protocol.messages {
         MessageKind::Oral => (usize::from(generals) - 1) / 3,
         MessageKind::Signed => usize::from(generals).saturating_sub(2),
@@ -147,7 +170,7 @@ fn campaign(
     let given = given
         .map(|value| number("traitors", value, u64::from(generals)))
         .transpose()?;
-    let traitors = match args.nemesis.iter().map(|name| name.trim()).collect::<Vec<_>>()[..] {
+    let traitors = match test.spec.nemesis.split(',').map(str::trim).collect::<Vec<_>>()[..] {
         ["none"] => 0,
         [TRAITORS] => given.map_or_else(
             || planted.map_or(bears.clamp(1, 2), |planted| planted.traitors),
@@ -189,10 +212,10 @@ fn campaign(
         strategies,
         agreements,
         mistake: planted.map(|planted| planted.mistake),
-        seed,
+        seed: test.spec.seed,
     };
     match campaign.too_few() {
-        Some(why) if !args.unsafe_ && campaign.mistake != Some(Mistake::GuardMissing) => {
+        Some(why) if !test.target.exceeds_tolerance && campaign.mistake != Some(Mistake::GuardMissing) => {
             Err(usage(format!("{why} (--unsafe tries it all the same)")))
         }
         _ => Ok((campaign, planted)),
@@ -200,11 +223,14 @@ fn campaign(
 }
 
 fn find_planted_bug(
-    args: &TestArgs,
+    test: &GeneralsTest<'_>,
     protocol: &Protocol,
 ) -> Result<Option<&'static PlantedBug>, CommandError> {
-    let Some(name) = &args.mutant else { return Ok(None) };
-    let name = spec::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
+    let Some(name) = &test.target.mutant else {
+        return Ok(None);
+    };
+    let name =
+        perjury_node::testing::choices::mutant_of(protocol.name, name, |of| format!("add --system {of}"))?;
     let planted = PLANTED.iter().find(|planted| planted.info.name == name);
     planted.map(Some).ok_or_else(|| {
         CommandError::Usage(format!(
@@ -231,14 +257,14 @@ fn parse_strategy(name: &str, protocol: &Protocol) -> Result<Strategy, CommandEr
 
 /// Tries what is to be tried, or as much as can be until `over`, and leaves a run behind.
 fn run_once(
-    args: &TestArgs,
+    test: &GeneralsTest<'_>,
     protocol: &Protocol,
     campaign: &Campaign,
     planted: Option<&PlantedBug>,
     over: &dyn Fn() -> bool,
 ) -> Outcome {
-    let record = record(args, protocol, campaign, planted)?;
-    let writer = RunStore::at(&args.store.dir).create(&record)?;
+    let record = record(test, protocol, campaign, planted)?;
+    let writer = RunStore::at(&test.store.dir).create(&record)?;
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
@@ -278,26 +304,18 @@ fn run_once(
     let folder = writer.finish(&verdict)?;
     let evidence = folder.read_evidence()?;
     folder.write_reports(&evidence)?;
-    print_verdict(&folder, &evidence, args.json)?;
+    print_verdict(&folder, &evidence, test.json)?;
     Ok(exit_code)
 }
 
 fn record(
-    args: &TestArgs,
+    test: &GeneralsTest<'_>,
     protocol: &Protocol,
     campaign: &Campaign,
     planted: Option<&PlantedBug>,
 ) -> Result<TestRecord, CommandError> {
-    let like_any = TestArgs {
-        system: "raft".to_owned(),
-        nemesis: vec!["none".to_owned()],
-        mutant: None,
-        settings: Vec::new(),
-        workload: None,
-        plan: None,
-        ..args.clone()
-    };
-    let mut record = spec::record(&like_any, campaign.seed)?;
+    let mut record = perjury_engine::record::of_spec(&test.spec)?;
+    record.concurrency = test.spec.concurrency.total(campaign.generals);
     let nemesis = if campaign.traitors > 0 { TRAITORS } else { "none" };
     record.system = protocol.name.to_owned();
     record.workload = "order".to_owned();
@@ -308,8 +326,7 @@ fn record(
     record.nodes = campaign.generals;
     record.environment = "rounds".to_owned();
     record.mutant = planted.map(|planted| planted.info.name.to_owned());
-    record.settings = args.settings.iter().cloned().collect();
-    if args.name.is_none() {
+    if test.spec.name.is_none() {
         record.name = format!("{}-order-{nemesis}", protocol.name);
     }
     let mut line = format!(
@@ -327,7 +344,11 @@ fn record(
     line += &format!(
         " --seed {}{}",
         campaign.seed,
-        if args.unsafe_ { " --unsafe" } else { "" }
+        if test.target.exceeds_tolerance {
+            " --unsafe"
+        } else {
+            ""
+        }
     );
     record.command = line;
     Ok(record)

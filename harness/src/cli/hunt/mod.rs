@@ -15,12 +15,11 @@ use perjury_systems::registry;
 use serde::{Deserialize, Serialize};
 
 use super::args::{DrawArgs, HuntArgs};
-use super::execute::PreparedTest;
 use super::interrupt::{InterruptGuard, is_interrupted};
+use super::listener::{Detail, run_options};
 use super::shards::{self, ShardKind, ShardWriter};
 use super::store::StoreArg;
-use super::test::record_run;
-use super::{CommandError, Outcome, ci, generals, repeat, run_file, spec, test_record};
+use super::{CommandError, Outcome, ci, generals, repeat};
 pub use shard::merge;
 
 /// What telling a failed run apart from others may take.
@@ -217,8 +216,14 @@ fn report_campaign(
 
 /// What runs are drawn from.
 pub fn build_swarm(args: &DrawArgs) -> Result<Swarm, CommandError> {
-    let (mutant, settings) = spec::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
-    let workload = spec::choose_workload(&args.system, args.workload.as_deref(), &settings, None)?;
+    let (mutant, settings) =
+        perjury_node::testing::choices::resolve_mutant(&args.system, args.mutant.as_deref(), &args.settings)?;
+    let workload = perjury_node::testing::choices::choose_workload(
+        &args.system,
+        args.workload.as_deref(),
+        &settings,
+        None,
+    )?;
     let mut options = Options::default();
     if let Some(nodes) = args.nodes {
         options.nodes = nodes;
@@ -302,18 +307,20 @@ const CHECK_LIMIT: Duration = Duration::from_secs(60);
 /// Runs a failure once more, to leave behind what every run leaves behind.
 fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> StoredFailure {
     let again = rerun_command(drawn, found.seed, Some(&format!("{:016x}", found.hash)));
-    let case = run_file::new(found.setup.clone(), !drawn.black_box);
-    let record = test_record::from_setup(&case.setup, "hunt", "sim", again.clone());
-    let ready = PreparedTest::Simulation(Box::new(case));
-    let run = match record_run(&record, ready, store, CHECK_LIMIT, true) {
+    let case = perjury_node::testing::new_case(found.setup.clone(), !drawn.black_box);
+    let record = perjury_node::testing::setup::from_setup(&case.setup, "hunt", "sim", again.clone());
+    let options = run_options(store, CHECK_LIMIT, Detail::Quiet);
+    let run = match perjury_engine::execute(
+        &mut perjury_node::BundledSystem::repeating(case),
+        &record,
+        &options,
+    ) {
         Ok(run) => {
             ci::publish_run(&run.evidence);
             Some((record.id, run.folder.path().to_owned()))
         }
         // What was found is told all the same.
-        Err(
-            CommandError::Usage(why) | CommandError::Harness(why) | CommandError::Unkept { problem: why, .. },
-        ) => {
+        Err(why) => {
             say!("cannot keep the run of seed {}: {why}", found.seed);
             None
         }

@@ -7,7 +7,7 @@ use perjury_systems::replica::MutantInfo;
 
 use super::args::{EnvironmentArg, MatrixArgs};
 use super::shards::{ShardKind, ShardWriter};
-use super::{CommandError, Outcome, generals, spec};
+use super::{CommandError, Outcome, generals};
 
 /// Hunts every planted bug that was asked for. Exits 0 if each was found at least once, 2 if not.
 pub fn matrix_command(args: &MatrixArgs) -> Outcome {
@@ -15,7 +15,7 @@ pub fn matrix_command(args: &MatrixArgs) -> Outcome {
         args.part.refuse_option(&args.system)?;
         return generals::matrix_command(args, protocol);
     }
-    let systems = spec::bundled_systems(&args.system)?;
+    let systems = crate::cli::systems::bundled_systems(&args.system)?;
     let mutants: Vec<&'static MutantInfo> = systems
         .iter()
         .flat_map(|system| system.mutants)

@@ -15,7 +15,7 @@ use crate::cli::args::MatrixArgs;
 use crate::cli::interrupt::{InterruptGuard, is_interrupted};
 use crate::cli::shards::{self, MergeArgs, ShardSet};
 use crate::cli::table::{markdown_head, markdown_row, write_page};
-use crate::cli::{CommandError, Outcome, spec};
+use crate::cli::{CommandError, Outcome};
 
 /// Hunts in simulation, with invariants and without, and prints a table.
 pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantInfo], seed: u64) -> Outcome {
@@ -31,7 +31,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
     for system in systems {
         let mut base = Setup::new(
             system.name,
-            spec::choose_workload(system.name, None, &<_>::default(), None)?,
+            perjury_node::testing::choices::choose_workload(system.name, None, &<_>::default(), None)?,
             Options::default(),
         );
         base.scheduler = args.scheduler;

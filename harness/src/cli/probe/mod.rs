@@ -9,21 +9,19 @@ use std::time::Duration;
 use clap::Args;
 use perjury_checker::Options as CheckOptions;
 use perjury_checker::cap::{self, Kind, Partition, Probed};
+use perjury_engine::record::short_name;
+use perjury_engine::{Bundled, Guarantee, StoredRun, TestSpec, checks};
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Shape, StepKind, Target};
-use perjury_results::{Evidence, TestRecord};
+use perjury_results::Evidence;
 use perjury_runner::{FaultRecord, Phase, exit};
 use perjury_systems::registry::{self, System};
 
-use super::args::{ALL_SYSTEMS, EnvironmentArg, TestArgs};
-use super::checks::promise_of;
-use super::execute::PreparedTest;
-use super::feasible::NetworkArg;
+use super::args::{ALL_SYSTEMS, EnvironmentArg, NetworkArg};
 use super::interrupt::is_interrupted;
+use super::listener::{Detail, run_options};
 use super::parse::{duration, setting};
 use super::store::StoreArg;
-use super::test::{StoredRun, record_run};
-use super::{CommandError, Outcome, check, foreign, repeat, spec};
-use perjury_external::foreign::description::Guarantee;
+use super::{CommandError, Outcome, environments, repeat, spec, systems};
 
 /// The options of `probe`.
 #[derive(Clone, Debug, Args)]
@@ -83,17 +81,54 @@ pub struct ProbeArgs {
 
 /// What is probed of a system besides its usual settings: settings that promise something else, and planted bugs that have
 /// to show.
-const ALSO: &[&str] = &[
-    "--system raft --mutant ack-before-commit",
-    "--system raft --mutant minority-accepts-writes",
-    "--system raft --mutant read-local-at-any-node",
-    "--system raft --mutant error-as-empty",
-    "--system raft --mutant no-readmission-after-heal",
-    "--system zab --set reads=local,read-only=on",
-    "--system nwr --nodes 3 --isolate",
-    "--system nwr --nodes 3 --set w=1,r=1",
-    "--system nwr --nodes 5 --set n=4,w=2,r=1,sloppy=on",
+const ALSO: &[Variant] = &[
+    Variant::mutant("ack-before-commit"),
+    Variant::mutant("minority-accepts-writes"),
+    Variant::mutant("read-local-at-any-node"),
+    Variant::mutant("error-as-empty"),
+    Variant::mutant("no-readmission-after-heal"),
+    Variant::of("zab", None, &[("reads", "local"), ("read-only", "on")]),
+    Variant {
+        isolate: true,
+        ..Variant::of("nwr", Some(3), &[])
+    },
+    Variant::of("nwr", Some(3), &[("w", "1"), ("r", "1")]),
+    Variant::of(
+        "nwr",
+        Some(5),
+        &[("n", "4"), ("w", "2"), ("r", "1"), ("sloppy", "on")],
+    ),
 ];
+
+type Settings = &'static [(&'static str, &'static str)];
+
+struct Variant {
+    system: &'static str,
+    nodes: Option<u16>,
+    settings: Settings,
+    isolate: bool,
+    mutant: Option<&'static str>,
+}
+
+impl Variant {
+    const fn of(system: &'static str, nodes: Option<u16>, settings: Settings) -> Self {
+        Variant {
+            system,
+            nodes,
+            settings,
+            isolate: false,
+            mutant: None,
+        }
+    }
+
+    /// A mutant of Raft.
+    const fn mutant(name: &'static str) -> Self {
+        Variant {
+            mutant: Some(name),
+            ..Variant::of("raft", None, &[])
+        }
+    }
+}
 
 const SHORTEST_PHASE: Duration = Duration::from_secs(2);
 const LONGEST_PHASE: Duration = Duration::from_secs(3600);
@@ -123,7 +158,7 @@ pub fn probe_command(args: &ProbeArgs) -> Outcome {
         return Err(CommandError::Usage(why.to_owned()));
     }
     let mut rows = Vec::new();
-    for candidate in candidates(args)? {
+    for candidate in candidates(args) {
         let row = probe_one(&candidate, seed);
         // A run that was cut short shows nothing.
         if is_interrupted() {
@@ -172,9 +207,9 @@ fn choose_workload(system: &System) -> Option<&'static str> {
 }
 
 /// The probes to run: the one that was asked for, or every bundled system with its variants.
-fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, CommandError> {
+fn candidates(args: &ProbeArgs) -> Vec<ProbeArgs> {
     if args.system != ALL_SYSTEMS {
-        return Ok(vec![args.clone()]);
+        return vec![args.clone()];
     }
     let mut candidates = Vec::new();
     for system in registry::SYSTEMS {
@@ -187,34 +222,36 @@ fn candidates(args: &ProbeArgs) -> Result<Vec<ProbeArgs>, CommandError> {
             ..args.clone()
         };
         candidates.push(usual.clone());
-        for variant in ALSO
-            .iter()
-            .filter(|line| line.split(' ').nth(1) == Some(system.name))
-        {
-            let own: ProbeArgs = super::parse::parse_options(variant)?;
+        for variant in ALSO.iter().filter(|variant| variant.system == system.name) {
+            let settings = variant.settings.iter();
             candidates.push(ProbeArgs {
-                nodes: own.nodes.or(args.nodes),
-                isolate: own.isolate || args.isolate,
-                settings: own.settings,
-                mutant: own.mutant,
+                nodes: variant.nodes.or(args.nodes),
+                isolate: variant.isolate || args.isolate,
+                settings: settings
+                    .map(|&(name, value)| (name.to_owned(), value.to_owned()))
+                    .collect(),
+                mutant: variant.mutant.map(str::to_owned),
                 ..usual.clone()
             });
         }
     }
-    Ok(candidates)
+    candidates
 }
 
 fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
-    let record = record(args, seed)?;
-    let ready = PreparedTest::new(&record)?;
-    let record = super::credentials::redact(&record);
-    let promise = promise_of(&record);
+    let spec = test_spec(args, seed)?;
+    let mut environment = environments::of_target(&spec.target);
+    let mut record = perjury_engine::plan(&*environment, &spec)?;
+    record.plan = plan(args, record.nodes);
+    record.waits.clear();
+    let options = run_options(&args.store, args.check_limit, Detail::Quiet);
     let StoredRun {
         folder,
         summary,
         mut evidence,
-        ..
-    } = record_run(&record, ready, &args.store, args.check_limit, true)?;
+    } = perjury_engine::execute(&mut *environment, &record, &options)?;
+    let record = environment.redact(&record);
+    let promise = checks::promise_of(&*environment, &record);
     if let Some(trouble) = summary.trouble.first() {
         return Err(CommandError::Harness(trouble.clone()));
     }
@@ -225,7 +262,7 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
         CommandError::Harness("the partition did not take hold, or was not mended".to_owned())
     })?;
     let options = CheckOptions {
-        budget: check::budget_within(args.check_limit),
+        budget: perjury_engine::checks::budget_within(args.check_limit),
         ..CheckOptions::default()
     };
     let mut probed = cap::probe(&evidence.history, &partition, promise, &options);
@@ -256,13 +293,13 @@ fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
 }
 
 /// The test that a probe is.
-fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, CommandError> {
+fn test_spec(args: &ProbeArgs, seed: u64) -> Result<TestSpec, CommandError> {
     let workload = registry::find_system(&args.system)
         .and_then(choose_workload)
         .unwrap_or("probe");
-    let (env, nodes) = match foreign::find(&args.system, &args.settings)? {
+    let (env, nodes) = match systems::find(&args.system, &args.settings)? {
         Some(description) => (EnvironmentArg::Process, description.nodes()),
-        None => (EnvironmentArg::Sim, spec::DEFAULT_NODES),
+        None => (EnvironmentArg::Sim, perjury_node::testing::DEFAULT_NODES),
     };
     let (env, nodes) = (args.env.unwrap_or(env), args.nodes.unwrap_or(nodes));
     if nodes < 3 {
@@ -271,31 +308,25 @@ fn record(args: &ProbeArgs, seed: u64) -> Result<TestRecord, CommandError> {
             args.system
         )));
     }
-    let usual: TestArgs = super::parse::parse_options("")?;
-    let test = TestArgs {
+    let bundled = Bundled {
         system: args.system.clone(),
+        simulated: env == EnvironmentArg::Sim,
+        mutant: args.mutant.clone(),
+        ..Bundled::default()
+    };
+    Ok(TestSpec {
         workload: Some(workload.to_owned()),
-        nemesis: vec!["partition".to_owned()],
-        nodes: Some(nodes.into()),
+        nemesis: "partition".to_owned(),
+        nodes: Some(nodes),
         concurrency: (args.clients * u32::from(nodes)).into(),
         rate: args.rate.into(),
-        keys: None,
-        values: None,
         time_limit: Some(3 * args.phase),
-        mutant: args.mutant.clone(),
         settings: args.settings.clone(),
-        env,
         expect: args.expect,
-        network: args.network,
-        plan: None,
-        name: Some(format!("probe-{}", foreign::folder_name(&args.system))),
-        ..usual
-    };
-    let mut record = spec::record(&test, seed)?;
-    record.plan = plan(args, nodes);
-    record.waits.clear();
-    record.command = rerun_command(args, nodes, seed);
-    Ok(record)
+        name: Some(format!("probe-{}", short_name(&args.system))),
+        rerun: Some(rerun_command(args, nodes, seed)),
+        ..TestSpec::new(spec::target(bundled, None, args.network)?, seed)
+    })
 }
 
 /// One partition, with whoever leads in the minority, or with every node alone.
@@ -327,7 +358,10 @@ fn rerun_command(args: &ProbeArgs, nodes: u16, seed: u64) -> String {
         repeat::shell_quote(&args.system)
     )];
     if let Some(env) = args.env {
-        words.push(format!("--env {}", spec::environment_name(env)));
+        words.push(format!(
+            "--env {}",
+            perjury_node::testing::environment_name(env == EnvironmentArg::Sim)
+        ));
     }
     words.push(format!("--nodes {nodes} --clients {}", args.clients));
     let time = |time| repeat::duration_arg(time);

@@ -25,7 +25,7 @@ impl ProbeRow {
             .iter()
             .map(|(name, value)| format!(" {name}={value}"));
         let mut settings: String = settings.collect();
-        if self.nodes != super::spec::DEFAULT_NODES {
+        if self.nodes != perjury_node::testing::DEFAULT_NODES {
             settings += &format!(", {} nodes", self.nodes);
         }
         if self.isolate {

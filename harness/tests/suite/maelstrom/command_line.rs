@@ -31,6 +31,7 @@ fn latest_test(folder: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn options_take_effect_and_are_repeated() {
     let folder = folder();
     let line = "test -w broadcast --bin 'my node' quirks.py none --nodes n1,n2,n3 --time-limit 2 --rate 40.5 --latency 20 \
@@ -68,6 +69,7 @@ fn options_take_effect_and_are_repeated() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn transactions_have_the_shape_and_the_model_that_were_asked_for() {
     let folder = folder();
     let line = "test -w txn-rw-register --bin 'my node' node.py alone --node-count 2 --time-limit 2 --key-count 2 \
@@ -102,6 +104,7 @@ fn transactions_have_the_shape_and_the_model_that_were_asked_for() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn a_rate_of_zero_sends_no_requests() {
     let folder = folder();
     let line = "test -w lin-kv --bin 'my node' quirks.py none --node-count 1 --time-limit 1 --rate 0 --log-net-send --topology line";
@@ -111,6 +114,7 @@ fn a_rate_of_zero_sends_no_requests() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn what_cannot_be_done_is_rejected_with_its_reason() {
     let folder = folder();
     for (options, reason) in [

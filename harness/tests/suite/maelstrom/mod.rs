@@ -7,13 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Runs a test with a node of `node.py`, or with a file under `examples/`; its exit code and what it printed.
-/// None where there is no Python to run them with.
-fn test(node: &str, workload: &str, more: &[&str]) -> Option<(i32, String)> {
-    let found = Command::new("python3").arg("--version").output();
-    if !found.is_ok_and(|output| output.status.success()) {
-        eprintln!("skipped: there is no python3 here");
-        return None;
-    }
+fn test(node: &str, workload: &str, more: &[&str]) -> (i32, String) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let program = match node.strip_suffix(".py") {
         Some(_) => folder
@@ -21,7 +15,10 @@ fn test(node: &str, workload: &str, more: &[&str]) -> Option<(i32, String)> {
             .join(node)
             .display()
             .to_string(),
-        None => format!("{} {node}", folder.join("tests/suite/maelstrom/node.py").display()),
+        None => format!(
+            "{} {node}",
+            folder.join("tests/suite/maelstrom/node.py").display()
+        ),
     };
     let store = tempfile::tempdir().expect("a folder");
     let output = Command::new(env!("CARGO_BIN_EXE_perjury"))
@@ -44,24 +41,24 @@ fn test(node: &str, workload: &str, more: &[&str]) -> Option<(i32, String)> {
         .output()
         .expect("the program runs");
     let said = [output.stdout, output.stderr].concat();
-    Some((
+    (
         output.status.code().unwrap_or(-1),
         String::from_utf8_lossy(&said).into_owned(),
-    ))
+    )
 }
 
 #[track_caller]
 fn ends(node: &str, workload: &str, more: &[&str], code: i32, words: &str) {
-    if let Some((ended, said)) = test(node, workload, more) {
-        assert_eq!(ended, code, "{node} {workload}: {said}");
-        assert!(
-            said.contains(words),
-            "{node} {workload} says nothing of {words:?}: {said}"
-        );
-    }
+    let (ended, said) = test(node, workload, more);
+    assert_eq!(ended, code, "{node} {workload}: {said}");
+    assert!(
+        said.contains(words),
+        "{node} {workload} says nothing of {words:?}: {said}"
+    );
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn right_nodes_pass() {
     ends("echo", "echo", &[], 0, "VALID");
     ends("ids", "unique-ids", &["--nemesis", "partition"], 0, "VALID");
@@ -75,6 +72,7 @@ fn right_nodes_pass() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn wrong_nodes_are_convicted() {
     ends("echo-forgets", "echo", &[], 1, "was answered");
     ends("ids-by-number", "unique-ids", &[], 1, "INVALID");
@@ -83,6 +81,7 @@ fn wrong_nodes_are_convicted() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
     let cut = ["--nemesis", "partition,packets", "--interval", "300ms"];
     ends("broadcast.py", "broadcast", &cut, 1, "lost");
@@ -98,12 +97,14 @@ fn a_message_that_is_told_once_is_lost_and_one_that_is_told_again_is_not() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn logs_pass_with_n0_as_their_leader_and_fail_without_one() {
     ends("leader", "kafka", &[], 0, "with none skipped");
     ends("alone", "kafka", &[], 1, "Inconsistent offset");
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn transactions_are_judged_at_the_level_that_was_asked_for() {
     ends("leader", "txn-list-append", &[], 0, "VALID");
     ends("alone", "txn-rw-register", &[], 1, "INVALID");
@@ -124,6 +125,7 @@ fn transactions_are_judged_at_the_level_that_was_asked_for() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn missing_and_malformed_replies_are_named() {
     let total = [
         "--set=availability=total",
@@ -135,6 +137,7 @@ fn missing_and_malformed_replies_are_named() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn efficiency_can_be_asked_for() {
     let few = ["--set", "messages-per-op=0.1"];
     ends(
@@ -147,6 +150,7 @@ fn efficiency_can_be_asked_for() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn what_is_no_message_is_said_with_the_mend() {
     ends("talks", "echo", &[], 255, "belongs on standard error");
     ends("echo", "cas", &[], 254, "is no workload of Maelstrom's");

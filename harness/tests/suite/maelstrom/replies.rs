@@ -34,16 +34,19 @@ fn verdict(node: &str, options: &str, code: i32) -> String {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn ids_beyond_64_bits_are_distinct() {
     verdict("quirks.py none", "-w unique-ids --nodes 2", 0);
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn bodies_arrive_byte_for_byte_and_reads_are_sets() {
     verdict("quirks.py none", "-w broadcast --nodes 2 --set settle-ms=2000", 0);
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn a_counter_must_not_apply_part_of_an_addition() {
     let out = verdict(
         "quirks.py adds-half",
@@ -54,6 +57,7 @@ fn a_counter_must_not_apply_part_of_an_addition() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn a_log_must_list_its_commits() {
     let out = verdict(
         "node.py forgets-commits",
@@ -64,11 +68,13 @@ fn a_log_must_list_its_commits() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn followers_may_reject_requests() {
     verdict("node.py followers-reject", "-w lin-kv --nodes 3", 0);
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn the_verdict_shows_the_whole_traceback() {
     let out = verdict("quirks.py crashes", "-w unique-ids --nodes 1", 1);
     assert!(
@@ -78,6 +84,7 @@ fn the_verdict_shows_the_whole_traceback() {
 }
 
 #[test]
+#[ignore = "needs Python 3"]
 fn a_malformed_reply_is_the_headline() {
     for (habit, expected, quoted) in [
         ("strings", "`messages` as a list of integers", r#""messages": [""#),

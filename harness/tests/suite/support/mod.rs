@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use perjury_node::{ClusterConfig, ProcessEnvironment, Summary};
 use perjury_checker::{Function, Value};
 use perjury_nemesis::{Node, ResolvedFault};
+use perjury_node::{ClusterConfig, ProcessEnvironment, Summary};
 use perjury_runner::{Action, Answer, Attempt, Input, Notice, Phase};
 use perjury_workloads::Call;
 

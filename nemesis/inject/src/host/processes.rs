@@ -14,7 +14,7 @@ const MAX_DESCRIPTORS: u64 = 1 << 16;
 
 /// Asks for as many descriptors as this user may have, for this process and those that it starts: every client may have a
 /// connection to every node, and a keeper holds every file of the disk that it serves.
-pub(crate) fn raise_descriptor_limit() {
+pub fn raise_descriptor_limit() {
     if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
         // If it is not granted, connections beyond the limit fail, and say so.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, most.min(MAX_DESCRIPTORS), most);

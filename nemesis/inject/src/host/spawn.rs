@@ -9,6 +9,7 @@ use std::process::{Child, Command};
 use std::sync::{LazyLock, mpsc};
 
 use super::sys;
+use crate::subprocess;
 
 type Order = (Command, mpsc::Sender<io::Result<Child>>);
 
@@ -54,11 +55,13 @@ pub fn this_program(program: Option<&Path>) -> io::Result<Command> {
     }
     // The file may be replaced while a run goes on (somebody builds); this link still leads to what is running, so
     // that a node that is started again is the same program.
-    let running = Path::new("/proc/self/exe");
-    if cfg!(target_os = "linux") && running.exists() {
-        let mut command = Command::new(running);
-        command.arg0("perjury");
-        return Ok(command);
-    }
-    std::env::current_exe().map(Command::new)
+    let running = Path::new(subprocess::RUNNING);
+    let path = if cfg!(target_os = "linux") && running.exists() {
+        running.to_owned()
+    } else {
+        std::env::current_exe()?
+    };
+    let mut command = Command::new(path);
+    command.arg0(subprocess::PROGRAM);
+    Ok(command)
 }

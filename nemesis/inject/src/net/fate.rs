@@ -19,13 +19,16 @@ const PARETO_SHAPE: f64 = 2.5;
 /// No delay is longer than so many means.
 const LONGEST_DELAY_MEANS: f64 = 20.0;
 
+/// What happens to one packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PacketFate {
+pub struct PacketFate {
+    /// Whether it is dropped.
     pub dropped: bool,
     /// How long it is held back. It keeps its place among the packets of the link.
     pub delay: Duration,
     /// How long it is held back besides, while others pass.
     pub overtaken: Duration,
+    /// How many copies of it arrive.
     pub copies: u32,
 }
 
@@ -35,7 +38,7 @@ fn bump(count: &AtomicU64) {
 
 /// Draws a packet's fate and counts what is done to it. Every fault draws the same number of times for every
 /// packet, so that the fate of one packet does not shift the fates of all that follow.
-pub(crate) fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketFate {
+pub fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketFate {
     let mut fate = PacketFate {
         copies: 1,
         ..PacketFate::default()

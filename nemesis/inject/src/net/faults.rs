@@ -30,14 +30,19 @@ impl Hits {
 
 /// The same, while it is counted. One thread adds; another reads when it is over.
 #[derive(Debug, Default)]
-pub(crate) struct HitCounters {
+pub struct HitCounters {
+    /// See [`Hits::dropped`].
     pub dropped: AtomicU64,
+    /// See [`Hits::delayed`].
     pub delayed: AtomicU64,
+    /// See [`Hits::duplicated`].
     pub duplicated: AtomicU64,
+    /// See [`Hits::reordered`].
     pub reordered: AtomicU64,
 }
 
 impl HitCounters {
+    /// The current counts.
     pub fn hits(&self) -> Hits {
         Hits {
             dropped: self.dropped.load(Ordering::Relaxed),
@@ -50,14 +55,17 @@ impl HitCounters {
 
 /// A fault that is active on a link.
 #[derive(Clone, Debug)]
-pub(crate) struct ActiveFault {
+pub struct ActiveFault {
+    /// The fault's number in the plan.
     pub id: u32,
+    /// What it does to the link.
     pub fault: LinkFault,
+    /// The packets that it has affected.
     pub counts: Arc<HitCounters>,
 }
 
 /// Something was stopped by these faults: counts it for those that cut.
-pub(crate) fn count_stopped(faults: &[ActiveFault]) {
+pub fn count_stopped(faults: &[ActiveFault]) {
     for fault in faults.iter().filter(|fault| fault.fault == LinkFault::Cut) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);
     }
@@ -65,13 +73,14 @@ pub(crate) fn count_stopped(faults: &[ActiveFault]) {
 
 /// All faults that are active on a link.
 #[derive(Debug, Default)]
-pub(crate) struct LinkFaults {
+pub struct LinkFaults {
     /// Whether there is any: what a packet pays on a link without.
     any: AtomicBool,
     active: Mutex<Vec<ActiveFault>>,
 }
 
 impl LinkFaults {
+    /// Activates a fault.
     pub fn add(&self, id: u32, how: LinkFault) {
         let mut active = self.lock();
         active.push(ActiveFault {
@@ -82,6 +91,7 @@ impl LinkFaults {
         self.any.store(true, Ordering::Release);
     }
 
+    /// Heals a fault, and returns the packets that it affected.
     pub fn remove(&self, id: u32) -> Option<Hits> {
         let mut active = self.lock();
         let position = active.iter().position(|active| active.id == id)?;
@@ -113,9 +123,10 @@ impl LinkFaults {
 
 /// All links between the nodes of a network. The clients have none: no fault touches them.
 #[derive(Debug)]
-pub(crate) struct Links(BTreeMap<Link, LinkFaults>);
+pub struct Links(BTreeMap<Link, LinkFaults>);
 
 impl Links {
+    /// The links between this many nodes, without faults.
     pub fn new(nodes: u16) -> Self {
         let from = |from| (1..=nodes).map(move |to| (Node(from), Node(to)));
         let links = (1..=nodes).flat_map(from).filter(|(from, to)| from != to);
@@ -126,6 +137,7 @@ impl Links {
         )
     }
 
+    /// Every link with its faults.
     pub fn all(&self) -> impl Iterator<Item = (&Link, &LinkFaults)> {
         self.0.iter()
     }
@@ -136,7 +148,7 @@ impl Links {
         faults.map(LinkFaults::active).unwrap_or_default()
     }
 
-    /// See [`Net::impair_link`](super::Net::mistreat).
+    /// See [`Net::impair_link`](super::Net::impair_link).
     pub fn impair_link(&self, fault: u32, link: Link, how: LinkFault) -> Result<(), String> {
         let faults = self.0.get(&link);
         let faults = faults.ok_or_else(|| format!("there is no link from {} to {}", link.from, link.to))?;

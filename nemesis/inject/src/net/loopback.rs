@@ -15,6 +15,7 @@ use crate::host::spawn;
 pub struct LoopbackNet {
     ports: BTreeMap<(Node, String), SocketAddrV4>,
     taken: HashSet<u16>,
+    reserved: ports::Reservations,
 }
 
 impl Net for LoopbackNet {
@@ -71,8 +72,9 @@ impl LoopbackNet {
     /// A port that nobody listens on, and that was not given away before.
     fn free_port(&mut self) -> io::Result<SocketAddrV4> {
         let at = |port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
-        let port =
-            ports::free_port(|port| !self.taken.contains(&port) && TcpListener::bind(at(port)).is_ok())?;
+        let port = self
+            .reserved
+            .reserve(|port| !self.taken.contains(&port) && TcpListener::bind(at(port)).is_ok())?;
         self.taken.insert(port);
         Ok(at(port))
     }

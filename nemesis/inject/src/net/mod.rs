@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::RemoteHost;
 
-pub(crate) mod fate;
-pub(crate) mod faults;
+pub mod fate;
+pub mod faults;
 mod loopback;
 #[cfg(target_os = "linux")]
 pub mod namespaces;

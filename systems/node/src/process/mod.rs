@@ -26,11 +26,11 @@ use perjury_workloads::Call;
 
 use crate::environment::{ClusterConfig, StartError, Summary};
 use crate::http::client::Connections;
-use perjury_inject::host::guard::Guard;
 use faults::ProcessFaults;
 use link::Links;
 use lockstep::LockstepRun;
 use nodes::{NodeNews, Nodes};
+use perjury_inject::host::guard::Guard;
 use status_poller::StatusPoller;
 
 const WAKER: Token = Token(0);
@@ -125,12 +125,10 @@ impl ProcessEnvironment {
             .messages
             .then(|| crate::node::message_kinds(&config.setup.system));
         let leaderless = registry::find_system(&config.setup.system).is_some_and(|system| system.leaderless);
-        let lockstep_run = config.lockstep.take().map(|lockstep| {
-            LockstepRun::new(
-                lockstep,
-                crate::node::message_kinds(&config.setup.system),
-            )
-        });
+        let lockstep_run = config
+            .lockstep
+            .take()
+            .map(|lockstep| LockstepRun::new(lockstep, crate::node::message_kinds(&config.setup.system)));
         let holding = lockstep_run.as_ref().map(|lockstep_run| &lockstep_run.holding);
         let links = Links::start(&all, config.setup.noise_seed(), kinds, holding)
             .map_err(|error| cannot("cannot start the links", error))?;

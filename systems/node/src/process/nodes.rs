@@ -20,9 +20,7 @@ use super::link::Links;
 use crate::environment::ClusterConfig;
 use crate::node::bit_flip::{self, FlippedBit};
 use crate::node::clock::{ClockSkew, Strobe};
-use crate::node::{
-    DiskCondition, EXIT_CORRUPT, EXIT_DISK, NextTurn, NodeCommand, NodeConfig, NodeReport,
-};
+use crate::node::{DiskCondition, EXIT_CORRUPT, EXIT_DISK, NextTurn, NodeCommand, NodeConfig, NodeReport};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::spawn;
 use perjury_inject::subprocess;

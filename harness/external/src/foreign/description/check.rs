@@ -21,7 +21,7 @@ const ANSWER_NAMES: &[&str] = &["status", "json", "text", "headers", "code", "er
 const FUNCTIONS: &[&str] = &["range", "dict", "namespace", "debug"];
 
 /// Checks a description, and finds its ports.
-pub fn check(description: &mut Description) -> Result<(), Problems> {
+pub fn check(description: &mut Description, needs_client: bool) -> Result<(), Problems> {
     let mut problems = find_ports(description);
     let uses_leader = !description.defines("leader")
         && description.client_templates().any(|text| {
@@ -37,7 +37,7 @@ pub fn check(description: &mut Description) -> Result<(), Problems> {
         description,
         problems: Vec::new(),
     };
-    problems.extend(checker.check());
+    problems.extend(checker.check(needs_client));
     if problems.is_empty() {
         Ok(())
     } else {
@@ -140,7 +140,7 @@ impl Validator<'_> {
         self.problems.push(self.description.problem_at(line, what));
     }
 
-    fn check(mut self) -> Vec<Problem> {
+    fn check(mut self, needs_client: bool) -> Vec<Problem> {
         let description = self.description;
         let mut used = BTreeSet::new();
         for group in &description.groups {
@@ -173,11 +173,13 @@ impl Validator<'_> {
         ] {
             self.check_meaning(key, expression.as_ref(), 0);
         }
-        if clients.driver.is_none() && clients.operations.is_empty() {
+        if needs_client && clients.driver.is_none() && clients.operations.is_empty() {
             let what = "[client] gives no operation; add:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
             self.add_problem(None, what.to_owned());
         }
-        self.client_port();
+        if needs_client {
+            self.client_port();
+        }
         self.problems
             .extend(description.targets(description.nodes()).err());
         let launchers = description

@@ -12,7 +12,6 @@
 //! before anything is started.
 
 mod check;
-mod guarantee;
 mod operations;
 mod placement;
 mod programs;
@@ -28,9 +27,9 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_runner::Failover;
 
-pub use guarantee::Guarantee;
 pub(crate) use operations::key_of;
 pub use operations::{DescribedOperation, OPERATIONS, required_keys};
+pub use perjury_engine::Guarantee;
 pub use placement::Placement;
 pub use template::{Expression, Template, is_true, text_of};
 
@@ -142,6 +141,15 @@ pub struct ClientDescription {
     pub operations: BTreeMap<String, DescribedRequest>,
     /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.
     pub uses_leader: bool,
+    /// Whether a client in this process takes the place of the operations and the driver.
+    pub embedded: bool,
+}
+
+impl ClientDescription {
+    /// Whether operations go to a driver, which offers more than the file shows.
+    pub fn has_driver(&self) -> bool {
+        self.driver.is_some() || self.embedded
+    }
 }
 
 /// A system that we did not write.
@@ -196,29 +204,34 @@ impl Description {
         text: &str,
         settings: &BTreeMap<String, String>,
     ) -> Result<Self, Problems> {
-        let mut description = read::read(file, folder, text)?;
-        description.settings.clone_from(settings);
-        check::check(&mut description)?;
-        Ok(description)
+        Self::read(file, folder, text, settings, true)
     }
 
-    /// Reads and checks the description in a file.
+    /// The same, but `[client]` may be missing or have no operations: for a client in this process, and for a file that
+    /// was validated before.
     ///
     /// # Errors
-    /// If it cannot be read, or everything that is wrong with it.
-    pub fn load(path: &Path, settings: &BTreeMap<String, String>) -> Result<Self, Problems> {
-        let file = path.display().to_string();
-        let unreadable = |error: std::io::Error| {
-            Problems(vec![Problem {
-                file: file.clone(),
-                line: None,
-                what: error.to_string(),
-            }])
-        };
-        let text = std::fs::read_to_string(path).map_err(unreadable)?;
-        let folder = path.parent().unwrap_or(Path::new(""));
-        let folder = std::path::absolute(folder.join(".")).map_err(unreadable)?;
-        Self::parse(&file, &folder, &text, settings)
+    /// Everything else that is wrong with it.
+    pub fn parse_cluster(
+        file: &str,
+        folder: &Path,
+        text: &str,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Self, Problems> {
+        Self::read(file, folder, text, settings, false)
+    }
+
+    fn read(
+        file: &str,
+        folder: &Path,
+        text: &str,
+        settings: &BTreeMap<String, String>,
+        needs_client: bool,
+    ) -> Result<Self, Problems> {
+        let mut description = read::read(file, folder, text, needs_client)?;
+        description.settings.clone_from(settings);
+        check::check(&mut description, needs_client)?;
+        Ok(description)
     }
 
     /// The nodes that the file asks for.

@@ -64,16 +64,7 @@ pub const OPERATIONS: &[DescribedOperation] = &[
 
 /// The keys under `[client]` that clients of a workload need.
 pub fn required_keys(workload: &str) -> &'static [&'static str] {
-    match workload {
-        "register" | "probe" => &["read", "write"],
-        "cas" => &["read", "write", "cas"],
-        "delete" => &["read", "write", "delete"],
-        "append" => &["members", "append"],
-        "set" => &["members", "add"],
-        "counter" => &["read", "increment"],
-        "txn-append" | "txn-register" | "bank" | "long-fork" => &["txn"],
-        _ => &[],
-    }
+    perjury_workloads::find(workload).map_or(&[], |row| row.operations())
 }
 
 /// The key under `[client]` for what a workload's client does.

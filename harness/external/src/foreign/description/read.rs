@@ -46,7 +46,7 @@ const CLIENT: &[&str] = &[
 ];
 
 /// Reads a description; what belongs together is checked later.
-pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Problems> {
+pub fn read(file: &str, folder: &Path, text: &str, needs_client: bool) -> Result<Description, Problems> {
     let mut reader = DescriptionReader {
         file,
         text,
@@ -62,7 +62,7 @@ pub fn read(file: &str, folder: &Path, text: &str) -> Result<Description, Proble
             return Err(Problems(reader.problems));
         }
     };
-    let description = reader.read_description(folder, table.get_ref());
+    let description = reader.read_description(folder, table.get_ref(), needs_client);
     match description {
         Some(description) if reader.problems.is_empty() => Ok(description),
         _ => {
@@ -108,7 +108,12 @@ impl DescriptionReader<'_> {
         self.add_problem(Some(self.line_at(key.span().start)), what);
     }
 
-    fn read_description(&mut self, folder: &Path, table: &DeTable<'_>) -> Option<Description> {
+    fn read_description(
+        &mut self,
+        folder: &Path,
+        table: &DeTable<'_>,
+        needs_client: bool,
+    ) -> Option<Description> {
         let (mut about, mut install) = (String::new(), None);
         let mut placement = Placement::default();
         let (mut groups, mut clients) = (None, None);
@@ -133,7 +138,9 @@ impl DescriptionReader<'_> {
             let what = "it does not say how a node is started; add:\n  [node]\n  start = \"./program --listen {{ http.listen }} --data {{ data }} --peers {{ all.http }}\"";
             self.add_problem(None, what.to_owned());
         }
-        if clients.is_none() {
+        if !needs_client {
+            clients = clients.or(Some(Some(Default::default())));
+        } else if clients.is_none() {
             let what = "it does not say how clients ask; add:\n  [client]\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
             self.add_problem(None, what.to_owned());
         }

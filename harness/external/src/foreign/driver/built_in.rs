@@ -68,7 +68,7 @@ fn prepare(hello: Hello) -> Result<DriverState, String> {
     let told = hello
         .description
         .ok_or("this driver needs a description; it is started by perjury itself")?;
-    let description = Description::parse(&told.file, &told.folder, &told.text, &told.settings)
+    let description = Description::parse_cluster(&told.file, &told.folder, &told.text, &told.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &description.clients;
     let mut settings = Settings {

@@ -103,6 +103,9 @@ pub struct Request {
 /// Why a compare-and-set fails that compared and differed.
 pub const PRECONDITION: &str = "precondition";
 
+/// The error of a node at which nobody listens.
+pub const CONNECTION_REFUSED: &str = "connection-refused";
+
 /// Why a request for the leader was not sent.
 pub const NO_LEADER: &str = "no-leader";
 

@@ -31,6 +31,18 @@ pub struct Driver {
     pub operations: Vec<String>,
 }
 
+/// A driver inside this process: the Rust client of the public API.
+pub trait EmbeddedDriver: std::fmt::Debug + Send + Sync {
+    /// Starts it, and returns the function that takes requests. Dropping that ends the driver.
+    fn start(&self, hello: &Hello, hear: OnOutput) -> SendRequest;
+}
+
+/// Receives a driver's output, on any thread.
+pub type OnOutput = std::sync::Arc<dyn Fn(DriverOutput) + Send + Sync>;
+
+/// Hands a request to an embedded driver, without waiting for the response.
+pub type SendRequest = Box<dyn FnMut(Request) -> io::Result<()>>;
+
 /// The output of a driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DriverOutput {

@@ -8,8 +8,8 @@ use serde_json::Value as Json;
 
 use super::ForeignCluster;
 use super::queries::QueryPurpose;
-use perjury_engine::StartError;
 use crate::foreign::driver::message::{Request, Response};
+use perjury_engine::StartError;
 
 /// The client that examines.
 const EXAMINER: usize = 1 << 21;

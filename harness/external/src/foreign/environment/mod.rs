@@ -27,19 +27,19 @@ use perjury_nemesis::Node;
 
 use super::description::{Description, required_keys};
 use super::driver::message::{DriverConfig, Hello, Response};
-use super::driver::{Driver, DriverOutput};
+use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
 use super::protocol::secrets::Secrets;
-use perjury_engine::{Events, StartError};
-use perjury_engine::event_loop::Interrupter;
-use perjury_inject::host::guard::Guard;
-use perjury_inject::host::keeper::Report;
-use perjury_inject::net::{Address, Net};
-use perjury_inject::subprocess;
 use directories::Modes;
 use faults::ForeignFaults;
 use leader::Leaders;
 use logs::Log;
+use perjury_engine::event_loop::Interrupter;
+use perjury_engine::{Events, StartError};
+use perjury_inject::host::guard::Guard;
+use perjury_inject::host::keeper::Report;
+use perjury_inject::net::{Address, Net};
+use perjury_inject::subprocess;
 use programs::Programs;
 use queries::QueryPurpose;
 
@@ -62,6 +62,25 @@ pub struct ForeignConfig {
     pub program: Option<PathBuf>,
     /// Where progress is reported.
     pub progress: Events,
+    /// A client in this process, instead of the one in the file.
+    pub client: Option<Arc<dyn EmbeddedDriver>>,
+}
+
+impl ForeignConfig {
+    /// A cluster for reads and writes, without disk or clock faults.
+    pub fn new(description: Description, nodes: u16, folder: PathBuf) -> Self {
+        ForeignConfig {
+            description,
+            nodes,
+            workload: "register".to_owned(),
+            folder,
+            disks: false,
+            clocks: false,
+            program: None,
+            progress: Events::default(),
+            client: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -88,6 +107,7 @@ pub struct ForeignCluster {
     workload: String,
     progress: Events,
     // Drivers and programs end before the network that they are in.
+    embedded: Option<SendRequest>,
     clients: Option<Driver>,
     asker: Driver,
     _driver_logs: [Log; 2],
@@ -136,6 +156,7 @@ impl ForeignCluster {
             clocks,
             program,
             progress,
+            client,
         } = config;
         if let Some(missing) = description.missing_programs().first() {
             return Err(StartError(missing.to_string()));
@@ -215,7 +236,8 @@ impl ForeignCluster {
             hear("the clients' process"),
         )
         .map_err(|why| failed(format!("the clients' process: {why}")))?;
-        let clients = match &description.clients.driver {
+        let embedded = client.map(|client| client.start(&hello, Arc::new(hear("the client"))));
+        let clients = match description.clients.driver.as_ref().filter(|_| embedded.is_none()) {
             Some(text) => {
                 let context = layout.client_context(&description, Node(1), None);
                 let words = split_command(&description.render(text, &context).map_err(failed)?)
@@ -234,6 +256,7 @@ impl ForeignCluster {
             layout,
             workload,
             progress,
+            embedded,
             clients,
             asker,
             _driver_logs: logs,

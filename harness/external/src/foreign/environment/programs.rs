@@ -1,6 +1,6 @@
 //! The programs of all nodes: started, frozen and killed with everything that they started themselves.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -216,16 +216,6 @@ impl Programs {
                 .all(|program| program.process.node != *node || program.supervisor.is_some())
         };
         nodes.into_iter().filter(runs).collect()
-    }
-
-    /// How often each node was started again.
-    pub fn restarts(&self) -> BTreeMap<Node, u64> {
-        let mut restarts = BTreeMap::new();
-        for program in &self.all {
-            let again = restarts.entry(program.process.node).or_insert(0);
-            *again = program.starts.saturating_sub(1).max(*again);
-        }
-        restarts
     }
 
     /// How a program ended, with what it wrote last, and what may be wrong in the description.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ForeignCluster, LoopEvent, split_command};
-use perjury_engine::StartError;
 use crate::foreign::description::{DescribedRequest, is_true};
 use crate::foreign::driver::meaning::answer_context;
 use crate::foreign::driver::message::{ACCEPTS, ASK, RawExchange, Request, Response};
 use crate::foreign::protocol::{Exchange, Reply, http};
+use perjury_engine::StartError;
 use perjury_inject::host::command::{self, Output};
 
 /// Questions have numbers of their own, beyond those of clients' attempts.

@@ -8,8 +8,8 @@ use perjury_runner::Input;
 
 use super::ForeignCluster;
 use super::queries::{QueryPurpose, is_affirmative};
-use perjury_engine::event_loop::Inbox;
 use crate::foreign::driver::message::Response;
+use perjury_engine::event_loop::Inbox;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,9 +11,9 @@ use perjury_workloads::Call;
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ForeignCluster, LoopEvent};
-use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use crate::foreign::description::{key_of, required_keys};
-use crate::foreign::driver::message::{NO_LEADER, PRECONDITION, Request, Response};
+use crate::foreign::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Request, Response};
+use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 
 /// How long a driver may take to report an operation beyond its time-out.
 const GRACE: Duration = Duration::from_millis(500);
@@ -30,7 +30,7 @@ impl ForeignCluster {
         let offered = &self.clients.as_ref().unwrap_or(&self.asker).operations;
         if call.f != Function::Read
             || required_keys(&self.workload) != ["txn"]
-            || offered.iter().any(|f| f == "read")
+            || self.embedded.is_none() && offered.iter().any(|f| f == "read")
         {
             return None;
         }
@@ -54,7 +54,7 @@ impl Cluster for ForeignCluster {
             ..
         } = attempt;
         let call = self.probe_as_transaction(&call).unwrap_or(call);
-        let own = self.clients.is_some();
+        let own = self.clients.is_some() || self.embedded.is_some();
         let f = if own {
             Some(call.f.name())
         } else {
@@ -78,8 +78,11 @@ impl Cluster for ForeignCluster {
             }
             (_, value) => request.value = json(value),
         }
-        let driver = self.clients.as_mut().unwrap_or(&mut self.asker);
-        match driver.send(&request) {
+        let sent = match &mut self.embedded {
+            Some(send) => send(request),
+            None => self.clients.as_mut().unwrap_or(&mut self.asker).send(&request),
+        };
+        match sent {
             Ok(()) => inbox.await_answer(id, call, Duration::from_millis(timeout_ms) + GRACE),
             // Nobody knows how much of the line was read.
             Err(error) => inbox.answer(
@@ -183,10 +186,12 @@ fn unknown_answer(why: &str) -> Answer {
 fn conclude_answer(call: &Call, response: Response) -> Answer {
     if response.ok {
         let value = match call.f {
-            Function::Read | Function::Txn => match serde_json::from_value::<Value>(response.value) {
-                Ok(value) => value,
-                Err(error) => return unknown_answer(&format!("no value: {error}")),
-            },
+            Function::Read | Function::Txn | Function::Other(_) => {
+                match serde_json::from_value::<Value>(response.value) {
+                    Ok(value) => value,
+                    Err(error) => return unknown_answer(&format!("no value: {error}")),
+                }
+            }
             _ => Value::Nil,
         };
         return Answer::Ok {
@@ -205,7 +210,9 @@ fn conclude_answer(call: &Call, response: Response) -> Answer {
         // A compare-and-set that was refused is not tried again: it may have been the comparison. Nor is a transaction that was
         // rolled back: what it wrote must never be seen.
         (Some(why), None)
-            if matches!(call.f, Function::Cas | Function::Txn) && why != REFUSED && why != NO_LEADER =>
+            if matches!(call.f, Function::Cas | Function::Txn)
+                && why != CONNECTION_REFUSED
+                && why != NO_LEADER =>
         {
             Answer::Failed {
                 error: why.into(),
@@ -220,6 +227,3 @@ fn conclude_answer(call: &Call, response: Response) -> Answer {
         (_, why) => unknown_answer(why.as_deref().unwrap_or("no-answer")),
     }
 }
-
-/// The error of a node at which nobody listens.
-const REFUSED: &str = "connection-refused";

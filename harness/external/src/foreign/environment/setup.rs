@@ -7,9 +7,9 @@ use perjury_nemesis::Node;
 use super::ForeignCluster;
 use super::queries::QueryPurpose;
 use super::start::REQUEST_LIMIT;
-use perjury_engine::StartError;
 use crate::foreign::description::LocatedTemplate;
 use crate::foreign::driver::message::{NO_LEADER, Request, SETUP};
+use perjury_engine::StartError;
 
 /// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
 const HEAD_START: Duration = Duration::from_secs(3);

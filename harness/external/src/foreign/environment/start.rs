@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use super::ForeignCluster;
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
-use perjury_engine::StartError;
 use crate::foreign::description::{DEFAULT_START_TIMEOUT, LocatedTemplate};
 use crate::foreign::protocol::http;
+use perjury_engine::StartError;
 
 /// The pause before something is tried again that did not succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

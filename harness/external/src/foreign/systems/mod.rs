@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::description::{Description, Problems};
+use perjury_engine::{Error, Result};
+
+use super::description::Description;
+use super::protocol::secrets::REDACTED;
 
 /// Name and text of each.
 const SHIPPED: &[(&str, &str)] = &[
@@ -36,17 +39,39 @@ pub fn weaker_guarantee(name: &str) -> Option<&'static str> {
     }
 }
 
-/// The description of this name, or in the file that is named: a path has a slash or ends in `.toml`.
+/// Whether a name means a system file: a path has a slash or ends in `.toml`.
+pub fn is_known(name: &str) -> bool {
+    is_path(name) || text_of(name).is_some()
+}
+
+fn is_path(name: &str) -> bool {
+    name.contains('/') || name.ends_with(".toml")
+}
+
+/// Reads the shipped file of this name, or else the file at this path. Without `needs_client`, it may lack operations.
 ///
 /// # Errors
-/// Everything that is wrong with the description.
-pub fn find(name: &str, settings: &BTreeMap<String, String>) -> Option<Result<Description, Problems>> {
-    if name.contains('/') || name.ends_with(".toml") {
-        return Some(Description::load(Path::new(name), settings));
+/// Everything that is wrong with the file or the settings.
+pub fn open(name: &str, settings: &BTreeMap<String, String>, needs_client: bool) -> Result<Description> {
+    if let Some((setting, _)) = settings.iter().find(|(_, value)| value.contains(REDACTED)) {
+        return Err(Error::Usage(format!(
+            "--set {setting} contains {REDACTED}; replace that with the credential, which is not stored with a run"
+        )));
     }
-    let text = text_of(name)?;
-    let here = std::env::current_dir().unwrap_or_default();
-    Some(Description::parse(&format!("{name}.toml"), &here, text, settings))
+    let parse = if needs_client {
+        Description::parse
+    } else {
+        Description::parse_cluster
+    };
+    if let Some(text) = text_of(name) {
+        let here = std::env::current_dir().unwrap_or_default();
+        return parse(&format!("{name}.toml"), &here, text, settings).map_err(Error::usage);
+    }
+    let unreadable = |error| Error::Usage(format!("{name}: {error}"));
+    let text = std::fs::read_to_string(name).map_err(unreadable)?;
+    let folder = Path::new(name).parent().unwrap_or(Path::new(""));
+    let folder = std::path::absolute(folder.join(".")).map_err(unreadable)?;
+    parse(name, &folder, &text, settings).map_err(Error::usage)
 }
 
 #[cfg(test)]
@@ -57,18 +82,13 @@ mod tests {
     #[test]
     fn what_is_shipped_is_well() {
         for name in names() {
-            match find(name, &BTreeMap::new()) {
-                Some(Ok(description)) => {
-                    assert_eq!(description.name, name);
-                    assert!(
-                        Secrets::of(&description, None).is_empty(),
-                        "{name} has a fixed password"
-                    );
-                    assert!(!description.about.is_empty() && description.install.is_some());
-                }
-                Some(Err(problems)) => panic!("{problems}"),
-                None => panic!("{name} is not found"),
-            }
+            let description = open(name, &BTreeMap::new(), true).unwrap_or_else(|error| panic!("{error}"));
+            assert_eq!(description.name, name);
+            assert!(
+                Secrets::of(&description, None).is_empty(),
+                "{name} has a fixed password"
+            );
+            assert!(!description.about.is_empty() && description.install.is_some());
         }
     }
 }

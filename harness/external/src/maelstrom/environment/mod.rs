@@ -24,8 +24,8 @@ use super::nodes::{NodeOutput, Nodes};
 use super::replies::{MalformedReplies, UNMATCHED};
 use super::services::Services;
 use super::settings::Settings;
-use perjury_engine::{Events, StartError};
 use perjury_engine::event_loop::{self, Cluster, Inbox, Interrupter, Step};
+use perjury_engine::{Events, StartError};
 
 /// Who sends a node its name, and whom it answers then.
 const HARNESS: &str = "c0";
@@ -202,13 +202,17 @@ impl MaelstromCluster {
 
     fn log_sent(&self, Message { src, dest, body }: &Message) {
         if self.config.settings.logs.sent {
-            self.config.progress.note(format_args!("send {src} -> {dest} {body}"));
+            self.config
+                .progress
+                .note(format_args!("send {src} -> {dest} {body}"));
         }
     }
 
     fn log_received(&self, Message { src, dest, body }: &Message) {
         if self.config.settings.logs.received {
-            self.config.progress.note(format_args!("recv {src} -> {dest} {body}"));
+            self.config
+                .progress
+                .note(format_args!("recv {src} -> {dest} {body}"));
         }
     }
 
@@ -266,7 +270,9 @@ impl MaelstromCluster {
         if self.config.settings.logs.stderr {
             for node in self.all() {
                 for line in self.nodes.new_log_lines(node) {
-                    self.config.progress.note(format_args!("{}: {line}", self.names.of(node)));
+                    self.config
+                        .progress
+                        .note(format_args!("{}: {line}", self.names.of(node)));
                 }
             }
         }

@@ -219,7 +219,7 @@ pub fn try_out() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
     let mut command = keeper::command(None, Some(directory.path()))?;
     // It ends at the end of its input, at once.
-    command.arg("/proc/self/exe").arg(subprocess::GUARD);
+    command.arg(subprocess::RUNNING).arg(subprocess::GUARD);
     let mut kept = KeeperHandle::new(spawn::spawn(command)?);
     let mut lines = kept
         .reports()

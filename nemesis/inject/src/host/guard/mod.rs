@@ -27,6 +27,7 @@ pub struct Guard {
 }
 
 impl Guard {
+    /// Starts a guard: `program`, or else the running program.
     pub fn start(program: Option<&Path>) -> io::Result<Self> {
         let mut command = spawn::this_program(program)?;
         command.arg(subprocess::GUARD);

@@ -40,6 +40,7 @@ pub struct Proxies {
     thread: Option<JoinHandle<()>>,
     /// The number that a port has on every node.
     ports: BTreeMap<String, u16>,
+    reserved: ports::Reservations,
     /// The ports that have a proxy, and whose they are.
     served: BTreeMap<SocketAddrV4, Node>,
 }
@@ -96,6 +97,7 @@ impl Proxies {
             waker,
             thread: Some(thread),
             ports: BTreeMap::new(),
+            reserved: ports::Reservations::default(),
             served: BTreeMap::new(),
         })
     }
@@ -109,7 +111,7 @@ impl Proxies {
             .map(Node)
             .flat_map(|node| [listens_at(node), announced_address(node)]);
         let taken = |port| self.ports.values().any(|taken| *taken == port);
-        let port = ports::free_port(|port| {
+        let port = self.reserved.reserve(|port| {
             !taken(port) && hosts.clone().all(|host| TcpListener::bind((host, port)).is_ok())
         })?;
         self.ports.insert(name.to_owned(), port);

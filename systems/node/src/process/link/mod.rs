@@ -28,9 +28,9 @@ use held::HeldMessages;
 use messages::LinkMessageLog;
 use state::{LinkState, ProxyControl};
 
+pub use held::{Arrivals, HoldSchedule, Nth};
 pub use perjury_inject::net::LinkFault;
 pub use perjury_inject::net::faults::Hits;
-pub use held::{Arrivals, HoldSchedule, Nth};
 
 /// All links of a cluster, and the thread that serves them. Dropping it stops the thread.
 #[derive(Debug)]

@@ -1,47 +1,16 @@
 //! The faults that this machine allows for the programs of others, and the network that their links need.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use clap::ValueEnum;
+use perjury_engine::{Error, Events, Result, UnsupportedFaults};
 use perjury_nemesis::{FaultSort, Nemesis, Packets, Plan, kinds};
 use perjury_results::TestRecord;
 
-use super::CommandError;
-use perjury_external::foreign::description::Description;
+use crate::foreign::description::Description;
 use perjury_inject::host::allowed;
 use perjury_inject::net::{self, LinkFault, LoopbackNet, Net, NetworkKind};
 use perjury_inject::remote::{HostTarget, Hosts};
-
-/// The kind of network between the nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum NetworkArg {
-    /// As the faults need it: loopback if links stay whole, otherwise namespaces, or proxies where there are none.
-    Auto,
-    /// Each node in a network namespace of its own: partitions, delays, loss, duplicates, reordering.
-    Namespaces,
-    /// A proxy before each port, for machines without namespaces: partitions and delays of TCP.
-    Proxies,
-    /// Nodes talk to each other directly: no partitions.
-    Loopback,
-}
-
-impl NetworkArg {
-    /// What was chosen, if anything was.
-    pub fn name(self) -> Option<&'static str> {
-        self.kind().map(NetworkKind::name)
-    }
-
-    fn kind(self) -> Option<NetworkKind> {
-        match self {
-            NetworkArg::Auto => None,
-            NetworkArg::Namespaces => Some(NetworkKind::Namespaces),
-            NetworkArg::Proxies => Some(NetworkKind::Proxies),
-            NetworkArg::Loopback => Some(NetworkKind::Loopback),
-        }
-    }
-}
 
 /// Whether a plan needs links that can be broken.
 pub fn breaks_links(plan: &Plan) -> bool {
@@ -56,12 +25,12 @@ pub fn breaks_disks(plan: &Plan) -> bool {
 }
 
 /// Connects to the hosts of a description, and copies its files there.
-fn connect(description: &Description, nodes: u16) -> io::Result<Hosts> {
+fn connect(description: &Description, nodes: u16, events: &Events) -> io::Result<Hosts> {
     let targets = description
         .targets(nodes)
         .map_err(|problem| io::Error::other(problem.to_string()))?;
     let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
-    say!("connecting to {}", names.join(", "));
+    events.note(format_args!("connecting to {}", names.join(", ")));
     let hosts = Hosts::connect(&targets, &description.folder)?;
     let files: Vec<_> = description
         .placement
@@ -76,41 +45,44 @@ fn connect(description: &Description, nodes: u16) -> io::Result<Hosts> {
 }
 
 /// The network of a cluster whose links stay whole.
-pub fn direct_network(description: &Description, nodes: u16) -> Result<Box<dyn Net>, CommandError> {
+pub fn direct_network(description: &Description, nodes: u16, events: &Events) -> Result<Box<dyn Net>> {
     if !description.is_remote() {
         return Ok(Box::new(LoopbackNet::default()));
     }
     Ok(Box::new(
-        connect(description, nodes).map_err(|error| CommandError::Usage(error.to_string()))?,
+        connect(description, nodes, events).map_err(|error| Error::Usage(error.to_string()))?,
     ))
 }
 
-/// The network for a test of somebody's own programs, and why it is not a better one.
+/// The kind of network that a record asks for.
+pub fn chosen_network(record: &TestRecord) -> Option<NetworkKind> {
+    NetworkKind::find_by_name(record.description.as_ref()?.network.as_deref()?)
+}
+
+/// Starts the network of a test. If it is not the best kind, a note says why.
 ///
 /// # Errors
 /// If this machine does not allow it.
-pub fn choose_network(
+pub fn start_network(
     record: &TestRecord,
     description: &Description,
-) -> io::Result<(Box<dyn Net>, Option<String>)> {
+    events: &Events,
+) -> io::Result<Box<dyn Net>> {
     if description.is_remote() {
-        let mut hosts = connect(description, record.nodes)?;
+        let mut hosts = connect(description, record.nodes, events)?;
         if breaks_links(&record.plan) {
             hosts.start_proxies(record.seed)?;
         }
-        return Ok((Box::new(hosts), None));
+        return Ok(Box::new(hosts));
     }
-    let chosen = record
-        .description
-        .as_ref()
-        .and_then(|description| description.network.as_deref());
-    match chosen.and_then(NetworkKind::find_by_name) {
-        Some(kind) => Ok((net::start(kind, record.nodes, record.seed)?, None)),
-        None if breaks_links(&record.plan) => net::best_available(record.nodes, record.seed),
-        None => Ok((
-            net::start(NetworkKind::Loopback, record.nodes, record.seed)?,
-            None,
-        )),
+    match chosen_network(record) {
+        Some(kind) => net::start(kind, record.nodes, record.seed),
+        None if breaks_links(&record.plan) => {
+            let (net, reason) = net::best_available(record.nodes, record.seed)?;
+            reason.into_iter().for_each(|reason| events.note(reason));
+            Ok(net)
+        }
+        None => net::start(NetworkKind::Loopback, record.nodes, record.seed),
     }
 }
 
@@ -140,12 +112,12 @@ impl ProbeCache {
         Ok(tried)
     }
 
-    fn link_obstacle(&mut self, network: NetworkArg, how: LinkFault) -> Option<String> {
+    fn link_obstacle(&mut self, network: Option<NetworkKind>, how: LinkFault) -> Option<String> {
         if self.remote {
             return how.refusal_by_proxies();
         }
         if self.net.is_none() {
-            let started = match network.kind() {
+            let started = match network {
                 Some(kind) => net::start(kind, 1, 0),
                 None => net::best_available(1, 0).map(|(net, _)| net),
             };
@@ -158,7 +130,7 @@ impl ProbeCache {
     }
 
     /// Why a sort of faults cannot be had; none if it can.
-    fn why_not(&mut self, part: FaultSort, network: NetworkArg) -> Option<String> {
+    fn why_not(&mut self, part: FaultSort, network: Option<NetworkKind>) -> Option<String> {
         let calm = Packets::default();
         let packets = match part {
             FaultSort::Kill | FaultSort::Pause => return None,
@@ -201,37 +173,23 @@ impl ProbeCache {
 /// The sorts of faults, among those that were asked for, that cannot be had here for the programs of others.
 ///
 /// # Errors
-/// If nothing is left of what was asked for by a name, with the reason.
+/// If the hosts cannot be reached.
 pub fn unsupported_faults(
     nemesis: &Nemesis,
-    network: NetworkArg,
+    network: Option<NetworkKind>,
     description: &Description,
     nodes: u16,
-) -> Result<BTreeSet<FaultSort>, CommandError> {
+) -> Result<UnsupportedFaults> {
     let targets = description
         .targets(nodes)
-        .map_err(|problem| CommandError::Usage(problem.to_string()))?;
+        .map_err(|problem| Error::Usage(problem.to_string()))?;
     let mut tried = if description.is_remote() {
         ProbeCache::on_hosts(&targets, &description.folder, nemesis)?
     } else {
         ProbeCache::default()
     };
-    let mut cannot = BTreeMap::new();
-    for part in nemesis.parts() {
-        if let Some(why) = tried.why_not(part, network) {
-            cannot.insert(part, why);
-        }
-    }
-    for entry in nemesis.entries() {
-        let able = |part: &FaultSort| !cannot.contains_key(part);
-        if let Some(why) = entry.parts.first().and_then(|part| cannot.get(part))
-            && !entry.parts.iter().any(able)
-        {
-            return Err(CommandError::Usage(format!(
-                "the nemesis {} is not possible here: {why}",
-                entry.name
-            )));
-        }
-    }
-    Ok(cannot.into_keys().collect())
+    let sorts = nemesis.parts().into_iter();
+    Ok(sorts
+        .filter_map(|sort| Some((sort, tried.why_not(sort, network)?)))
+        .collect())
 }

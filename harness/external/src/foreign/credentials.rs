@@ -2,16 +2,17 @@
 
 use std::path::Path;
 
+use perjury_engine::repeat::shell_quote;
+use perjury_engine::{Error, Result};
 use perjury_results::TestRecord;
 
-use super::CommandError;
-use super::repeat::shell_quote;
-use perjury_external::foreign::description::Description;
-use perjury_external::foreign::protocol::secrets::{REDACTED, Secrets};
+use crate::foreign::description::Description;
+use crate::foreign::protocol::secrets::{REDACTED, Secrets};
 
 fn secrets_of(record: &TestRecord, text: &str) -> Option<Secrets> {
     let stored = record.description.as_ref()?;
-    let description = Description::parse(&stored.file, Path::new(&stored.folder), text, &record.settings);
+    let description =
+        Description::parse_cluster(&stored.file, Path::new(&stored.folder), text, &record.settings);
     Some(Secrets::of(&description.ok()?, None))
 }
 
@@ -40,7 +41,7 @@ pub fn redact(record: &TestRecord) -> TestRecord {
 ///
 /// # Errors
 /// If something is missing, with what to supply.
-pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<(), CommandError> {
+pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()> {
     let removed = |value: &str| record.description.is_some() && value.contains(REDACTED);
     let names = record.settings.iter().filter(|(_, value)| removed(value));
     let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
@@ -52,7 +53,7 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
         }
     }
     if !missing.is_empty() {
-        return Err(CommandError::Usage(format!(
+        return Err(Error::Usage(format!(
             "credentials are not stored with a run; add:{missing}"
         )));
     }
@@ -67,14 +68,14 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
     let shipped = stored
         .file
         .strip_suffix(".toml")
-        .and_then(perjury_external::foreign::systems::text_of);
+        .and_then(crate::foreign::systems::text_of);
     let mut texts = std::fs::read_to_string(&path)
         .into_iter()
         .chain(shipped.map(str::to_owned));
     let text = texts
         .find(|text| secrets_of(record, text).is_some_and(|secrets| secrets.redact(text) == stored.text))
         .ok_or_else(|| {
-            CommandError::Usage(format!(
+            Error::Usage(format!(
                 "credentials are not stored with a run, and {} is missing or has changed\n\
                  hint: save `description.text` from the run's test.json there, with each {REDACTED} replaced by the credential",
                 path.display()

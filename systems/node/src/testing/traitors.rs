@@ -2,30 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use perjury_engine::{Bundled, Error, Result};
 use perjury_nemesis::{Nemesis, Node};
 use perjury_simulator::draw_traitors;
 use perjury_systems::registry;
+use perjury_systems::replica::NodeId;
 use perjury_systems::traitor::Lie;
 
-use super::CommandError;
-use super::args::{TestArgs, TraitorArg};
-
 /// Chooses the traitors and their strategies. More than the system tolerates need `--unsafe`.
-pub fn choose(
-    args: &TestArgs,
-    nodes: u16,
-    nemesis: &Nemesis,
-    seed: u64,
-) -> Result<BTreeMap<Node, String>, CommandError> {
-    let refuse = |problem: String| Err(CommandError::Usage(problem));
+pub fn choose(target: &Bundled, nodes: u16, nemesis: &Nemesis, seed: u64) -> Result<BTreeMap<Node, String>> {
+    let refuse = |problem: String| Err(Error::Usage(problem));
     if !nemesis.has_traitors() {
-        return match args.traitors[..] {
+        return match target.traitors[..] {
             [] => Ok(BTreeMap::new()),
             _ => refuse("--traitor needs `traitors` in --nemesis".to_owned()),
         };
     }
-    let name = args.maelstrom.as_ref().unwrap_or(&args.system);
-    let Some(system) = registry::find_system(name).filter(|_| args.maelstrom.is_none()) else {
+    let name = &target.system;
+    let Some(system) = registry::find_system(name) else {
         return refuse(format!(
             "only nodes of bundled systems can be made to lie, not those of {name}"
         ));
@@ -33,7 +27,13 @@ pub fn choose(
     let tolerated = (system.max_traitors)(nodes);
     let strategies = draw_traitors(nodes, nodes, seed);
     let mut traitors = BTreeMap::new();
-    for TraitorArg { node, lie } in &args.traitors {
+    for (node, strategy) in &target.traitors {
+        let node = &NodeId(node.0);
+        let lie = strategy
+            .as_deref()
+            .map(str::parse)
+            .transpose()
+            .map_err(Error::Usage)?;
         let Some(drawn) = strategies.get(node) else {
             return refuse(format!("--traitor {node}: the nodes are n1 to n{nodes}"));
         };
@@ -49,7 +49,7 @@ pub fn choose(
         }
     }
     let count = traitors.len() as u16;
-    if count > tolerated && !args.unsafe_ {
+    if count > tolerated && !target.exceeds_tolerance {
         let remedy = match system.nodes_for_traitors(count) {
             Some(needed) => format!("that takes {needed} nodes"),
             None => "pbft, om and sm tolerate traitors".to_owned(),

@@ -1,15 +1,14 @@
-//! A test is described by a [`Setup`], in every environment. `test.json` stores it as a [`TestRecord`]; these are the two ways between them.
+//! Converts between the [`Setup`] of a bundled system and the [`TestRecord`] that `test.json` stores.
 
+use perjury_engine::record;
 use perjury_nemesis::Node;
 use perjury_nemesis::catalogue::TRAITORS;
-use perjury_results::{MachineRecord, SCHEMA, TestRecord, Timestamp, run_id};
-use perjury_runner::Options;
+use perjury_results::TestRecord;
 use perjury_simulator::{Setup, WorkloadSpec};
 use perjury_systems::replica::NodeId;
 
 /// The record of a run that begins now; `command` runs it again.
 pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String) -> TestRecord {
-    let started_at = Timestamp::now();
     let Setup {
         system,
         options,
@@ -20,8 +19,6 @@ pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String)
     kinds.extend((!setup.traitors.is_empty()).then_some(TRAITORS));
     let traitors = setup.traitors.iter();
     TestRecord {
-        schema: SCHEMA,
-        id: run_id(options.seed, started_at),
         name: name.to_owned(),
         system: system.clone(),
         workload: workload.name.clone(),
@@ -38,41 +35,19 @@ pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String)
         request_timeout_ms: options.request_timeout_ms,
         recovery_limit_ms: options.recovery_limit_ms,
         stop_on_violation: options.stop_on_violation,
-        seed: options.seed,
         mutant: setup.mutant.as_ref().map(|mutant| format!("{system}/{mutant}")),
         settings: setup.asked_settings(),
-        expected: None,
-        isolation: None,
-        description: None,
-        maelstrom: false,
         plan: setup.plan.clone(),
-        waits: Vec::new(),
-        overload: None,
         traitors: traitors
             .map(|(node, lie)| (Node(node.0), lie.to_string()))
             .collect(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        machine: MachineRecord::here(),
-        started_at,
         command,
+        ..record::begin(options.seed)
     }
 }
 
 /// The test that a record stands for.
 pub fn to_setup(record: &TestRecord) -> Setup {
-    let options = Options {
-        nodes: record.nodes,
-        concurrency: record.concurrency,
-        rate: record.rate,
-        time_limit_ms: record.time_limit_ms,
-        request_timeout_ms: record.request_timeout_ms,
-        recovery_limit_ms: record.recovery_limit_ms,
-        stop_on_violation: record.stop_on_violation,
-        seed: record.seed,
-        once: record.description.is_some() || record.maelstrom,
-        has_traitors: !record.traitors.is_empty(),
-        ..Options::default()
-    };
     let mutant = record.mutant.as_deref().and_then(|name| name.split_once('/'));
     let traitors = record.traitors.iter();
     Setup {
@@ -89,6 +64,6 @@ pub fn to_setup(record: &TestRecord) -> Setup {
             .filter_map(|(node, lie)| Some((NodeId(node.0), lie.parse().ok()?)))
             .collect(),
         plan: record.plan.clone(),
-        ..Setup::new(&record.system, &record.workload, options)
+        ..Setup::new(&record.system, &record.workload, record::runner_options(record))
     }
 }

@@ -1,0 +1,98 @@
+//! What a run's history is checked against. `test` and `check` both ask here, so that they agree.
+
+use std::time::{Duration, Instant};
+
+use perjury_checker::budget::Budget;
+use perjury_checker::quorum::{self, Promise};
+use perjury_checker::{Finding, History, Options as CheckOptions, Verdict};
+use perjury_results::TestRecord;
+use perjury_runner::Runner;
+use perjury_workloads::Workload;
+
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::{overload, timing};
+
+/// The default budget, spent after `limit`.
+pub fn budget_within(limit: Duration) -> Budget {
+    let began = Instant::now();
+    Budget::default().within(limit, move || began.elapsed())
+}
+
+/// The checker's options for a run.
+pub fn options_within(limit: Duration) -> CheckOptions {
+    CheckOptions {
+        budget: budget_within(limit),
+        levels: true,
+        ..CheckOptions::default()
+    }
+}
+
+/// Checks a run's history against the system's guarantee, or against the one that is expected instead.
+///
+/// # Errors
+/// If the record names no known workload.
+pub fn judge(
+    environment: &dyn Environment,
+    record: &TestRecord,
+    history: &History,
+    options: &CheckOptions,
+) -> Result<Vec<Finding>> {
+    let workload = workload_of(environment, record)?;
+    let mut findings = if record.expected.is_none() {
+        workload.judge(history, options)
+    } else {
+        // The replicas that responses name are checked against the system's own guarantee: expecting more adds no replicas.
+        let mut seen = history.clone();
+        for operation in &mut seen.operations {
+            operation.completion.quorum = None;
+        }
+        let mut findings = workload.judge(&seen, options);
+        findings.extend(quorum::evidence(history, environment.promise(record)));
+        findings
+    };
+    if let Some(overload) = &record.overload {
+        overload::excuse_findings(overload, &mut findings);
+    }
+    if findings.iter().any(|finding| finding.verdict == Verdict::Invalid) {
+        findings.splice(..0, environment.explain(record, history));
+    }
+    Ok(findings)
+}
+
+/// The consistency model that a run's registers are checked against.
+pub fn promise_of(environment: &dyn Environment, record: &TestRecord) -> Promise {
+    record
+        .external_promise()
+        .or(record.expected)
+        .unwrap_or_else(|| environment.promise(record))
+}
+
+/// The run's workload, set up to check that guarantee.
+fn workload_of(environment: &dyn Environment, record: &TestRecord) -> Result<Box<dyn Workload>> {
+    let options = perjury_workloads::Options {
+        keys: Some(record.keys).filter(|keys| *keys > 0),
+        values: record
+            .values
+            .map(|values| u32::try_from(values).unwrap_or(u32::MAX)),
+        txn_length: record.txn_length,
+        reads: record.reads,
+        promise: promise_of(environment, record),
+        isolation: record.isolation_level().unwrap_or_default(),
+        convergence: timing::convergence(record),
+        ..Default::default()
+    };
+    environment.workload(record, options)
+}
+
+/// A runner with the record's workload and plan.
+///
+/// # Errors
+/// If the options or the plan are invalid.
+pub fn runner_of(
+    environment: &dyn Environment,
+    record: &TestRecord,
+    options: perjury_runner::Options,
+) -> Result<Runner> {
+    Runner::new(options, workload_of(environment, record)?, record.plan.clone()).map_err(Error::usage)
+}

@@ -1,0 +1,138 @@
+//! What the engine needs from a place where nodes run.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::{Finding, History};
+use perjury_nemesis::{FaultSort, Nemesis};
+use perjury_results::TestRecord;
+use perjury_runner::{Failover, FinishedTest, Notice, Phase, Runner};
+use perjury_workloads::Workload;
+
+use crate::error::{Error, Result};
+use crate::event_loop::{Interrupter, Step};
+use crate::events::{Event, Events};
+use crate::executed::ExecutedTest;
+use crate::expect::Expectation;
+use crate::notices::NoticeWriter;
+use crate::record;
+use crate::spec::TestSpec;
+
+/// Bundled processes, the simulator, an external system or Maelstrom nodes.
+///
+/// Only [`Environment::describe`] sees the spec. The other methods work from the record, so that a new run and a stored one
+/// are run and checked by the same code.
+pub trait Environment {
+    /// Validates a spec, and fills in the fields of the record that depend on the system: at least `system`, `environment`,
+    /// `nodes` and `workload`.
+    fn describe(&self, spec: &TestSpec, expected: Expectation, record: &mut TestRecord) -> Result<Profile>;
+
+    /// Those faults of `nemesis` that cannot be injected, each with the reason.
+    fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults>;
+
+    /// Finds whatever would keep the test from running, before anything is started or written.
+    fn validate(&self, record: &TestRecord) -> Result<()>;
+
+    /// Starts the cluster, drives the test to its end and stops the cluster. Harness errors are part of the result.
+    fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest>;
+
+    /// The consistency model that the system declares for single keys.
+    fn promise(&self, _record: &TestRecord) -> Promise {
+        Promise::Linearizable
+    }
+
+    /// Builds the workload, given the options that follow from the record.
+    fn workload(
+        &self,
+        record: &TestRecord,
+        options: perjury_workloads::Options,
+    ) -> Result<Box<dyn Workload>> {
+        perjury_workloads::build(&record.workload, &options).map_err(Error::usage)
+    }
+
+    /// A line that says what will be checked, if that is not obvious.
+    fn introduce(&self, record: &TestRecord) -> Option<String> {
+        record::describe_claim(record)
+    }
+
+    /// For a history with a violation: a finding that names its likely cause.
+    fn explain(&self, _record: &TestRecord, _history: &History) -> Option<Finding> {
+        None
+    }
+
+    /// The record without credentials, as it is stored and shown.
+    fn redact(&self, record: &TestRecord) -> TestRecord {
+        record.clone()
+    }
+}
+
+/// What planning needs to know about a system, besides its record.
+#[derive(Clone, Debug, Default)]
+pub struct Profile {
+    /// The system's part in the default name of the test.
+    pub short_name: String,
+    /// For an external system: how long it takes to fail over.
+    pub failover: Option<Failover>,
+    /// Whether an external system reports its leader.
+    pub reports_leader: bool,
+    /// The shortest recovery limit with which a correct cluster passes, in milliseconds.
+    pub least_recovery_limit_ms: u64,
+    /// The clock drift that the system tolerates, if it states one.
+    pub drift_limit_ppm: Option<u32>,
+}
+
+/// Faults that cannot be injected, each with the reason.
+pub type UnsupportedFaults = BTreeMap<FaultSort, String>;
+
+/// The faults of `nemesis` whose kind `reason` gives a reason against.
+pub fn reject_kinds(nemesis: &Nemesis, reason: impl Fn(&str) -> Option<String>) -> UnsupportedFaults {
+    let sorts = nemesis.parts().into_iter();
+    sorts
+        .filter_map(|sort| Some((sort, reason(sort.kind())?)))
+        .collect()
+}
+
+/// What an environment has while it runs a test.
+pub struct RunContext<'a> {
+    /// Where the nodes' logs go.
+    pub logs: PathBuf,
+    /// Where progress is reported.
+    pub events: &'a Events,
+    pub(crate) writer: NoticeWriter<'a>,
+    /// When the phase began whose deadlines an overloaded machine can miss.
+    pub(crate) deadlines_since: Instant,
+}
+
+impl RunContext<'_> {
+    /// Stores a notice of the runner and reports it.
+    pub fn notice(&mut self, notice: &Notice) {
+        if matches!(
+            notice,
+            Notice::Phase {
+                phase: Phase::Heal,
+                ..
+            }
+        ) {
+            self.deadlines_since = Instant::now();
+        }
+        self.writer.write_notice(notice);
+        self.events.send(Event::Notice(notice));
+    }
+
+    /// Lets the runner drive a cluster that is up. `run` is the cluster's event loop.
+    pub fn drive<T>(
+        &mut self,
+        mut runner: Runner,
+        interrupter: Interrupter,
+        run: impl FnOnce(Step<'_>, &mut dyn FnMut(&Notice)) -> T,
+    ) -> (FinishedTest, T) {
+        self.events.send(Event::Running(&interrupter));
+        let observed = run(
+            &mut |now, input, actions| runner.step(now, input, actions),
+            &mut |notice| self.notice(notice),
+        );
+        (runner.finish(), observed)
+    }
+}

@@ -1,0 +1,56 @@
+//! The end of a test, which is the same in every environment.
+
+use perjury_checker::Finding;
+use perjury_checker::quorum::Visibility;
+use perjury_results::{BreachRecord, Election, GossipRecord, MutantSeen};
+use perjury_runner::{FinishedTest, Messages, Runner};
+
+/// What an environment returns for checking.
+pub struct ExecutedTest {
+    /// The history, faults and coverage.
+    pub finished: FinishedTest,
+    /// Findings that do not come from the history, such as protocol invariants.
+    pub environment_findings: Vec<Finding>,
+    /// The steps behind one of these findings.
+    pub breach: Option<BreachRecord>,
+    /// Elections as the nodes recorded them.
+    pub elections: Vec<Election>,
+    /// How often the mutant was reached.
+    pub mutant: Option<MutantSeen>,
+    /// The messages between nodes.
+    pub messages: Option<Messages>,
+    /// How updates and suspicions spread, if nodes gossip.
+    pub gossip: Option<GossipRecord>,
+    /// For a simulated quorum store: how soon reads should see a write.
+    pub predicted_visibility: Vec<Visibility>,
+    /// Further files for the run's folder, by name.
+    pub files: Vec<(&'static str, Vec<u8>)>,
+}
+
+impl ExecutedTest {
+    /// A run with nothing but its history.
+    pub fn of(finished: FinishedTest) -> Self {
+        ExecutedTest {
+            finished,
+            environment_findings: Vec::new(),
+            breach: None,
+            elections: Vec::new(),
+            mutant: None,
+            messages: None,
+            gossip: None,
+            predicted_visibility: Vec::new(),
+            files: Vec::new(),
+        }
+    }
+
+    /// A run whose cluster did not start.
+    pub fn not_started(runner: Runner, error: &dyn std::fmt::Display) -> Self {
+        let mut finished = runner.finish();
+        let error = error.to_string();
+        let lines: Vec<&str> = error.lines().map(str::trim).collect();
+        finished
+            .trouble
+            .push(format!("the cluster did not start: {}", lines.join(" | ")));
+        ExecutedTest::of(finished)
+    }
+}

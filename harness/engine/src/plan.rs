@@ -1,0 +1,193 @@
+//! From a spec to the record of a test: everything that is needed to run it, now and again.
+
+use std::collections::BTreeSet;
+use std::fmt::{Display, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use perjury_nemesis::{FaultSort, Nemesis, Plan};
+use perjury_results::TestRecord;
+
+use crate::environment::{Environment, UnsupportedFaults};
+use crate::error::{Error, Result};
+use crate::expect::Expectation;
+use crate::record;
+use crate::repeat::{duration_arg, program_invocation, shell_quote};
+use crate::spec::{Target, TestSpec};
+use crate::timing::{self, Timing};
+
+/// Plans the test that a spec asks for.
+///
+/// # Errors
+/// If the spec is invalid, or asks for something that the system or this machine cannot do.
+pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord> {
+    let nemesis: Nemesis = spec.nemesis.parse().map_err(Error::usage)?;
+    let expected = Expectation::new(spec.expect, spec.isolation)?;
+    let mut record = record::of_spec(spec)?;
+    record.expected = expected.registers;
+    record.isolation = expected.isolation.map(|level| level.to_string());
+    let profile = environment.describe(spec, expected, &mut record)?;
+    let external = matches!(spec.target, Target::External { .. });
+    expected.validate(&record.workload, external)?;
+    if nemesis.has_traitors() && record.traitors.is_empty() {
+        return Err(Error::Usage(format!(
+            "the nemesis traitors is for bundled systems only, not for {}",
+            record.system
+        )));
+    }
+    let nodes = record.nodes;
+    let Timing { paced, time_limit_ms } = match &spec.plan {
+        Some(file) => Timing::of_file(read_plan(file, nodes)?, spec, external),
+        None => {
+            let mut options = perjury_nemesis::Options::new(nodes, record.time_limit_ms);
+            options.unsupported_parts = left_out(
+                &nemesis,
+                environment.unsupported_faults(&record, &nemesis)?,
+                external,
+            )?;
+            options.drift_limit_ppm = profile.drift_limit_ppm.unwrap_or(options.drift_limit_ppm);
+            options.interval_ms = spec.interval.map(|interval| interval.as_millis() as u64);
+            options.targets = spec.fault_target.into_iter().collect();
+            Timing::generate(&nemesis, &options, spec, &profile).map_err(Error::usage)?
+        }
+    };
+    record.nemesis = match nemesis.to_string().as_str() {
+        "none" => Vec::new(),
+        _ if spec.plan.is_some() => paced.plan.kinds().into_iter().map(str::to_owned).collect(),
+        names => names.split(',').map(str::to_owned).collect(),
+    };
+    if record.name.is_empty() {
+        let faults = if record.nemesis.is_empty() {
+            "none".to_owned()
+        } else {
+            record.nemesis.join("+")
+        };
+        record.name = format!("{}-{}-{faults}", profile.short_name, record.workload);
+    }
+    let election_ms = timing::failover_of(&profile, nodes).map_or(0, |failover| failover.wait_limit_ms(true));
+    record.recovery_limit_ms =
+        timing::recovery_limit_ms(spec, election_ms).max(profile.least_recovery_limit_ms);
+    record.concurrency = spec.concurrency.total(nodes);
+    record.time_limit_ms = time_limit_ms;
+    (record.plan, record.waits) = (paced.plan, paced.waits);
+    record.command = spec.rerun.clone().unwrap_or_else(|| rerun_command(spec, &record));
+    Ok(record)
+}
+
+/// The faults to leave out of the plan. A nemesis that was asked for by name has to keep at least one. Beside `all`
+/// or `swarm`, that is required only for external systems, whose faults depend on the machine.
+fn left_out(
+    nemesis: &Nemesis,
+    unsupported: UnsupportedFaults,
+    external: bool,
+) -> Result<BTreeSet<FaultSort>> {
+    let is_required = external || !nemesis.takes_what_there_is();
+    for entry in nemesis.entries().iter().filter(|_| is_required) {
+        if let Some(reason) = entry.parts.first().and_then(|sort| unsupported.get(sort))
+            && entry.parts.iter().all(|sort| unsupported.contains_key(sort))
+        {
+            return Err(Error::Usage(format!(
+                "the nemesis {} is not possible here: {reason}",
+                entry.name
+            )));
+        }
+    }
+    Ok(unsupported.into_keys().collect())
+}
+
+/// The kinds of faults that were asked for by name and that the plan has none of.
+pub fn never_planned(record: &TestRecord) -> Vec<&'static str> {
+    let Ok(nemesis) = record.nemesis.join(",").parse::<Nemesis>() else {
+        return Vec::new();
+    };
+    if nemesis.takes_what_there_is() {
+        return Vec::new();
+    }
+    let planned = record.plan.kinds();
+    let asked: BTreeSet<&str> = nemesis.parts().iter().map(|part| part.kind()).collect();
+    asked.into_iter().filter(|kind| !planned.contains(kind)).collect()
+}
+
+/// Reads a plan, or the plan in a run's `test.json`.
+fn read_plan(file: &Path, nodes: u16) -> Result<Plan> {
+    let usage = |problem: String| Error::Usage(format!("{}: {problem}", file.display()));
+    let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
+    let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| usage(error.to_string()))?;
+    let plan = match json.get("plan") {
+        Some(plan) => plan.to_string(),
+        None => text,
+    };
+    Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))
+}
+
+/// The shell command that runs the test again.
+fn rerun_command(spec: &TestSpec, record: &TestRecord) -> String {
+    let mut line = program_invocation("test");
+    let mut add = |name: &str, value: Option<&dyn Display>| {
+        if let Some(value) = value {
+            // Writing to a string does not fail.
+            let _ = write!(line, " --{name} {}", shell_quote(&value.to_string()));
+        }
+    };
+    fn given<T: Display>(value: &Option<T>) -> Option<&dyn Display> {
+        value.as_ref().map(|value| value as _)
+    }
+    let (option, bundled, network) = match &spec.target {
+        Target::Bundled(bundled) => ("system", Some(bundled), None),
+        Target::External { network, .. } => ("system", None, *network),
+        Target::Maelstrom { .. } => ("maelstrom", None, None),
+    };
+    add(option, Some(&spec.target.name()));
+    add("workload", Some(&record.workload));
+    add("nemesis", Some(&spec.nemesis));
+    for (node, strategy) in bundled.iter().flat_map(|bundled| &bundled.traitors) {
+        let strategy = strategy.as_ref().map(|name| format!("={name}"));
+        add(
+            "traitor",
+            Some(&format!("{node}{}", strategy.unwrap_or_default())),
+        );
+    }
+    add("nodes", Some(&record.nodes));
+    add("concurrency", Some(&spec.concurrency));
+    add("rate", Some(&spec.rate));
+    add("keys", given(&spec.keys));
+    add("values", given(&spec.values));
+    add("txn-length", given(&spec.txn_length));
+    add("reads", given(&spec.reads.map(|percent| format!("{percent}%"))));
+    // For an external system, a time limit changes the plan.
+    let default_limit = record.description.is_none().then_some(timing::DEFAULT_TIME_LIMIT);
+    add(
+        "time-limit",
+        given(&spec.time_limit.or(default_limit).map(duration_arg)),
+    );
+    add("request-timeout", Some(&duration_arg(spec.request_timeout)));
+    add(
+        "recovery-limit",
+        Some(&duration_arg(Duration::from_millis(record.recovery_limit_ms))),
+    );
+    add("interval", given(&spec.interval.map(duration_arg)));
+    add(
+        "target",
+        given(&spec.fault_target.map(|class| format!("{class:?}").to_lowercase())),
+    );
+    add(
+        "env",
+        given(&bundled.filter(|bundled| bundled.simulated).map(|_| "sim")),
+    );
+    add("network", given(&network));
+    add("mutant", bundled.and_then(|bundled| given(&bundled.mutant)));
+    for (name, value) in &spec.settings {
+        add("set", Some(&format!("{name}={value}")));
+    }
+    add("plan", given(&spec.plan.as_ref().map(|path| path.display())));
+    add("expect", given(&spec.expect));
+    add("isolation", given(&spec.isolation));
+    add("seed", Some(&spec.seed));
+    if spec.stop_on_violation {
+        line.push_str(" --stop-on-violation");
+    }
+    if bundled.is_some_and(|bundled| bundled.exceeds_tolerance) {
+        line.push_str(" --unsafe");
+    }
+    line
+}

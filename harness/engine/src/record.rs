@@ -1,0 +1,110 @@
+//! Starts a [`TestRecord`], and derives the runner's options from one.
+
+use perjury_results::{MachineRecord, SCHEMA, TestRecord, Timestamp, run_id};
+use perjury_runner::Options;
+
+use crate::error::{Error, Result};
+use crate::spec::TestSpec;
+use crate::timing;
+
+/// An otherwise empty record of a run that begins now.
+pub fn begin(seed: u64) -> TestRecord {
+    let started_at = Timestamp::now();
+    TestRecord {
+        schema: SCHEMA,
+        id: run_id(seed, started_at),
+        seed,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        machine: MachineRecord::here(),
+        started_at,
+        ..TestRecord::default()
+    }
+}
+
+/// The record of a history that something else recorded, checked against this model if one was named.
+pub fn of_history(name: String, model: Option<&str>) -> TestRecord {
+    TestRecord {
+        name,
+        system: "recorded elsewhere".to_owned(),
+        workload: model.unwrap_or("as recorded").to_owned(),
+        environment: TestRecord::RECORDED.to_owned(),
+        ..begin(0)
+    }
+}
+
+/// The record of a run that begins now, with the options of a spec that do not depend on the system. The name is empty unless the spec has one.
+///
+/// # Errors
+/// If the name cannot be that of a folder.
+pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
+    Ok(TestRecord {
+        name: spec
+            .name
+            .as_deref()
+            .map(checked_name)
+            .transpose()?
+            .unwrap_or_default(),
+        settings: spec.settings.iter().cloned().collect(),
+        rate: spec.rate,
+        keys: spec.keys.map_or(0, |keys| keys as usize),
+        values: spec.values.map(u64::from),
+        txn_length: spec.txn_length,
+        reads: spec.reads,
+        time_limit_ms: timing::time_limit_ms(spec),
+        request_timeout_ms: spec.request_timeout.as_millis() as u64,
+        recovery_limit_ms: timing::recovery_limit_ms(spec, 0),
+        stop_on_violation: spec.stop_on_violation,
+        ..begin(spec.seed)
+    })
+}
+
+/// The name of a test, if it can be that of a folder.
+///
+/// # Errors
+/// If it cannot.
+pub fn checked_name(name: &str) -> Result<String> {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.+,".contains(character);
+    if !name.is_empty() && !name.starts_with('.') && name.chars().all(is_allowed) {
+        return Ok(name.to_owned());
+    }
+    Err(Error::Usage(format!(
+        "invalid --name {name:?}: use letters, digits, '-', '_', '+' and '.', with no '.' in front"
+    )))
+}
+
+/// The name of a file without its folder and extension, with only characters that the name of a test may have.
+pub fn short_name(path: &str) -> String {
+    let stem = std::path::Path::new(path)
+        .file_stem()
+        .and_then(|stem| stem.to_str());
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
+    stem.unwrap_or(path)
+        .replace(|character| !is_plain(character), "-")
+}
+
+/// The runner's options for a record.
+pub fn runner_options(record: &TestRecord) -> Options {
+    Options {
+        nodes: record.nodes,
+        concurrency: record.concurrency,
+        rate: record.rate,
+        time_limit_ms: record.time_limit_ms,
+        request_timeout_ms: record.request_timeout_ms,
+        recovery_limit_ms: record.recovery_limit_ms,
+        stop_on_violation: record.stop_on_violation,
+        seed: record.seed,
+        once: record.description.is_some() || record.maelstrom,
+        has_traitors: !record.traitors.is_empty(),
+        ..Options::default()
+    }
+}
+
+/// What the run is checked against, if the user or the system file named a guarantee.
+pub fn describe_claim(record: &TestRecord) -> Option<String> {
+    let declared = record.description.as_ref().and_then(|file| file.promise);
+    let is_named = record.expected.or(declared).is_some() || record.isolation_level().is_some();
+    record
+        .claim()
+        .filter(|_| is_named)
+        .map(|claim| format!("tested: {claim}"))
+}

@@ -1,0 +1,197 @@
+//! Runs a test, checks it and stores it.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use perjury_checker::words::join_with_and;
+use perjury_results::{Evidence, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
+use perjury_runner::{Summary, exit};
+
+use crate::environment::{Environment, RunContext};
+use crate::error::{Error, Result};
+use crate::events::{Event, Events};
+use crate::executed::ExecutedTest;
+use crate::notices::NoticeWriter;
+use crate::overload::{self, LoadMonitor};
+use crate::plan::{never_planned, plan};
+use crate::spec::TestSpec;
+use crate::{checks, full_disk, verdict};
+
+/// How a run is checked, stored and reported. None of it changes what is tested.
+#[derive(Clone, Debug)]
+pub struct RunOptions {
+    /// The folder that runs are kept in.
+    pub store: PathBuf,
+    /// How long the checker may take.
+    pub check_limit: Duration,
+    /// Where progress is reported.
+    pub events: Events,
+}
+
+/// A run that was checked and stored.
+pub struct StoredRun {
+    /// Its folder.
+    pub folder: RunFolder,
+    /// Everything that its reports show.
+    pub evidence: Evidence,
+    /// Its verdict and exit code.
+    pub summary: Summary,
+}
+
+/// Plans a test and runs it.
+///
+/// # Errors
+/// If the spec is invalid, or the run cannot be stored. A cluster that does not start is part of the result.
+pub fn run(environment: &mut dyn Environment, spec: &TestSpec, options: &RunOptions) -> Result<StoredRun> {
+    let record = plan(environment, spec)?;
+    execute(environment, &record, options)
+}
+
+/// Runs a planned or stored test.
+///
+/// # Errors
+/// As for [`run`].
+pub fn execute(
+    environment: &mut dyn Environment,
+    planned: &TestRecord,
+    options: &RunOptions,
+) -> Result<StoredRun> {
+    let events = &options.events;
+    environment.validate(planned)?;
+    let mut record = environment.redact(planned);
+    let mut writer = RunStore::at(&options.store).create(&record)?;
+    events.send(Event::Started(&record, environment.introduce(&record).as_deref()));
+    let began = Instant::now();
+    let never = never_planned(&record);
+    if !never.is_empty() {
+        events.note(format_args!(
+            "warning: {} s is too short for every requested fault, so {} will not be injected; raise --time-limit",
+            record.time_limit_ms as f64 / 1e3,
+            join_with_and(&never)
+        ));
+    }
+    let mut ran = run_cluster(environment, planned, &mut record, &mut writer, events)?;
+    // The time limit may have ended the run while its plan waited.
+    let missing = never_planned(&record)
+        .into_iter()
+        .filter(|kind| never.contains(kind) || !(ran.finished.interrupted || record.stop_on_violation))
+        .map(|kind| format!("no {kind} fault was planned: the time limit is too short"));
+    ran.finished.coverage.missing.extend(missing);
+    full_disk::blame_harness(&mut ran.finished, &mut ran.environment_findings);
+    let took = began.elapsed();
+
+    let checking = Instant::now();
+    let check = checks::options_within(options.check_limit);
+    // A simulated run may have a workload that its record does not describe in full.
+    let summary = if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
+        let mut findings = checks::judge(environment, &record, &ran.finished.history, &check)?;
+        findings.extend(ran.environment_findings);
+        ran.finished.sum_up(findings)
+    } else {
+        ran.finished.judge_with(&check, ran.environment_findings)
+    };
+    let mut verdict = verdict::record(&record, &summary, ran.mutant, took, checking.elapsed());
+    // A full disk may have taken its finding away.
+    verdict.breach = ran.breach.filter(|breach| {
+        summary
+            .findings
+            .iter()
+            .any(|finding| finding.property == breach.property)
+    });
+    verdict.elections = ran.elections;
+    verdict.predicted_visibility = ran.predicted_visibility;
+    let keep = || -> Result<(RunFolder, Evidence)> {
+        if let Some(messages) = &ran.messages {
+            writer.write_messages(messages, &verdict)?;
+        }
+        if let Some(gossip) = &ran.gossip {
+            writer.folder().write_gossip(gossip)?;
+        }
+        for (name, content) in &ran.files {
+            let path = writer.folder().path().join(name);
+            std::fs::write(&path, content)
+                .map_err(|error| Error::Harness(format!("{}: {error}", path.display())))?;
+        }
+        let folder = writer.finish(&verdict)?;
+        let evidence = folder.evidence_with(ran.finished.history)?;
+        folder.write_reports(&evidence)?;
+        Ok((folder, evidence))
+    };
+    let (folder, evidence) = keep().map_err(|error| storage_failure(&summary, &error))?;
+    Ok(StoredRun {
+        folder,
+        evidence,
+        summary,
+    })
+}
+
+/// Runs the cluster of `planned`, and adds to the stored `record` what only the run can show.
+fn run_cluster(
+    environment: &mut dyn Environment,
+    planned: &TestRecord,
+    record: &mut TestRecord,
+    writer: &mut RunWriter,
+    events: &Events,
+) -> Result<ExecutedTest> {
+    let monitor = (record.environment != "sim").then(LoadMonitor::start);
+    let mut context = RunContext {
+        logs: writer.folder().path().join("nodes"),
+        events,
+        writer: NoticeWriter::new(writer),
+        deadlines_since: Instant::now(),
+    };
+    let ran = environment.run(planned, &mut context);
+    events.send(Event::Stopped);
+    let mut ran = ran?;
+    if let Some(monitor) = monitor {
+        record.overload = monitor.finish(context.deadlines_since);
+        if let Some((plan, main_ms)) = ran.finished.realized.take() {
+            (record.plan, record.time_limit_ms) = (plan, main_ms.max(1));
+            record.waits.clear();
+        }
+        context.writer.rewrite_record(record);
+    }
+    if let Some(overload) = &record.overload {
+        overload::excuse_timeouts(overload, &mut ran.finished, &mut ran.environment_findings);
+    }
+    ran.finished
+        .trouble
+        .extend(context.writer.failed.map(|error| error.to_string()));
+    Ok(ran)
+}
+
+/// Stores a history that was checked without running a test, with its reports.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn store_history(
+    store: &Path,
+    test: &TestRecord,
+    verdict: &VerdictRecord,
+    events: &[perjury_checker::Event],
+) -> Result<(RunFolder, Evidence)> {
+    let mut writer = RunStore::at(store).create(test)?;
+    for event in events {
+        writer.write_event(event)?;
+    }
+    let folder = writer.finish(verdict)?;
+    let evidence = folder.read_evidence()?;
+    folder.write_reports(&evidence)?;
+    Ok((folder, evidence))
+}
+
+/// What a run proved stays true if it cannot be stored.
+fn storage_failure(summary: &Summary, error: &Error) -> Error {
+    let findings = summary.findings.iter().map(|finding| {
+        format!(
+            "\n{}: {}. {}",
+            finding.property, finding.verdict, finding.sentence
+        )
+    });
+    let failures = summary.failures.iter().map(|failure| format!("\n{failure}"));
+    let proved: String = findings.chain(failures).collect();
+    Error::Unkept {
+        code: exit::worst([summary.exit_code, exit::HARNESS]),
+        problem: format!("the run cannot be kept: {error}{proved}"),
+    }
+}

@@ -1,0 +1,183 @@
+//! What to test: the input of the engine.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use perjury_checker::transactions::IsolationLevel;
+use perjury_nemesis::{Node, TargetClass};
+
+use crate::guarantee::Guarantee;
+
+/// The largest cluster, unless an environment allows more.
+pub const MAX_NODES: u16 = 15;
+
+/// The system under test.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Target {
+    /// A protocol that is part of Perjury.
+    Bundled(Bundled),
+    /// A system that a system file describes.
+    External {
+        /// The file's path, or the name of a file that ships with Perjury.
+        system: String,
+        /// The kind of network between its nodes; none to choose by the faults.
+        network: Option<&'static str>,
+    },
+    /// A node that speaks Maelstrom's protocol.
+    Maelstrom {
+        /// Its command line.
+        program: String,
+    },
+}
+
+/// A bundled protocol, with the options that only those have.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Bundled {
+    /// Its name: `raft`.
+    pub system: String,
+    /// Whether it runs in the simulator instead of as processes.
+    pub simulated: bool,
+    /// The mutant to test.
+    pub mutant: Option<String>,
+    /// The Byzantine nodes, each with its strategy if one was named.
+    pub traitors: Vec<(Node, Option<String>)>,
+    /// Whether there may be more Byzantine nodes than the protocol tolerates.
+    pub exceeds_tolerance: bool,
+}
+
+impl Target {
+    /// The system or program, as the user named it.
+    pub fn name(&self) -> &str {
+        match self {
+            Target::Bundled(Bundled { system, .. }) | Target::External { system, .. } => system,
+            Target::Maelstrom { program } => program,
+        }
+    }
+}
+
+/// A test, as the command line or the public API asks for it. An option that is `None` is left to the system or the workload.
+#[derive(Clone, Debug)]
+pub struct TestSpec {
+    /// The system under test.
+    pub target: Target,
+    /// The system's settings. A later one overrides an earlier one.
+    pub settings: Vec<(String, String)>,
+    /// The number of nodes.
+    pub nodes: Option<u16>,
+    /// The workload's name.
+    pub workload: Option<String>,
+    /// A guarantee to check instead of the declared one.
+    pub expect: Option<Guarantee>,
+    /// An isolation level to check instead of the declared one.
+    pub isolation: Option<IsolationLevel>,
+    /// The number of clients.
+    pub concurrency: Concurrency,
+    /// Operations per second, of all clients together; 0 for no limit.
+    pub rate: f64,
+    /// The number of keys in use at a time.
+    pub keys: Option<u32>,
+    /// Written values come from 1 to this, instead of being unique.
+    pub values: Option<u32>,
+    /// The most steps in a transaction.
+    pub txn_length: Option<u32>,
+    /// The percentage of transaction steps that are reads.
+    pub reads: Option<u32>,
+    /// The faults to inject, comma-separated.
+    pub nemesis: String,
+    /// The mean time between faults.
+    pub interval: Option<Duration>,
+    /// The nodes that faults affect.
+    pub fault_target: Option<TargetClass>,
+    /// A file with the faults, instead of generating them.
+    pub plan: Option<PathBuf>,
+    /// The length of the main phase.
+    pub time_limit: Option<Duration>,
+    /// How long a client waits for a response.
+    pub request_timeout: Duration,
+    /// How long the healed cluster has to recover.
+    pub recovery_limit: Option<Duration>,
+    /// Whether the main phase ends at the first violation.
+    pub stop_on_violation: bool,
+    /// The seed of all random choices.
+    pub seed: u64,
+    /// The name of the test's folder in the store.
+    pub name: Option<String>,
+    /// The command that repeats the run, if that is not `perjury test`.
+    pub rerun: Option<String>,
+}
+
+impl TestSpec {
+    /// A test without faults, with the default options.
+    pub fn new(target: Target, seed: u64) -> Self {
+        TestSpec {
+            target,
+            settings: Vec::new(),
+            nodes: None,
+            workload: None,
+            expect: None,
+            isolation: None,
+            concurrency: 10.into(),
+            rate: 200.0,
+            keys: None,
+            values: None,
+            txn_length: None,
+            reads: None,
+            nemesis: "none".to_owned(),
+            interval: None,
+            fault_target: None,
+            plan: None,
+            time_limit: None,
+            request_timeout: Duration::from_secs(1),
+            recovery_limit: None,
+            stop_on_violation: false,
+            seed,
+            name: None,
+            rerun: None,
+        }
+    }
+}
+
+/// The number of clients: `10`, or `2n` for two clients per node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Concurrency {
+    clients: u32,
+    per_node: bool,
+}
+
+impl Concurrency {
+    /// The number of clients of a cluster of this size.
+    pub fn total(self, nodes: u16) -> usize {
+        self.clients as usize * if self.per_node { usize::from(nodes) } else { 1 }
+    }
+}
+
+impl fmt::Display for Concurrency {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.clients, if self.per_node { "n" } else { "" })
+    }
+}
+
+impl From<u32> for Concurrency {
+    fn from(clients: u32) -> Self {
+        Concurrency {
+            clients,
+            per_node: false,
+        }
+    }
+}
+
+impl FromStr for Concurrency {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (number, per_node) = text
+            .strip_suffix('n')
+            .map_or((text, false), |number| (number, true));
+        let clients = number.parse().ok().filter(|clients| (1..=1000).contains(clients));
+        clients
+            .map(|clients| Concurrency { clients, per_node })
+            .ok_or("expected a number from 1 to 1000, or a multiple of the number of nodes, such as 2n")
+    }
+}

@@ -1,0 +1,101 @@
+//! When faults come and how long a test lasts. Bundled systems fail over within a second; external ones may take a minute.
+
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
+use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
+use perjury_results::TestRecord;
+use perjury_runner::Failover;
+
+use crate::environment::Profile;
+use crate::spec::TestSpec;
+
+/// The length of the main phase, unless the options or long faults decide it.
+pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
+
+const DEFAULT_RECOVERY_LIMIT_MS: u64 = 20_000;
+
+/// How long clients go on after the last step of a plan file.
+const AFTER_PLAN_MS: u64 = 5_000;
+
+/// How long a replica gets to catch up where a stale read is a violation anyway, and waiting only separates stale from lost.
+const STRICT_CONVERGENCE_MS: u64 = 15_000;
+
+/// A test's faults and the length of its main phase.
+pub(crate) struct Timing {
+    pub paced: PacedPlan,
+    pub time_limit_ms: u64,
+}
+
+/// How long the cluster takes to fail over, if it is external and can.
+pub(crate) fn failover_of(profile: &Profile, nodes: u16) -> Option<Failover> {
+    profile
+        .failover
+        .filter(|failover| nodes > 1 && *failover != Failover::Never)
+}
+
+/// The time limit that was given, or the default.
+pub(crate) fn time_limit_ms(spec: &TestSpec) -> u64 {
+    spec.time_limit.unwrap_or(DEFAULT_TIME_LIMIT).as_millis() as u64
+}
+
+impl Timing {
+    fn fixed(plan: Plan, time_limit_ms: u64) -> Self {
+        let waits = Vec::new();
+        Timing {
+            paced: PacedPlan { plan, waits },
+            time_limit_ms,
+        }
+    }
+
+    /// For a plan from a file. By default an external system gets all of it.
+    pub fn of_file(plan: Plan, spec: &TestSpec, external: bool) -> Self {
+        let last_ms = plan
+            .steps
+            .last()
+            .filter(|_| external && spec.time_limit.is_none());
+        let least_ms = last_ms.map_or(0, |step| step.at_ms.saturating_add(AFTER_PLAN_MS));
+        Timing::fixed(plan, time_limit_ms(spec).max(least_ms))
+    }
+
+    /// Generates the faults. An external cluster gets long ones, unless the options leave no room for them.
+    pub fn generate(
+        nemesis: &Nemesis,
+        options: &Options,
+        spec: &TestSpec,
+        profile: &Profile,
+    ) -> Result<Self, NemesisError> {
+        let has_room = spec.interval.is_none() && options.time_limit_ms >= MIN_PACED_LIMIT_MS;
+        if let Some(failover) = failover_of(profile, options.nodes).filter(|_| has_room) {
+            let pace = Pace {
+                fills_time_limit: spec.time_limit.is_some(),
+                reports_leader: profile.reports_leader,
+            };
+            let paced = paced_plan(nemesis, options, pace, &mut stream(spec.seed, "nemesis"))?;
+            if !paced.waits.is_empty() {
+                let longest_ms = paced.longest_ms(failover.wait_limit_ms(profile.reports_leader));
+                let time_limit_ms = spec.time_limit.map_or(longest_ms, |_| options.time_limit_ms);
+                return Ok(Timing { paced, time_limit_ms });
+            }
+        }
+        let plan = perjury_nemesis::plan(nemesis, options, &mut stream(spec.seed, "nemesis"))?;
+        Ok(Timing::fixed(plan, options.time_limit_ms))
+    }
+}
+
+/// The recovery limit that was given, or one that allows for an election of this length.
+pub(crate) fn recovery_limit_ms(spec: &TestSpec, election_ms: u64) -> u64 {
+    let default_ms = DEFAULT_RECOVERY_LIMIT_MS.max(election_ms);
+    spec.recovery_limit
+        .map_or(default_ms, |limit| limit.as_millis() as u64)
+}
+
+/// How long the replicas of an external system get to converge.
+pub fn convergence(record: &TestRecord) -> Option<Duration> {
+    let limit_ms = match record.external_promise()? {
+        Promise::Linearizable | Promise::Regular => record.recovery_limit_ms.min(STRICT_CONVERGENCE_MS),
+        Promise::Sequential | Promise::Eventual => record.recovery_limit_ms,
+    };
+    Some(Duration::from_millis(limit_ms))
+}

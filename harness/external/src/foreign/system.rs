@@ -1,0 +1,284 @@
+//! The environment of an external system: it validates a test against the system file, and runs it on a [`ForeignCluster`].
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::Order;
+use perjury_checker::{Finding, History};
+use perjury_engine::record::{runner_options, short_name};
+use perjury_engine::repeat::duration_arg;
+use perjury_engine::{
+    Environment, Error, ExecutedTest, Expectation, MAX_NODES, Profile, Result, RunContext, StartError,
+    Target, TestSpec, UnsupportedFaults, checks, timing,
+};
+use perjury_inject::net::NetworkKind;
+use perjury_inject::remote::LEASE;
+use perjury_nemesis::{Nemesis, TargetClass, kinds};
+use perjury_results::{DescriptionRecord, TestRecord};
+use perjury_runner::{External, Failover, Runner};
+use perjury_workloads::{Workload, guarantees_of};
+
+use super::description::Description;
+use super::driver::EmbeddedDriver;
+use super::environment::{ForeignCluster, ForeignConfig};
+use super::{credentials, failed_writes, feasible, systems, workloads};
+
+/// Builds a workload that is in no table.
+pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
+
+/// The name of every such workload in a record.
+pub const CUSTOM_WORKLOAD: &str = "custom";
+
+/// A system that a system file describes.
+#[derive(Default)]
+pub struct ExternalSystem {
+    /// A client in this process, instead of the one in the file.
+    pub client: Option<Arc<dyn EmbeddedDriver>>,
+    /// A workload instead of a named one.
+    pub workload: Option<CustomWorkload>,
+}
+
+impl ExternalSystem {
+    /// The system file of a record.
+    fn description(&self, record: &TestRecord) -> Result<Description> {
+        let stored = record.description.as_ref();
+        let stored = stored.ok_or_else(|| Error::usage("the run has no system file"))?;
+        if stored.embedded && self.client.is_none() && self.workload.is_none() {
+            return Err(needs_its_program(record));
+        }
+        let parsed = Description::parse_cluster(
+            &stored.file,
+            Path::new(&stored.folder),
+            &stored.text,
+            &record.settings,
+        );
+        let mut description = parsed.map_err(Error::usage)?;
+        description.clients.embedded = self.client.is_some();
+        Ok(description)
+    }
+
+    fn runner(&self, record: &TestRecord, description: &Description) -> Result<Runner> {
+        let mut options = runner_options(record);
+        options.external = Some(runner_knowledge(record, description));
+        options.start_limit_ms = options.start_limit_ms.max(start_timeout_ms(description));
+        checks::runner_of(self, record, options)
+    }
+
+    fn start(
+        &self,
+        record: &TestRecord,
+        description: Description,
+        context: &RunContext<'_>,
+    ) -> Result<ForeignCluster, StartError> {
+        let net = feasible::start_network(record, &description, context.events)
+            .map_err(|error| StartError(error.to_string()))?;
+        let remedy = match description.is_remote() || self.client.is_some() {
+            true => "",
+            false => ", or use --network namespaces",
+        };
+        let config = ForeignConfig {
+            workload: record.workload.clone(),
+            disks: feasible::breaks_disks(&record.plan),
+            clocks: record.plan.kinds().contains(kinds::CLOCK),
+            client: self.client.clone(),
+            progress: context.events.clone(),
+            ..ForeignConfig::new(description, record.nodes, context.logs.clone())
+        };
+        let mut cluster = ForeignCluster::start(config, net)?;
+        let leaks = match feasible::breaks_links(&record.plan) {
+            true => cluster.leaking_connections(),
+            false => Vec::new(),
+        };
+        if leaks.is_empty() {
+            return Ok(cluster);
+        }
+        Err(StartError(format!(
+            "no partition is possible, since nodes reach each other around the proxies: {}. Give them {{{{ port }}}} as their \
+             peers' address{remedy}",
+            leaks.join("; ")
+        )))
+    }
+}
+
+impl Environment for ExternalSystem {
+    fn describe(&self, spec: &TestSpec, expected: Expectation, record: &mut TestRecord) -> Result<Profile> {
+        let system = spec.target.name();
+        let mut description = systems::open(system, &record.settings, self.client.is_none())?;
+        description.clients.embedded = self.client.is_some();
+        let mut network = match spec.target {
+            Target::External { network, .. } => network,
+            _ => None,
+        };
+        reject_impossible(spec, &description, network.is_some())?;
+        if description.clients.embedded && !description.is_remote() {
+            // This process cannot enter the nodes' network namespaces.
+            network = Some(NetworkKind::Proxies.name());
+        }
+        record.workload = match self.workload {
+            Some(_) => CUSTOM_WORKLOAD,
+            None => workloads::choose_workload(&description, spec.workload.as_deref(), expected)?,
+        }
+        .to_owned();
+        system.clone_into(&mut record.system);
+        "process".clone_into(&mut record.environment);
+        record.nodes = spec.nodes.unwrap_or(description.nodes());
+        record.description = Some(DescriptionRecord {
+            file: description.file.clone(),
+            folder: description.folder.display().to_string(),
+            text: description.text.clone(),
+            promise: description.promise,
+            isolation: description.isolation.map(|level| level.to_string()),
+            network: network.map(str::to_owned),
+            embedded: self.client.is_some() || self.workload.is_some(),
+        });
+        // A lost host has to be noticed before its node is blamed for not serving.
+        let lease_ms = if description.is_remote() {
+            2 * LEASE.as_millis() as u64
+        } else {
+            0
+        };
+        Ok(Profile {
+            short_name: short_name(system),
+            failover: Some(description.failover),
+            reports_leader: description.reports_leader(),
+            least_recovery_limit_ms: start_timeout_ms(&description).max(lease_ms),
+            drift_limit_ppm: None,
+        })
+    }
+
+    fn unsupported_faults(&self, record: &TestRecord, nemesis: &Nemesis) -> Result<UnsupportedFaults> {
+        feasible::unsupported_faults(
+            nemesis,
+            feasible::chosen_network(record),
+            &self.description(record)?,
+            record.nodes,
+        )
+    }
+
+    fn validate(&self, record: &TestRecord) -> Result<()> {
+        self.runner(record, &self.description(record)?).map(drop)
+    }
+
+    fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
+        let description = self.description(record)?;
+        let runner = self.runner(record, &description)?;
+        if let Some(timing) = describe_timing(record, &description) {
+            context.events.note(timing);
+        }
+        let plural = if record.nodes == 1 { "" } else { "s" };
+        context.events.note(format_args!(
+            "starting {}, {} node{plural}",
+            description.name, record.nodes
+        ));
+        let cluster = match self.start(record, description, context) {
+            Ok(cluster) => cluster,
+            Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
+        };
+        let (finished, ()) = context.drive(runner, cluster.interrupter(), |step, listener| {
+            cluster.run(step, listener)
+        });
+        Ok(ExecutedTest::of(finished))
+    }
+
+    fn promise(&self, record: &TestRecord) -> Promise {
+        let declared = record.description.as_ref().and_then(|file| file.promise);
+        declared.unwrap_or_default()
+    }
+
+    fn workload(
+        &self,
+        record: &TestRecord,
+        options: perjury_workloads::Options,
+    ) -> Result<Box<dyn Workload>> {
+        let is_embedded = record.description.as_ref().is_some_and(|file| file.embedded);
+        match &self.workload {
+            Some(build) => Ok(build()),
+            None if is_embedded && record.workload == CUSTOM_WORKLOAD => Err(needs_its_program(record)),
+            None => perjury_workloads::build(&record.workload, &options).map_err(Error::usage),
+        }
+    }
+
+    fn explain(&self, record: &TestRecord, history: &History) -> Option<Finding> {
+        // The explanation relies on the unique values of the named workloads.
+        let stored = record.description.as_ref().filter(|_| self.workload.is_none())?;
+        failed_writes::find(history, &stored.file)
+    }
+
+    fn redact(&self, record: &TestRecord) -> TestRecord {
+        credentials::redact(record)
+    }
+}
+
+fn needs_its_program(record: &TestRecord) -> Error {
+    Error::Usage(format!(
+        "this run used a client or workload that is part of a Rust test\nhint: repeat it with: {}",
+        record.command
+    ))
+}
+
+fn start_timeout_ms(description: &Description) -> u64 {
+    description.start_timeout.unwrap_or_default().as_millis() as u64
+}
+
+/// Rejects what this system or machine cannot do.
+fn reject_impossible(spec: &TestSpec, description: &Description, names_network: bool) -> Result<()> {
+    let system = spec.target.name();
+    let problem = if let Some(missing) = description.missing_programs().first() {
+        missing.to_string()
+    } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
+        format!("--nodes is at most {MAX_NODES} for an external system")
+    } else if description.is_remote() && names_network {
+        format!(
+            "--network does not apply to {system}: its nodes are on other hosts, whose links get proxies when faults need them"
+        )
+    } else if spec.fault_target == Some(TargetClass::Leader) && !description.reports_leader() {
+        format!(
+            "--target leader does not apply to {system}: its file does not say how to find the leader\n\
+             hint: add under [node]: leader = [\"GET /status\", \"json.leader == json.id\"]"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Error::Usage(problem))
+}
+
+/// What the runner has to know of an external system.
+fn runner_knowledge(record: &TestRecord, description: &Description) -> External {
+    let promise = record.external_promise().unwrap_or_default();
+    let level = record
+        .isolation_level()
+        .filter(|_| guarantees_of(&record.workload).transactional);
+    External {
+        reports_leader: description.reports_leader(),
+        // A probe has a partition of its own length, and measures what happens in that time.
+        failover: if record.workload.starts_with("probe") {
+            Failover::Never
+        } else {
+            description.failover
+        },
+        always_available: promise == Promise::Eventual,
+        pins_clients: level.map_or(promise == Promise::Sequential, |level| {
+            level.order() == Order::Session
+        }),
+        convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
+        waits: record.waits.clone(),
+    }
+}
+
+/// Why the test may take as long as its time limit, if its faults wait for the system.
+fn describe_timing(record: &TestRecord, description: &Description) -> Option<String> {
+    record.waits.first()?;
+    let time = |ms: u64| duration_arg(Duration::from_secs(ms.div_ceil(1_000)));
+    let basis = match (description.failover, description.reports_leader()) {
+        (Failover::WithinMs(ms), _) => format!("the file says that it takes {}", time(ms)),
+        (_, true) => "set `failover` under [node] if it takes longer".to_owned(),
+        (_, false) => "`leader` or `failover` under [node] shortens the wait".to_owned(),
+    };
+    Some(format!(
+        "timing: at most {}, because each long fault waits up to {} for a failover ({basis})",
+        time(record.time_limit_ms),
+        time(description.failover.wait_limit_ms(description.reports_leader())),
+    ))
+}

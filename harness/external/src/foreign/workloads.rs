@@ -1,0 +1,93 @@
+//! Chooses the workload of an external system by the operations that its file has.
+
+use perjury_engine::{Error, Expectation, Result, validate_isolation};
+use perjury_results::implied_promise;
+use perjury_workloads::{CATALOGUE, Needs, guarantees_of};
+
+use super::description::{Description, OPERATIONS, required_keys};
+
+/// Whether a description gives the operations of a workload.
+pub fn serves_workload(description: &Description, workload: &str) -> bool {
+    let operations = &description.clients.operations;
+    let asked = required_keys(workload);
+    !asked.is_empty()
+        && (description.clients.has_driver() || asked.iter().all(|key| operations.contains_key(*key)))
+}
+
+/// The workload that is asked for, or the strictest one that the description gives the operations of.
+///
+/// # Errors
+/// If something is missing, with the line to add.
+pub fn choose_workload<'a>(
+    description: &Description,
+    given: Option<&'a str>,
+    expected: Expectation,
+) -> Result<&'a str> {
+    let stated = description.isolation.filter(|_| expected.registers.is_none());
+    let isolation = expected.isolation.or(stated);
+    let promise = expected
+        .registers
+        .or(description.promise)
+        .unwrap_or_else(|| implied_promise(isolation));
+    let is_fair = |name: &str| guarantees_of(name).suits_external(promise, isolation);
+    let implied = isolation.map(|_| "txn-append");
+    let implied = implied.filter(|name| expected.isolation.is_some() || serves_workload(description, name));
+    let Some(name) = given.or(implied) else {
+        if description.clients.has_driver() {
+            // A driver tells its operations only once it runs.
+            return Ok("register");
+        }
+        let usual = [
+            "txn-append",
+            "cas",
+            "register",
+            "append",
+            "set",
+            "counter",
+            "delete",
+        ];
+        let fit = usual
+            .into_iter()
+            .find(|name| serves_workload(description, name) && is_fair(name));
+        return fit.ok_or_else(|| {
+            Error::Usage(format!(
+                "{} gives the operations of no workload: the simplest one, register, needs read and write",
+                description.file
+            ))
+        });
+    };
+    if perjury_workloads::find(name).is_some_and(|row| row.needs == Needs::MaelstromNode) {
+        return Err(Error::Usage(format!(
+            "the workload {name} needs a Maelstrom node (--maelstrom); neither a system file nor a driver can express its operations"
+        )));
+    }
+    if let Some(level) = isolation.filter(|_| guarantees_of(name).transactional) {
+        validate_isolation(name, level)?;
+    }
+    if serves_workload(description, name) && !is_fair(name) {
+        return Err(Error::Usage(format!(
+            "the workload {name} checks more than was promised or expected of {}, so a correct system would fail: use \
+             --workload register, or --expect linearizable",
+            description.file
+        )));
+    }
+    if serves_workload(description, name) || !CATALOGUE.iter().any(|entry| entry.name == name) {
+        return Ok(name);
+    }
+    let lines: Vec<String> = OPERATIONS
+        .iter()
+        .filter(|asked| required_keys(name).contains(&asked.key))
+        .filter(|asked| !description.clients.operations.contains_key(asked.key))
+        .map(|asked| format!("\n  {:7} = {}", asked.key, asked.example))
+        .collect();
+    Err(Error::Usage(if lines.is_empty() {
+        format!("the workload {name} is for bundled systems only")
+    } else {
+        format!(
+            "{}: the workload {name} needs operations that are not there; add under [client], as the system has \
+             it:{}",
+            description.file,
+            lines.concat()
+        )
+    }))
+}

@@ -1,0 +1,60 @@
+//! What a run takes from the test binary that it is part of.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use perjury_engine::repeat::{draw_seed, shell_quote};
+
+use super::error::{Error, Result};
+
+/// The default of `--check-limit`.
+pub const CHECK_LIMIT: Duration = Duration::from_secs(60);
+
+fn variable(name: &str) -> Option<std::ffi::OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
+}
+
+/// `PERJURY_SEED`, or a random seed.
+pub fn seed() -> Result<u64> {
+    let Some(text) = variable("PERJURY_SEED") else {
+        return Ok(draw_seed());
+    };
+    let seed = text.to_str().and_then(|text| text.trim().parse().ok());
+    seed.ok_or_else(|| {
+        Error::usage(format!(
+            "PERJURY_SEED is {text:?}; expected a non-negative integer"
+        ))
+    })
+}
+
+/// `PERJURY_STORE`, or `perjury` in Cargo's target directory.
+pub fn store() -> PathBuf {
+    variable("PERJURY_STORE").map_or_else(
+        || {
+            let program = std::env::current_exe().unwrap_or_default();
+            let target = program
+                .ancestors()
+                .find(|folder| folder.join("CACHEDIR.TAG").is_file());
+            target.unwrap_or(Path::new("target")).join("perjury")
+        },
+        PathBuf::from,
+    )
+}
+
+/// The name of the running test, which the standard test harness gives to its thread.
+pub fn test_name() -> Option<String> {
+    let thread = std::thread::current();
+    thread.name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// The command that runs the current test again.
+pub fn test_command() -> String {
+    let mut command = "cargo test".to_owned();
+    if let Ok(package) = std::env::var("CARGO_PKG_NAME") {
+        command += &format!(" -p {}", shell_quote(&package));
+    }
+    if let Some(name) = test_name() {
+        command += &format!(" -- --exact {}", shell_quote(&name));
+    }
+    command
+}

@@ -1,0 +1,11 @@
+//! The public API. Everything that the crate root exports from here is permanent.
+
+pub mod client;
+mod client_threads;
+mod context;
+pub mod error;
+pub mod operation;
+pub mod recorder;
+pub mod report;
+pub mod test;
+pub mod workload;

@@ -1,0 +1,97 @@
+//! The result of a test.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use perjury_checker::{Finding, History, Verdict};
+use perjury_results::{Evidence, RunFolder, console};
+use perjury_runner::exit;
+
+/// The verdict of a test, with its evidence. `Display` gives the summary that `perjury test` prints.
+#[must_use = "a report proves nothing until its verdict is checked, as by `assert_valid`"]
+pub struct Report {
+    pub(crate) folder: RunFolder,
+    pub(crate) evidence: Evidence,
+    pub(crate) exit_code: u8,
+}
+
+impl Report {
+    /// Invalid if a violation is proven. Valid if every property holds and the test covered enough. Otherwise unknown.
+    pub fn verdict(&self) -> Verdict {
+        match self.exit_code {
+            exit::VALID => Verdict::Valid,
+            exit::VIOLATION => Verdict::Invalid,
+            _ => Verdict::Unknown,
+        }
+    }
+
+    /// Passes only if the verdict is valid.
+    ///
+    /// # Panics
+    /// If it is invalid or unknown, with the counterexample, the path of the HTML report, and the command with the seed.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        self.assert_verdict(Verdict::Valid);
+    }
+
+    /// Passes only if a violation is proven: for a test which shows that a known bug is detected.
+    ///
+    /// # Panics
+    /// If the verdict is valid or unknown.
+    #[track_caller]
+    pub fn assert_invalid(&self) {
+        self.assert_verdict(Verdict::Invalid);
+    }
+
+    #[track_caller]
+    fn assert_verdict(&self, expected: Verdict) {
+        let verdict = self.verdict();
+        assert!(
+            verdict == expected,
+            "the verdict is {verdict}, not {expected}\n{self}"
+        );
+    }
+
+    /// One finding for each property that was checked. The verdict can be invalid without an invalid finding, as when a node
+    /// crashes by itself.
+    pub fn findings(&self) -> &[Finding] {
+        self.evidence
+            .verdict
+            .as_ref()
+            .map_or(&[], |verdict| &verdict.findings)
+    }
+
+    /// The recorded operations.
+    pub fn history(&self) -> &History {
+        &self.evidence.history
+    }
+
+    /// The seed of the faults and operations; none for a [`Recorder`](crate::Recorder).
+    pub fn seed(&self) -> Option<u64> {
+        (!self.evidence.test.is_recorded()).then_some(self.evidence.test.seed)
+    }
+
+    /// The HTML report. Its folder also has the history, `junit.xml` and the nodes' logs.
+    pub fn html_path(&self) -> PathBuf {
+        self.folder.path().join("report.html")
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&console::render_summary(
+            &self.evidence,
+            Some(&self.folder),
+            false,
+        ))
+    }
+}
+
+impl fmt::Debug for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Report")
+            .field("verdict", &self.verdict())
+            .field("folder", &self.folder.path())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,100 @@
+//! What the name of a system on the command line means.
+
+use std::collections::BTreeMap;
+
+use perjury_engine::Guarantee;
+use perjury_external::foreign::description::Description;
+use perjury_external::foreign::systems;
+use perjury_external::foreign::workloads::serves_workload;
+use perjury_systems::registry::{SYSTEMS, System};
+use perjury_workloads::CATALOGUE;
+
+use super::CommandError;
+use super::args::ALL_SYSTEMS;
+
+/// Whether a name means an external system, and not a bundled one.
+///
+/// # Errors
+/// If it means neither.
+pub fn is_external(name: &str) -> Result<bool, CommandError> {
+    if name == ALL_SYSTEMS || perjury_node::node::names().contains(&name) {
+        return Ok(false);
+    }
+    if systems::is_known(name) {
+        return Ok(true);
+    }
+    let bundled = SYSTEMS.iter().map(|system| system.name);
+    let names: Vec<&str> = bundled.chain(systems::names()).collect();
+    Err(CommandError::Usage(format!(
+        "unknown system {name:?}; expected one of: {}\nhint: name your own system by its file: ./{name}.toml",
+        names.join(", ")
+    )))
+}
+
+/// The system file that a name means; none for a bundled system.
+pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<Description>, CommandError> {
+    let settings = settings.iter().cloned().collect();
+    is_external(name)?
+        .then(|| systems::open(name, &settings, true))
+        .transpose()
+}
+
+/// The bundled systems that a name on the command line means.
+///
+/// # Errors
+/// If there is no such system, with those that there are.
+pub fn bundled_systems(name: &str) -> Result<Vec<&'static System>, CommandError> {
+    let meant: Vec<_> = SYSTEMS
+        .iter()
+        .filter(|system| name == ALL_SYSTEMS || name == system.name)
+        .collect();
+    if meant.is_empty() {
+        let names: Vec<&str> = SYSTEMS.iter().map(|system| system.name).collect();
+        return Err(CommandError::Usage(format!(
+            "there is no bundled system {name:?}; there are: {}, and `{ALL_SYSTEMS}` for all of them",
+            names.join(", ")
+        )));
+    }
+    Ok(meant)
+}
+
+/// A system that comes as a description, for `list` and `doctor`.
+pub struct DescribedSystem {
+    /// What it is called.
+    pub name: &'static str,
+    /// What it promises.
+    pub promise: &'static str,
+    /// The workloads that it has operations for.
+    pub workloads: String,
+    /// What it is, and how its programs are installed.
+    pub about: String,
+    /// How its programs are installed, if they are not here.
+    pub install_hint: Option<String>,
+}
+
+/// The systems that come as descriptions.
+pub fn described_systems() -> Vec<DescribedSystem> {
+    let of = |name| {
+        let description = systems::open(name, &BTreeMap::new(), true).ok()?;
+        let workloads: Vec<&str> = CATALOGUE
+            .iter()
+            .map(|entry| entry.name)
+            .filter(|workload| serves_workload(&description, workload))
+            .collect();
+        let registers = Guarantee::Registers(description.promise.unwrap_or_default());
+        let install = description.install.clone().unwrap_or_default();
+        Some(DescribedSystem {
+            name,
+            promise: systems::weaker_guarantee(name).unwrap_or(
+                description
+                    .isolation
+                    .map_or(registers, Guarantee::Isolation)
+                    .name(),
+            ),
+            workloads: workloads.join(","),
+            about: format!("{} ({install})", description.about),
+            install_hint: (!description.missing_programs().is_empty()).then_some(install),
+        })
+    };
+    systems::names().filter_map(of).collect()
+}

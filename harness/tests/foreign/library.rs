@@ -1,0 +1,159 @@
+//! `perjury::Test` when something goes wrong. `examples/cargo-test` has the cases in which it works.
+
+use std::net::{SocketAddr, TcpStream};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use libtest_mimic::{Failed, Trial};
+use perjury::checker::{Finding, History, Options};
+use perjury::{ErrorKind, Node, Operation, Response, Test, Value, Verdict, Workload};
+
+use crate::{described, expect, perjury, write};
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        Trial::test("library: a violation panics with its evidence", violation),
+        Trial::test("library: concurrent tests do not share ports", concurrent),
+        Trial::test("library: a panic leaves no node running", panic_in_workload),
+        Trial::test(
+            "library: a client's mistake is an error, not a verdict",
+            mistakes_of_clients,
+        ),
+        Trial::test("library: invalid options are usage errors", invalid_options),
+    ]
+}
+
+fn test_of(folder: &Path, mistake: &str) -> Result<Test, Failed> {
+    write(folder, &described(mistake)?)?;
+    let test = Test::from_file(folder.join("mykv.toml"))?;
+    Ok(test
+        .store(folder.join("runs"))
+        .time_limit(Duration::from_secs(2))
+        .rate(100.0))
+}
+
+fn violation() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let report = test_of(folder.path(), "reads-a-cache")?.seed(4711).run()?;
+    let panic = catch_unwind(AssertUnwindSafe(|| report.assert_valid())).expect_err("a panic");
+    let message = panic.downcast_ref::<String>().ok_or("no message")?;
+    for part in ["INVALID", "PERJURY_SEED=4711 cargo test", "report.html"] {
+        assert!(message.contains(part), "{message}");
+    }
+    assert!(report.html_path().is_file());
+    expect(
+        perjury(
+            folder.path(),
+            &["check", &report.html_path().with_file_name("").to_string_lossy()],
+        )?,
+        1,
+        &[],
+    )
+}
+
+fn concurrent() -> Result<(), Failed> {
+    let run = || -> Result<Verdict, Failed> {
+        let folder = tempfile::tempdir()?;
+        Ok(test_of(folder.path(), "none")?.rate(50.0).run()?.verdict())
+    };
+    std::thread::scope(|scope| {
+        for thread in [(); 4].map(|()| scope.spawn(run)) {
+            assert_eq!(thread.join().expect("no panic")?, Verdict::Valid);
+        }
+        Ok(())
+    })
+}
+
+struct Panics;
+
+impl Workload for Panics {
+    fn next(&mut self, _: usize, _: u64) -> Operation {
+        panic!("as planned")
+    }
+
+    fn check(&self, _: &History, _: &Options) -> Vec<Finding> {
+        Vec::new()
+    }
+}
+
+fn panic_in_workload() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let addresses: Arc<Mutex<Vec<SocketAddr>>> = Arc::default();
+    let seen = Arc::clone(&addresses);
+    let client = move |node: Node, _| {
+        assert!(TcpStream::connect(node.address("http")).is_ok());
+        seen.lock().expect("a lock").push(node.address("http"));
+        async { Ok(Response::Ok(Value::Nil)) }
+    };
+    let test = test_of(folder.path(), "none")?
+        .client(client)
+        .custom_workload(Panics);
+    assert!(catch_unwind(AssertUnwindSafe(|| test.run())).is_err());
+    let addresses = addresses.lock().expect("a lock");
+    assert!(addresses.len() >= 3);
+    assert!(
+        addresses
+            .iter()
+            .all(|address| TcpStream::connect(address).is_err())
+    );
+    Ok(())
+}
+
+fn mistakes_of_clients() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let wrong_port = |node: Node, _| async move { Ok(Response::Failed(node.address("grpc").to_string())) };
+    let error = test_of(folder.path(), "none")?
+        .client(wrong_port)
+        .run()
+        .expect_err("an error");
+    assert_eq!(error.kind(), ErrorKind::Harness);
+    assert!(error.to_string().contains("has no port"), "{error}");
+    expect(
+        perjury(folder.path(), &["replay", "--store", "runs"])?,
+        254,
+        &["cargo test"],
+    )?;
+
+    let wrong_response = |_, _| async { Ok(Response::Mismatch) };
+    let error = test_of(folder.path(), "none")?
+        .client(wrong_response)
+        .run()
+        .expect_err("an error");
+    assert!(error.to_string().contains("Mismatch"), "{error}");
+
+    // A client that cannot parse any response proves nothing about the system.
+    let unparsed = |_, _| async { Err("invalid digit".into()) };
+    let test = test_of(folder.path(), "none")?.client(unparsed);
+    assert!(
+        !test
+            .run()
+            .is_ok_and(|report| report.verdict() != Verdict::Unknown)
+    );
+    Ok(())
+}
+
+fn invalid_options() -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let changes: [fn(Test) -> Test; 8] = [
+        |test| test.nemesis("earthquake"),
+        |test| test.workload("gardening"),
+        |test| test.expect("perfection"),
+        |test| test.set("unused", 1),
+        |test| test.nodes(0),
+        |test| test.nodes(99),
+        |test| test.concurrency(0),
+        |test| test.rate(f64::NAN),
+    ];
+    for change in changes {
+        let error = change(test_of(folder.path(), "none")?)
+            .run()
+            .expect_err("an error");
+        assert_eq!(error.kind(), ErrorKind::Usage, "{error}");
+    }
+    assert!(!folder.path().join("runs").exists());
+    let missing = Test::from_file("no/such.toml").expect_err("an error");
+    assert_eq!(missing.kind(), ErrorKind::Usage);
+    Ok(())
+}

@@ -1,0 +1,150 @@
+//! Runs a test on bundled nodes as processes, and checks their traces.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use perjury_checker::{Finding, Verdict, Witness};
+use perjury_engine::event_loop::Interrupter;
+use perjury_engine::{Error, Events, ExecutedTest, Result, RunContext, checks};
+use perjury_results::{MutantSeen, TestRecord};
+use perjury_runner::{FinishedTest, Runner};
+use perjury_simulator::{Lockstep, ReplayCase};
+use perjury_systems::invariants::Breach;
+
+use super::setup::to_setup;
+use super::{BundledSystem, property_of};
+use crate::environment::{ClusterConfig, LockstepResult};
+use crate::process::ProcessEnvironment;
+use crate::traces;
+
+/// The runner and the cluster of a record.
+pub fn prepare(system: &BundledSystem, record: &TestRecord) -> Result<(Runner, ClusterConfig)> {
+    let mut config = ClusterConfig::for_test(to_setup(record), PathBuf::new());
+    config.traces = true;
+    config.messages = true;
+    config.setup.members = system.case.as_ref().and_then(|case| case.setup.members);
+    config.validate().map_err(Error::usage)?;
+    Ok((
+        checks::runner_of(system, record, config.setup.options.clone())?,
+        config,
+    ))
+}
+
+/// Makes the processes follow a simulated run step by step. If they cannot, they get only its timed faults.
+fn follow(case: &ReplayCase, runner: &mut Runner, config: &mut ClusterConfig, events: &Events) -> Result<()> {
+    events.note("simulating the run first, to know each node's steps; a long run takes a while");
+    let (lockstep, as_simulated) =
+        perjury_simulator::record_lockstep(&case.setup, case.invariants).map_err(Error::usage)?;
+    if let Some(obstacle) = lockstep.log.obstacle {
+        events.note(format_args!(
+            "in this run {obstacle}, which real processes cannot repeat step by step: they get only its \
+             settings and its timed faults (--env sim repeats all of it)"
+        ));
+    } else {
+        *runner = as_simulated;
+        config.setup.noise = Some(case.setup.noise_seed());
+        config.lockstep = Some(Arc::new(lockstep));
+    }
+    Ok(())
+}
+
+pub fn run(
+    system: &BundledSystem,
+    record: &TestRecord,
+    context: &mut RunContext<'_>,
+) -> Result<ExecutedTest> {
+    let (mut runner, mut config) = prepare(system, record)?;
+    if let Some(case) = &system.case {
+        follow(case, &mut runner, &mut config, context.events)?;
+    }
+    config.folder.clone_from(&context.logs);
+    let lockstep = config.lockstep.clone();
+    let setup = config.setup.clone();
+    let environment = match ProcessEnvironment::start(config) {
+        Ok(environment) => environment,
+        Err(error) => return Ok(ExecutedTest::not_started(runner, &error)),
+    };
+    let interrupter = environment.interrupter();
+    let began = environment.began().unwrap_or_else(|| {
+        SystemTime::now()
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default()
+    });
+    let interrupter = Interrupter::new(move || interrupter.interrupt());
+    let (mut finished, summary) = context.drive(runner, interrupter, |step, listener| {
+        environment.run(step, listener)
+    });
+    let traced = traces::judge(&setup, &context.logs, began).unwrap_or_else(|error| {
+        finished
+            .trouble
+            .push(format!("cannot read the nodes' traces: {error}"));
+        traces::TraceJudgement::default()
+    });
+    let mut more = Vec::from_iter(traced.finding);
+    let (breach, evidence) = traced.breach.unzip();
+    if let (Some(lockstep), Some(led)) = (lockstep, &summary.led) {
+        report_lockstep(&lockstep, led, breach, &mut finished, &mut more, context.events);
+    } else {
+        more.extend(perjury_simulator::detection::judge_processes(
+            &setup.system,
+            &setup.cluster(),
+            &finished,
+        ));
+    }
+    let mutant = setup.mutant.is_some().then_some(MutantSeen {
+        reached: summary.mutant_reached,
+        differed: summary.mutant_differed,
+    });
+    Ok(ExecutedTest {
+        environment_findings: more,
+        mutant,
+        messages: summary.messages,
+        gossip: traces::gossip::condense(&traced.observed),
+        breach: evidence,
+        elections: traced.elections,
+        ..ExecutedTest::of(finished)
+    })
+}
+
+/// What is to be said of a run that processes were led through, besides what they left behind.
+fn report_lockstep(
+    lockstep: &Lockstep,
+    led: &LockstepResult,
+    traced: Option<Breach>,
+    finished: &mut FinishedTest,
+    more: &mut Vec<Finding>,
+    events: &Events,
+) {
+    if let Some(why) = &led.stopped {
+        finished.trouble.push(format!(
+            "the processes could not follow the run to its end: {why}"
+        ));
+    }
+    match &led.difference {
+        Some(difference) => events.note(format_args!(
+            "the processes deviated from the simulated nodes: {difference}"
+        )),
+        None => events.note(format_args!("{} steps, all as in the simulation", led.turns)),
+    }
+    if let Some((turns, unseen)) = &lockstep.unseen
+        && led.difference.is_none()
+        && led.turns >= *turns
+        && traced.is_none_or(|breach| breach.invariant != unseen.property())
+    {
+        // It is a property of the states, which no trace shows.
+        let property = property_of(unseen);
+        more.retain(|finding| finding.property != property || finding.verdict == Verdict::Invalid);
+        let sentence = format!(
+            "After turn {turns}, with all nodes in the states of the simulation until then: {unseen}."
+        );
+        let witnesses = vec![Witness::from_story(vec![sentence.clone()])];
+        let finding = Finding::new(
+            property,
+            Verdict::Invalid,
+            sentence,
+            "states of the nodes, turn by turn",
+        );
+        more.push(finding.with_evidence(0, witnesses));
+    }
+}

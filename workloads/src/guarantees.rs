@@ -1,0 +1,111 @@
+//! The guarantees that a workload can check.
+
+use perjury_checker::quorum::Promise::{self, Eventual, Linearizable, Regular, Sequential};
+use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Order};
+
+const ALL: &[Promise] = &[Linearizable, Sequential, Regular, Eventual];
+const NOT_SEQUENTIAL: &[Promise] = &[Linearizable, Regular, Eventual];
+
+/// The consistency models and isolation levels that a workload goes with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Guarantees {
+    /// The models that `--expect` may name for any system.
+    pub models: &'static [Promise],
+    /// Whether `--expect` may name any model for an external system, whose replicas are given time to converge.
+    pub waits_for_replicas: bool,
+    /// The models that an external system may declare. With a weaker one, a correct system would fail.
+    pub tolerated: &'static [Promise],
+    /// Whether its operations are transactions, to which isolation levels apply.
+    pub transactional: bool,
+    /// If it looks for one anomaly: the weakest level, besides snapshot isolation, that forbids it.
+    pub forbidden_by: Option<Isolation>,
+}
+
+impl Guarantees {
+    /// Checks linearizability and nothing weaker.
+    pub const LINEARIZABILITY: Self = Guarantees {
+        models: &[Linearizable],
+        waits_for_replicas: false,
+        tolerated: &[Linearizable],
+        transactional: false,
+        forbidden_by: None,
+    };
+
+    /// Checks any consistency model for registers.
+    pub const REGISTERS: Self = Guarantees {
+        models: ALL,
+        tolerated: ALL,
+        ..Self::LINEARIZABILITY
+    };
+
+    /// Checks any model but sequential consistency.
+    pub const DELETES: Self = Guarantees {
+        models: NOT_SEQUENTIAL,
+        tolerated: NOT_SEQUENTIAL,
+        ..Self::LINEARIZABILITY
+    };
+
+    /// Checks that no acknowledged update is lost.
+    pub const UPDATES: Self = Guarantees {
+        waits_for_replicas: true,
+        tolerated: ALL,
+        ..Self::LINEARIZABILITY
+    };
+
+    /// Checks any isolation level.
+    pub const TRANSACTIONS: Self = Guarantees {
+        tolerated: NOT_SEQUENTIAL,
+        transactional: true,
+        ..Self::LINEARIZABILITY
+    };
+
+    /// Checks any isolation level. Without a declared level, the system has to be linearizable.
+    pub const LIST_TRANSACTIONS: Self = Guarantees {
+        tolerated: &[Linearizable],
+        ..Self::TRANSACTIONS
+    };
+
+    /// Looks for read skew.
+    pub const BANK: Self = Guarantees {
+        forbidden_by: Some(Isolation::ConsistentView),
+        ..Self::TRANSACTIONS
+    };
+
+    /// Looks for long forks.
+    pub const LONG_FORK: Self = Guarantees {
+        forbidden_by: Some(Isolation::RepeatableRead),
+        ..Self::TRANSACTIONS
+    };
+
+    /// Whether `--expect` may name this model.
+    pub fn checks_model(self, model: Promise, external: bool) -> bool {
+        self.models.contains(&model) || external && self.waits_for_replicas
+    }
+
+    /// Whether a correct bundled system that guarantees this model passes.
+    pub fn suits_bundled(self, model: Promise) -> bool {
+        model != Sequential || self.models.contains(&model)
+    }
+
+    /// Whether a correct external system that declares this model and isolation level passes.
+    pub fn suits_external(self, model: Promise, isolation: Option<IsolationLevel>) -> bool {
+        self.transactional && isolation.is_some() || self.tolerated.contains(&model)
+    }
+
+    /// Whether this level forbids the anomalies that the workload looks for.
+    pub fn checks_level(self, level: IsolationLevel) -> bool {
+        let implies = |isolation| {
+            level.implies(
+                Level {
+                    isolation,
+                    order: Order::Free,
+                }
+                .into(),
+            )
+        };
+        self.transactional
+            && self
+                .forbidden_by
+                .is_none_or(|weakest| implies(weakest) || implies(Isolation::SnapshotIsolation))
+    }
+}
