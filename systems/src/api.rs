@@ -1,4 +1,4 @@
-//! Requests and responses: one vocabulary for all systems.
+//! The request and response types that all bundled systems share.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! When the parts of a transaction take effect: all at one instant. Everything else here is what planted mistakes make of it.
+//! When the micro-operations of a transaction take effect. Correct systems apply them atomically; the other modes are
+//! for mutants.
 
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::kv::{KvStore, Place};

@@ -1,7 +1,7 @@
-//! The context of a step, with its inputs and its collected outputs: gating on durability, and timers.
+//! The context of a step: its inputs, its collected outputs, and timers.
 //!
-//! Every environment drives replicas through this one type, so that the rule *transmit when durable ≥ after* is
-//! written once.
+//! The context holds back each message and response until the writes that it depends on are durable. Every environment
+//! uses this type, so that rule is implemented only once.
 
 use std::collections::VecDeque;
 use std::time::Duration;

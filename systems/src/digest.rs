@@ -1,4 +1,4 @@
-//! Hashes that every node computes alike: for comparing states and payloads, not against an adversary.
+//! Deterministic hashes for comparing states and payloads between nodes. They are not cryptographic.
 
 use std::hash::{Hash, Hasher};
 

@@ -1,7 +1,7 @@
-//! The driver between a replica and its environment.
+//! The driver, which connects a replica to its environment.
 //!
-//! Every environment drives replicas through this one type. It does no I/O: it turns events into [`Output`]s that can
-//! be carried out at once.
+//! A [`Driver`] owns a replica and its context, and is the only interface that an environment uses. It does no I/O: it
+//! turns events into [`Output`]s that can be executed immediately.
 
 use std::time::Duration;
 

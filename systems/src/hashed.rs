@@ -1,4 +1,4 @@
-//! An immutable value with its hash: nodes share it and compare it often.
+//! An immutable value with a cached hash, for values that nodes share and often compare.
 
 use std::fmt;
 use std::hash::Hash;

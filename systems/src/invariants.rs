@@ -1,4 +1,4 @@
-//! The traits of invariants, and their breaches.
+//! The traits for checking protocol invariants, and the type of a violation.
 
 use std::collections::BTreeMap;
 use std::fmt;

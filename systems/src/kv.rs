@@ -1,4 +1,4 @@
-//! The store that all the consensus systems replicate: deterministic and versioned.
+//! The deterministic, versioned key-value store that all consensus systems replicate.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -2,9 +2,36 @@
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! A [`Replica`] is handed events and says what it wants done. It never reads a clock, opens a socket, touches a file,
-//! spawns a task or draws randomness that was not given to it; whoever drives it (a process with sockets and a
-//! disk, or a simulator) carries that out under the contract in [`replica`].
+//! A [`Replica`] receives events and produces outputs: messages, responses and log writes. It never reads a clock,
+//! opens a socket, touches a file or spawns a task, and it uses only the random number generator in its [`Context`]. An
+//! environment runs it through a [`Driver`], under the contract described in [`replica`]. A node process supplies real
+//! sockets, a disk and clocks, and the simulator supplies simulated ones, so both run the same protocol code.
+//!
+//! # Systems
+//!
+//! | module | system |
+//! |---|---|
+//! | [`raft`] | Raft |
+//! | [`paxos`] | basic Paxos and Multi-Paxos |
+//! | [`zab`] | ZAB, ZooKeeper's atomic broadcast |
+//! | [`pbft`] | Practical Byzantine Fault Tolerance |
+//! | [`nwr`] | a Dynamo-style quorum store on a consistent-hash [`ring`] |
+//! | [`gossip`] | an eventually consistent store with membership and failure detection |
+//! | [`commit`] | 2PC, 3PC, TCC, sagas, the outbox pattern and transactional messages |
+//!
+//! [`registry`] lists the systems by name. [`skeleton`] has the parts that they share, and `CONTRIBUTING.md` explains
+//! how to add one.
+//!
+//! # Layout of a system
+//!
+//! - `rules/` has the decisions that the protocol's proof depends on. Each is a small pure function that is named in
+//!   the paper's terms and cites its source.
+//! - `mutants/` has the *mutants*. Each replaces exactly one rule with a realistic bug, to test whether Perjury detects
+//!   it. A run with a mutant also evaluates the correct rule, and counts how often the rule was reached and how often
+//!   the results differed.
+//! - `invariants` has the properties that are checked from outside the protocol, using the nodes' state and recorded
+//!   steps (*traces*).
+//! - `marks.rs` names the rare code paths that a campaign should reach. Marks that no run reached are reported.
 
 pub mod api;
 pub mod atomicity;

@@ -1,8 +1,7 @@
-//! The state machine that the consensus systems replicate: the store, the clients' sessions, and how far the order is
-//! applied.
+//! The state machine that the consensus systems replicate: the store, the client sessions and the last applied position.
 //!
-//! A protocol says where a command stands ([`Place`]) and what it decides about applying (`Conduct`); the rest is
-//! the same for all.
+//! A protocol supplies its type of log position ([`Place`]) and its rules for applying commands (`Conduct`). The rest
+//! is shared.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A map from a cluster's nodes to what is known of each: few keys, looked up in every step.
+//! A small map keyed by node, for lookups that happen in every step.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! A node's steps as a report draws them, in terms that do not depend on the system.
+//! System-independent descriptions of a node's steps, which the report plots.
 
 use std::sync::Arc;
 

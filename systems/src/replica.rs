@@ -1,17 +1,20 @@
-//! The contract between a replica and whoever drives it.
+//! The contract between a replica and its environment.
 //!
 //! **Durability.** [`Context::append`] and [`Context::snapshot`] write to the node's log and return a position
-//! ([`Lsn`]). Every send and reply carries the position that must be durable before it may leave, by default
-//! everything written so far; the context owns the one rule *transmit when durable ≥ after*, and whoever drives may
-//! coalesce the writes of many steps into one fsync. [`Context::send_now`] is the audited exception. When writes became
-//! durable the driver says so with [`Event::Durable`]. A crash drops what was gated and keeps a prefix of what
-//! was written but not durable, the last record possibly torn. A failed fsync stops the node.
+//! ([`Lsn`]). Every message and response is held back (*gated*) until the log is durable up to some position, by
+//! default the last one written. [`Context::send_now`] is the exception, and each use of it needs a reason. The
+//! environment may combine the writes of many steps in one fsync, and reports the result with [`Event::Durable`]. A
+//! crash drops all gated outputs and keeps a prefix of the writes that were not durable; the last of these may be torn.
+//! A failed fsync stops the node.
 //!
-//! **Order.** One step is one atomic handler; what it wants done is carried out in order. Messages may be lost,
-//! duplicated, delayed and reordered unless the replica declares [`Replica::FIFO`]: then what a node sends to another
-//! arrives in order and without a gap, as long as their connection lasts; when it breaks, what is under way may be
-//! lost in either direction, and each of both ends that runs is told ([`Replica::on_disconnected`]) before anything of
-//! the next connection reaches it. What it sends before it is told is lost.
+//! **Order.** A step is one atomic handler, and its outputs are executed in order. Messages may be lost, duplicated,
+//! delayed and reordered, unless the replica declares [`Replica::FIFO`].
+//!
+//! **FIFO channels.** With [`Replica::FIFO`], messages between two nodes arrive in order and without gaps for as long
+//! as their connection lasts. When it breaks, messages in flight may be lost in both directions. Each end that is
+//! running is notified ([`Replica::on_disconnected`]) before it receives anything from the next connection, and
+//! messages that it sends before the notification are lost. The simulator models such connections directly, and node
+//! processes build them from stamped frames.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};

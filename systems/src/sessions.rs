@@ -1,9 +1,9 @@
-//! Clients' sessions: a request that is sent twice is applied once (Raft thesis §6.3).
+//! Client sessions: a request that is sent twice is applied once (Raft thesis §6.3).
 //!
-//! The table is part of the replicated state: it changes only by applying the log, and it travels in snapshots.
-//! For every client it keeps the highest sequence that was applied, for ever (16 bytes a client), and the answer
-//! to it for the clients heard of last. So an answer can be forgotten, but a request never applied twice; which
-//! answers are forgotten depends on the log alone.
+//! The session table is part of the replicated state: it changes only when the log is applied, and snapshots include
+//! it. It keeps every client's highest applied sequence number forever (16 bytes per client), and the matching response
+//! for the most recently active clients. A response can therefore be evicted, but a request is never applied twice.
+//! Eviction depends only on the log.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! The pace of a state machine that `apply-delay-us` slows down.
+//! Throttles a state machine according to `apply-delay-us`.
 
 /// The smallest batch: small, so that applying lags behind committing.
 const MIN_BATCH: usize = 2;

@@ -1,4 +1,4 @@
-//! A snapshot that arrives from another node piece by piece.
+//! Reassembles a snapshot that another node sends in chunks.
 
 use crate::replica::NodeId;
 

@@ -1,7 +1,8 @@
-//! Traitors: nodes whose messages are rewritten on their way out.
+//! Byzantine nodes (*traitors*), whose outgoing messages the driver rewrites. This works for any system.
 //!
-//! A traitor runs the same code as the others, so it knows what there is to say. Most strategies know nothing of the
-//! protocol and change the encoded message; those that forge ask the system for a plausible lie ([`Replica::FORGE`]).
+//! The replica itself stays honest and produces the correct messages. Most strategies know nothing about the protocol
+//! and modify the encoded message. The forging strategies ask the system for a plausible false message
+//! ([`Replica::FORGE`]). Environments collect the false messages from the driver and show them in counterexamples.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The bytes of a node's log.
+//! The on-disk format of the write-ahead log.
 //!
 //! A log is a sequence of segments, each a sequence of frames:
 //!
@@ -8,11 +8,11 @@
 //! └───────────┴───────────┴───────────┴──────────────┘
 //! ```
 //!
-//! Positions rise by one from frame to frame, across segments too. A frame that is cut short or whose checksum is
-//! wrong ends the log if nothing valid follows it: a crash tore the last write, which had not been fsynced and on
-//! which nothing that left the node depended. If a valid frame follows, or another segment does, a record that had
-//! been durable is damaged: that is corruption, and the node must not start from it (silently truncating there
-//! would forget what the node had promised: Alagappan et al., Protocol-Aware Recovery, FAST 2018).
+//! Positions increase by one per frame, also across segments. A truncated frame, or one with a wrong checksum, ends the
+//! log if nothing valid follows it. In that case a crash tore the last write, which was not fsynced, so no output of
+//! the node depended on it. If a valid frame or another segment follows, a durable record is corrupt and the node must
+//! not start: truncating the log there would lose acknowledged state (Alagappan et al., Protocol-Aware Recovery, FAST
+//! 2018).
 
 use std::fmt;
 

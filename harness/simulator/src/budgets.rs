@@ -1,7 +1,7 @@
-//! Budgets for a system's costs: a protocol can be correct and still need ten ballots for a decision, or repair what is whole.
+//! Cost budgets. A protocol can be correct and still need ten ballots per decision, or repair replicas that are up to date.
 //!
-//! One run says little, since some are all faults. So what an operation costs is taken of many runs, and the median of them
-//! is held against a budget, which is several times what the correct system needs.
+//! A single run says little, because some runs consist mostly of faults. The cost per operation is therefore measured
+//! over many runs, and the median is compared with a budget that is several times what the correct system needs.
 
 use perjury_nemesis::catalogue;
 

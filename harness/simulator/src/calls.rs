@@ -1,7 +1,8 @@
-//! A workload's call as a request, and a response as what a client may conclude from it: for the simulator and for HTTP alike.
+//! Converts workload calls to requests, and responses to the outcomes that a client may infer. Used by the simulator
+//! and over HTTP.
 //!
-//! Soundness rests on this file, and on what an environment makes of a request without a response:
-//! an operation that may have happened must never be recorded as one that surely did not.
+//! Soundness depends on this file, and on how an environment classifies a request that gets no response: an operation
+//! that may have taken effect must never be recorded as definitely failed.
 
 use std::sync::Arc;
 

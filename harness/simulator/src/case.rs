@@ -1,4 +1,7 @@
-//! A run as one file: what is run, and what is expected of it. Whoever has the file can run it again, on any machine.
+//! A replayable run in one file (`plan.json`): its setup and its expected outcome.
+//!
+//! The file holds everything that the run depends on, so it can be replayed on any machine. `perjury replay` compares
+//! the new trace hash with the stored one.
 
 use perjury_systems::replica::ConfigError;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,6 @@
-//! Holds the members' lists of a gossip run against what is known to have been broken in it.
+//! Checks the membership lists of a gossip run against the outages that the injected faults caused.
+//!
+//! The outages are derived from the fault log, for simulated runs and for real processes.
 
 use perjury_checker::detection::{self, Detector, Effect, Outage};
 use perjury_checker::{Finding, Outcome};

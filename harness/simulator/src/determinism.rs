@@ -1,4 +1,4 @@
-//! Is a run the same every time? And if it is not: which event is the first that differs?
+//! Checks that a run is deterministic and, if it is not, finds the first event that differs.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Tells failures apart: the same property broken, by faults of the same shape once they are shrunk, is one failure.
+//! Groups failed runs. Two runs are in one group if they violate the same property and shrink to the same kinds of faults.
 
 use perjury_nemesis::StepKind;
 use perjury_systems::replica::ConfigError;

@@ -1,4 +1,4 @@
-//! Campaigns: many seeds, on all cores.
+//! Campaigns: simulates many seeds in parallel and counts the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,50 @@
-//! A whole cluster in one thread, in virtual time.
+//! Deterministic simulation: a whole cluster, with its clients, network, disks and clocks, in one thread and in virtual time.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
+//! # How a simulation works
+//!
+//! The nodes are the [`Replica`](perjury_systems::Replica) state machines that also run as real processes, and the
+//! clients and the nemesis are driven by the same runner. The simulator replaces everything around them. Message
+//! deliveries, fsyncs, timers and faults are events in one queue, and the clock jumps from each event to the next, so
+//! idle time costs nothing.
+//!
+//! Every random choice comes from a seed. The same [`Setup`] and the same build therefore give the same run on any
+//! machine. Each run computes a *trace hash* over its events, messages, responses, recorded steps and history, and a
+//! replay compares that hash. The hash includes the strings in these values, so rewording the reason of a failure
+//! response changes it.
+//!
+//! A run fails if the checkers reject the client history, if a protocol invariant is violated (these are checked after
+//! every step of every node), if a node dies, or if the healed cluster does not recover.
+//!
+//! # From a seed to a counterexample
+//!
+//! - [`swarm`] generates a [`Setup`] from a seed: cluster size, workload, settings, faults, and the network and disk profile.
+//! - [`mod@run`] executes the setup and checks the result. [`mod@hunt`] does so for many seeds in parallel, which is
+//!   called a *campaign*.
+//! - [`case`] stores everything that a run depends on, with its trace hash. This is the `plan.json` that
+//!   `perjury replay` reads.
+//! - [`mod@shrink`] minimises a failing run. It converts the run to a [`script`], which has no scheduling randomness,
+//!   so that a single message, timer or request can be removed without affecting the others.
+//! - [`mod@story`] selects the steps that explain the violation and prints them as a counterexample.
+//!
+//! # Other modules
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`world`] | the simulated machines, disks, clocks and network, and the event queue |
+//! | `environment` | connects the runner to the world: sends requests and injects faults |
+//! | [`calls`] | converts workload calls to requests, and responses to outcomes |
+//! | [`systems`] | each system's invariants, and the choices that campaigns make for it |
+//! | [`mod@explore`] | model checking: visits every reachable state of a very small cluster |
+//! | [`directed`] | fixed schedules for bugs that random search does not find |
+//! | [`mod@matrix`] | measures whether and how quickly each mutant is detected |
+//! | [`lockstep`] | records a run so that real processes can repeat it step by step |
+//! | [`mod@likelihood`] | estimates at which point of a run its failure became likely |
+//! | [`determinism`] | runs a setup twice and finds the first event that differs |
+//! | [`budgets`] | limits on the cost of an operation, such as messages and fsyncs |
+//! | [`detection`], [`visibility`] | the outages that a failure detector should report; the predicted staleness of quorum reads |
+//! | [`datum`] | protocol steps and messages as untyped trees, for selecting and printing them |
 
 pub mod budgets;
 pub mod calls;

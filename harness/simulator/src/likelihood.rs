@@ -1,8 +1,9 @@
-//! How probable was the failure, moment by moment?
+//! Estimates how likely a failure was at each point of a failing run.
 //!
-//! From each moment of a failing run on, other noise is drawn: latencies, fsyncs, what nodes draw themselves. What
-//! clients ask and which faults come stays. How many of these branches break the same property says how far the run was
-//! already bound to fail, and where that rises most is the decisive moment.
+//! The run is branched at several points. Each branch gets new scheduling randomness (latencies, fsync times and the
+//! nodes' own random choices) but keeps the client operations and the faults. The fraction of branches that violate the
+//! same property estimates how likely the failure already was. The decisive interval is the one in which this fraction
+//! rises most.
 
 use perjury_systems::replica::ConfigError;
 

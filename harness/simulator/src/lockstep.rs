@@ -1,4 +1,7 @@
-//! A simulated run, recorded so that real processes can repeat it in lockstep.
+//! Records a simulated run so that real processes can repeat it in lockstep.
+//!
+//! The recording holds every turn of every node and every input of the runner. The processes then take the same turns,
+//! one at a time, and a hash of each turn's effect is compared with the simulation's.
 
 use perjury_runner::Runner;
 use perjury_systems::replica::ConfigError;

@@ -1,12 +1,14 @@
-//! The detection matrix: is every planted bug found, by what, and how soon?
+//! The detection matrix: whether each mutant is detected, by which check, and how quickly.
 //!
-//! Every mutant is hunted twice in each campaign. In the first hunt the invariants watch, and a run ends as soon as
-//! one is broken. In the second nobody watches: it goes on until the history of some run convicts, past runs in which
-//! the cluster merely stopped serving. "Not found" has three causes that are told apart: the rule was never asked (a
-//! gap in the workload), it was asked and never decided otherwise (a gap in the faults), it decided otherwise and
-//! nobody noticed (a gap in the checks, or a mistake without consequences).
+//! Each campaign hunts every mutant twice. The first hunt checks invariants, and a run ends at the first violation. The
+//! second is black-box: it continues until the client history of a run proves a violation, and passes over runs in
+//! which the cluster only became unavailable. If a mutant survives, the matrix distinguishes three causes:
 //!
-//! The correct system is hunted alike, and must not be accused.
+//! - The mutated rule was never evaluated: a gap in the workload.
+//! - It was evaluated, but never differed from the correct rule: a gap in the faults.
+//! - It differed, but no check noticed: a gap in the checks, or a harmless mutant.
+//!
+//! The correct system is hunted in the same way, and must produce no false positive.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! One run, from its setup to its outcome.
+//! Executes one simulated run, from its setup to its outcome.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,8 +1,8 @@
-//! A run written out: which message arrives and when, whose timers run out, what clients and the operator ask.
+//! A scripted run: an explicit list of message deliveries, timer firings, client operations and operator requests.
 //!
-//! Nothing else happens: a message that the script does not name is lost, a timer that it does not name is late. Both
-//! are legal in an asynchronous network, so whatever a scripted run proves is as true as what any other run proves. A
-//! script has no noise, so that one thing can be taken out of it without changing what is drawn for all others.
+//! Nothing else happens: a message that the script does not list is lost, and a timer that it does not list is late. An
+//! asynchronous system allows both, so a violation in a scripted run is as real as any other. A script has no
+//! scheduling randomness, so one entry can be removed without affecting the others.
 
 use perjury_nemesis::Node;
 use perjury_runner::ScriptedOperation;

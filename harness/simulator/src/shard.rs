@@ -1,4 +1,4 @@
-//! Shards: disjoint parts of a campaign, for machines that share nothing but its options.
+//! Shards: disjoint parts of a campaign, for machines that share only its options.
 
 use std::fmt;
 

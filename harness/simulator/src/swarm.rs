@@ -1,7 +1,7 @@
-//! Draws runs: which faults, how often, how many nodes, which workload, which knobs of the protocol, which weather.
+//! Swarm testing: generates each run's faults, fault rate, cluster size, workload, settings, and network and disk profile.
 //!
-//! A run that has everything at once finds less than many runs that each lack something (Groce et al., Swarm Testing,
-//! ISSTA 2012): a fault that always comes hides what happens only without it.
+//! Many runs that each omit some features find more bugs than runs that enable everything (Groce et al., Swarm Testing,
+//! ISSTA 2012), because a fault that is always present hides the bugs that occur only without it.
 
 mod moments;
 pub(crate) mod slowness;

@@ -1,4 +1,4 @@
-//! How soon after a write a simulated store of quorums shows it, as WARS predicts it from the delays of its network.
+//! Predicts how soon a write becomes visible in a simulated quorum store, from the network's delays and the WARS model.
 
 use perjury_checker::quorum::{Delays, Visibility, visible_after_ns};
 use perjury_nemesis::stream;

@@ -1,4 +1,4 @@
-//! One agreement from end to end, and whether it kept what the protocol promises.
+//! Runs one agreement and checks the protocol's guarantees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Many agreements: every traitor who can be, every way to lie, and the smallest lie that breaks a promise.
+//! Runs many agreements, over the possible sets of traitors and their strategies, and shrinks any counterexample.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Traitors who try every combination of lies, one in each agreement.
+//! Traitors that enumerate every combination of messages, one combination per agreement.
 
 use crate::order::Order::{self, Attack, Retreat};
 use crate::rounds::{MessageSlot, Traitors};

@@ -1,9 +1,9 @@
-//! The Byzantine generals: loyal nodes have to agree although others lie.
+//! The Byzantine generals problem: loyal generals must agree although traitors send false messages.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! A *commander* orders to attack or to retreat. All loyal lieutenants have to do the same (IC1), and what a loyal
-//! commander ordered (IC2). One traitor among three generals prevents it:
+//! A *commander* orders an attack or a retreat. All loyal lieutenants must decide the same (IC1), and must obey the
+//! commander if the commander is loyal (IC2). With three generals, one traitor makes this impossible:
 //!
 //! ```text
 //!   n1 loyal: attack!                     n1 a traitor
@@ -12,11 +12,11 @@
 //!   n3 ──"he said retreat"──▶ n2          n3 ──"he said retreat"──▶ n2
 //! ```
 //!
-//! n2 hears the same in both, so whatever it makes of it is wrong in one. Four generals bear one traitor: [`oral`] has the
-//! protocol for messages that prove nothing, [`signed`] the one for signatures, with which three are enough.
-//! [`rounds`] is the synchronous network in which [`traitors`] lie, [`agreement`] judges one agreement, and
-//! [`campaign`] tries many of them. Like the other crates that decide something it does no I/O and takes randomness as an
-//! input.
+//! n2 receives the same messages in both cases, so any decision is wrong in one of them. With unsigned messages
+//! ([`oral`]) it takes four generals to tolerate one traitor. With signatures ([`signed`]) three are enough.
+//!
+//! [`rounds`] is the synchronous network, and [`traitors`] has the traitors' strategies. [`agreement`] runs and checks
+//! one agreement, and [`campaign`] runs many. The crate does no I/O and takes its randomness as an input.
 
 pub mod agreement;
 pub mod campaign;

@@ -1,13 +1,13 @@
-//! Oral messages, OM(m): nobody can prove what he was told (Lamport, Shostak and Pease 1982, section 3).
+//! Oral messages, OM(m): a general cannot prove what he received (Lamport, Shostak and Pease 1982, section 3).
 //!
 //! ```text
-//! OM(0)  The commander tells everyone his order, and everyone follows it.
-//! OM(m)  The commander tells everyone. Then each of them, as the commander of an OM(m-1), tells the others what he
-//!        was told. Everyone follows the majority of what he was told and of what those instances came to.
+//! OM(0)  The commander sends his order to every lieutenant, and each follows it.
+//! OM(m)  The commander sends his order to every lieutenant. Each relays it to the others as the commander of an OM(m-1).
+//!        Each then follows the majority of the order that he received and the results of those instances.
 //! ```
 //!
-//! All instances run in the same m+1 rounds. A message names the *path* that its order took, so that everyone knows to
-//! which instance it belongs: `n1 n3: attack`, said by n3, is what n1 told n3.
+//! All instances run in the same m+1 rounds. A message carries the *path* of its order, which identifies the instance:
+//! `n1 n3: attack`, sent by n3, claims that n1 ordered n3 to attack.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! The planted bugs, as rows of a table.
+//! The table of mutants.
 //!
-//! A row names the bug, its mistake (one of [`Mistake`], which takes the place of one rule), where such a bug was seen or
-//! what forbids it, the number of generals and of traitors that show it, and the finding to expect.
+//! A row gives the mutant's name, the [`Mistake`] that replaces one rule, a source, the numbers of generals and
+//! traitors that expose it, and the expected finding.
 
 use perjury_systems::replica::{Difficulty, MutantInfo};
 

@@ -1,8 +1,8 @@
-//! The synchronous network: every message that is sent in a round arrives in that round, and its receiver knows who sent
-//! it (the assumptions A1 to A3 of Lamport, Shostak and Pease, 1982).
+//! The synchronous network: every message arrives in the round in which it is sent, and its receiver knows the sender
+//! (assumptions A1 to A3 of Lamport, Shostak and Pease, 1982).
 //!
-//! Loyal generals say what their protocol has them say. Traitors know the protocol too; what they were about to say goes
-//! through the hands of [`Traitors`], who may drop it, change it for some receivers, hold it back or add to it.
+//! Loyal generals follow the protocol. Traitors run it too, but their outgoing messages pass through [`Traitors`],
+//! which may drop them, change them for some receivers, delay them or add others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -1,4 +1,4 @@
-//! The decisions that the proofs rest on, and the mistakes that can take the place of one of them.
+//! The rules that the proofs depend on, and the mutations that can replace one of them.
 
 use std::collections::BTreeSet;
 

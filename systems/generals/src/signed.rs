@@ -1,9 +1,9 @@
-//! Signed messages, SM(m): an order carries the signatures of all who passed it on, and nobody can forge another's
-//! (Lamport, Shostak and Pease 1982, section 4).
+//! Signed messages, SM(m): an order carries the signature of every general who relayed it, and signatures cannot be
+//! forged (Lamport, Shostak and Pease 1982, section 4).
 //!
-//! The commander signs his order and sends it. Whoever hears an order that is new to him signs it too and passes it on to
-//! those who have not signed it. After m+1 rounds everyone who is loyal knows the same set of orders: if there is only one
-//! in it he follows that, else the commander is a traitor, and he retreats.
+//! The commander signs and sends his order. A general who receives a new order signs it and relays it to those who have
+//! not signed it. After m+1 rounds all loyal generals have the same set of orders. If the set has one order, they
+//! follow it. Otherwise the commander is a traitor, and they retreat.
 
 use std::hash::{Hash, Hasher};
 

@@ -1,4 +1,4 @@
-//! A broken promise, told.
+//! Prints a counterexample.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! How traitors lie. They know the protocol, the order and each other.
+//! The traitors' strategies. Traitors know the protocol, the commander's order and each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The chance that a payment is undone after `confirmations` blocks by an attacker with this share of all power, who has
-//! one secret block when he pays, in a network without delays.
+//! The probability of a double spend after `confirmations` blocks, for an attacker with a given share of the hash
+//! power. The attacker starts with one secret block, and the network has no delays.
 
 /// Nakamoto's formula (Bitcoin: A Peer-to-Peer Electronic Cash System, 2008, §11). It takes the blocks that the attacker
 /// finds meanwhile for Poisson-distributed, as if the honest miners always took the expected time: an approximation.

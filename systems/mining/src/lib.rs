@@ -1,10 +1,9 @@
-//! The security of proof of work: how probable it is that a payment is undone after so many confirmations.
+//! The security of proof of work: the probability that a payment is reversed after a given number of confirmations.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! [`race`] lets honest miners and an attacker find blocks, with a network that delays blocks or is partitioned for a
-//! while; [`formula`] says what is expected of a network that does neither. Time is counted in mean intervals between two
-//! blocks.
+//! [`race`] simulates honest miners and an attacker on a network that can delay blocks or be partitioned for a while.
+//! [`formula`] gives the expected result for a network that does neither. The unit of time is the mean block interval.
 //!
 //! ```
 //! use perjury_mining::{CONFIRMATIONS, Network, formula, race};

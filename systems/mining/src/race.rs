@@ -1,4 +1,4 @@
-//! One attempt to undo a payment.
+//! Simulates one double-spend attempt.
 
 use std::collections::VecDeque;
 

@@ -1,6 +1,5 @@
-//! The admission of transactions: where nothing isolates them from each other, one that only reads waits until all others are
-//! over, and the others until it is. So whoever counts all accounts at once finds no transfer half done, as an auditor who
-//! has the books closed.
+//! Admission control for schemes without isolation. A read-only transaction waits until all others have finished, and
+//! new ones wait for it, so a read of all accounts never sees a partial transfer.
 
 use super::coordinator::TransactionRequest;
 use super::requests::unavailable;

@@ -1,4 +1,4 @@
-//! Telling what was decided, until everybody has done it.
+//! Sends a decision to the participants until all have acknowledged it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

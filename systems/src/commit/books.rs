@@ -1,5 +1,5 @@
-//! Closing the books: before the broker reads all rows at once, producers take no new orders until theirs are published. So
-//! whoever counts everything finds no event under way.
+//! Closing the books: before the broker reads all rows, producers stop accepting orders and publish their pending
+//! events. The read therefore sees no event in flight.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

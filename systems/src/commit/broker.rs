@@ -1,4 +1,4 @@
-//! The broker: it keeps events until everybody they are for has applied them, those of one producer in their order.
+//! The broker. It keeps each event until all its consumers have applied it, and delivers each producer's events in order.
 
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;

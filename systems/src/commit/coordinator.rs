@@ -1,4 +1,4 @@
-//! The coordinator: it asks for votes, and decides.
+//! The coordinator, which collects votes and decides.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

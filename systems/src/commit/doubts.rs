@@ -1,5 +1,5 @@
-//! A participant that is in doubt asks. In 2PC nobody can tell but those who know; in 3PC those
-//! who do not know decide together.
+//! The termination protocol of an in-doubt participant. In 2PC it can only learn the outcome from a node that knows it.
+//! In 3PC the in-doubt participants can decide together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The invariants: no two participants settle a transaction differently, none goes back on what it did, and
-//! nothing is committed that somebody did not agree to. [`TransactionHistories`] judges it by traces alone.
+//! The invariants: all participants reach the same outcome, no outcome is reversed, and nothing commits without every
+//! participant's vote. [`TransactionHistories`] checks them from traces alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,20 +1,27 @@
-//! Transactions over rows of several participants, which a coordinator brings to one outcome, in six ways:
+//! Distributed transactions over the rows of several participants, with six ways to reach one outcome:
 //!
 //! - **2PC** (Gray, Notes on Data Base Operating Systems, 1978), with presumed abort (Mohan, Lindsay and Obermarck, ACM
 //!   TODS 11, 1986) and cooperative termination (Bernstein, Hadzilacos and Goodman, Concurrency Control and Recovery in
 //!   Database Systems, 1987, §7.4: "BHG");
-//! - **3PC** (Skeen, Nonblocking Commit Protocols, SIGMOD 1981), with the quorums of Skeen, A Quorum-Based Commit Protocol,
-//!   1982;
+//! - **3PC** (Skeen, Nonblocking Commit Protocols, SIGMOD 1981), with the quorums of Skeen, A Quorum-Based Commit
+//!   Protocol, 1982;
 //! - **TCC**: try, confirm, cancel (Helland, Life Beyond Distributed Transactions, CIDR 2007; Seata);
-//! - **Saga** (Garcia-Molina and Salem, SIGMOD 1987): steps, and compensations in reverse order;
-//! - **Outbox** and **transactional messages**: one participant decides, and the others hear of it (`orders.rs`).
+//! - **Saga** (Garcia-Molina and Salem, SIGMOD 1987): steps, with compensations in reverse order;
+//! - **Outbox** and **transactional messages**: one participant decides, and events notify the others (`orders.rs`).
 //!
-//! The first node coordinates transactions; each of the others owns rows, and takes part in the transactions that touch
-//! them. A row's name ends in a number, which says whose it is. A row that holds an integer is an account, and cannot be
-//! overdrawn: that is how a participant comes to refuse.
+//! All six are one replica type, registered under several names ([`crate::registry::run_by`]).
 //!
-//! Participants are the same for all: a branch is prepared, then committed or taken back, each at most once, and what is
-//! over is a fence against what comes late. What it means to prepare differs ([`types::BranchKind`]).
+//! The first node is the coordinator (`coordinator.rs`, `saga.rs`). Each other node is a participant (`participant.rs`)
+//! that owns some rows: the number at the end of a row's name determines its owner. A row that holds an integer is an
+//! account and cannot be overdrawn, which gives participants a reason to vote no.
+//!
+//! Participants work the same way in all schemes. A branch is prepared, then committed or rolled back, each at most
+//! once, and a finished branch is kept as a fence against late messages. Only the meaning of preparing differs
+//! ([`types::BranchKind`]). A participant that receives no outcome asks for it (`doubts.rs`). A node's durable state is
+//! a function of its log (`state.rs`).
+//!
+//! Invariant violations and narrated steps both name their transaction as their `subject`, so a counterexample consists
+//! of the steps with the violation's subject. The checker's `commitment` module checks the client history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

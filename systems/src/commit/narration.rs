@@ -1,4 +1,4 @@
-//! The steps of a transaction in words.
+//! Describes the steps of a transaction for counterexamples.
 
 use std::fmt::Display;
 

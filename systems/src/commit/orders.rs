@@ -1,10 +1,11 @@
-//! Services that tell others what they did: an order is a local transaction of whoever owns its first row, and what follows
-//! for other rows is an event, which a broker delivers.
+//! Event-driven transactions. An order is a local transaction at the owner of its first row. Its effects on other rows
+//! form an event, which a broker delivers.
 //!
-//! **Outbox**, or local message table (Pritchett, BASE: An ACM Alternative, Queue 6, 2008): the event is a row of the same local
-//! transaction, and a relay publishes it, in order, until the broker has it. **Transactional messages** (RocketMQ): the broker
-//! has the event first, as half a message that nobody sees; then the local transaction decides, and the broker asks if it
-//! hears no more.
+//! **Outbox**, or local message table (Pritchett, BASE: An ACM Alternative, Queue 6, 2008): the event is written in the
+//! same local transaction, and a relay publishes events in order until the broker acknowledges them.
+//!
+//! **Transactional messages** (RocketMQ): the broker first stores the event as a half message, hidden from consumers.
+//! The local transaction then decides its fate, and the broker checks back if it receives no decision.
 
 use std::time::Duration;
 

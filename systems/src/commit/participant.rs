@@ -1,4 +1,4 @@
-//! A participant: it prepares, and does or takes back what it prepared, each once.
+//! A participant. It prepares a branch, then commits it or rolls it back, each at most once.
 
 use rand::RngExt;
 

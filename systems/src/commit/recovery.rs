@@ -1,4 +1,4 @@
-//! Starting from what was durable, and keeping the log short.
+//! Recovery from durable state, and log compaction.
 
 use super::doubts::Doubt;
 use super::saga::RunningSaga;

@@ -1,4 +1,4 @@
-//! Clients: transactions go to the coordinator, a read of one row to whoever owns it.
+//! Client requests: transactions go to the coordinator, and single-row reads to the row's owner.
 
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
-//! Sagas (Garcia-Molina and Salem, SIGMOD 1987): steps one after the other, each done at once, and what was done is
-//! compensated in reverse order if a later one is refused.
+//! Sagas (Garcia-Molina and Salem, SIGMOD 1987): steps run in sequence and take effect immediately. If one is rejected,
+//! the earlier ones are compensated in reverse order.
 //!
-//! The last step that may be refused is the pivot: from then on a saga can only go on, so that its client is answered. On
-//! the way back every participant is told, also those that were never asked, or did not answer: they take back nothing,
-//! and refuse what may still be under way.
+//! The last step that can be rejected is the pivot. After it the saga can only move forward, so the client gets its
+//! response then. Compensation goes to every participant, including those that were never called or did not respond.
+//! These undo nothing, but reject the step if it arrives later.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The options, as `name=value`. Each scheme has some of them.
+//! The settings, as `name=value`. Each scheme has a subset of them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

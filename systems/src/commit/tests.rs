@@ -1,4 +1,4 @@
-//! Single nodes in orders of events that campaigns reach too seldom.
+//! Single-node tests of event orders that campaigns rarely reach.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;

@@ -1,4 +1,4 @@
-//! The effects of a transaction's parts on rows.
+//! The effects of a transaction's micro-operations on rows.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Anti-entropy: two nodes compare what they hold (Demers et al. §1.3).
+//! Anti-entropy: two nodes compare their entries (Demers et al. §1.3).
 //!
 //! ```text
 //!  push        A ── entries ──▶ B                                          B knows what A does
@@ -6,7 +6,7 @@
 //!  push-pull   A ── digest ───▶ B ── newer, wanted ──▶ A ── entries ──▶ B  both know the same
 //! ```
 //!
-//! More keys than fit into a message are divided into spans, each with an exchange of its own.
+//! If the keys do not fit in one message, they are split into ranges, each with its own exchange.
 
 use std::cmp::Ordering;
 use std::ops::Bound;

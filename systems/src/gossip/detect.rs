@@ -1,6 +1,6 @@
-//! The parts that both failure detectors share: the period, and the members whose health is in doubt.
+//! The parts that both failure detectors share: the protocol period and the suspected members.
 //!
-//! Time-outs are counted in periods, not read from the clock: a node that was frozen must not blame others for it.
+//! Timeouts are counted in periods, not read from the clock, so that a node that was paused does not suspect the others.
 
 use std::time::Duration;
 

@@ -1,20 +1,20 @@
-//! The invariants, checked after every step of every node. Nothing here is used by the store.
+//! The invariants, checked after every step of every node. The store itself does not use this module.
 //!
-//! | id | what |
+//! | id | invariant |
 //! |---|---|
-//! | G-I1 | a node's version of a key never falls, until it is forgotten or lost |
-//! | G-I2 | a version has one value, wherever it is, and was given out by the node that it names |
+//! | G-I1 | a node's version of a key never decreases, unless the key is purged or lost |
+//! | G-I2 | a version has the same value on every node, and was issued by the node that it names |
 //! | G-I3 | a merge keeps the greater of two versions |
-//! | G-I4 | a node that declares a member failed suspects it, and holds recent reports of a majority of all members |
-//! | G-I5 | each of these reporters did suspect the member |
-//! | G-I6 | only a node itself raises its incarnation, and never to one that others know already |
-//! | G-I7 | a round sends at most `fanout` messages; a rumour ends when enough others have known it |
-//! | G-I8 | an exchange is complete: the digest is current, and what is wanted is sent |
-//! | G-I9 | members come from MEETs, forgotten nodes stay out, and only members are listened to |
-//! | C-CONV | in the end all nodes hold the same keys and roster, and nothing older than what was durable anywhere |
-//! | C-FD | suspicions and failures are passed on; in the end no running node is taken for dead |
+//! | G-I4 | a node that declares a member failed suspects it, and has recent reports from a majority of all members |
+//! | G-I5 | each of those reporters did suspect the member |
+//! | G-I6 | only a node itself raises its incarnation, and never to one that others already know |
+//! | G-I7 | a round sends at most `fanout` messages; a rumour ends when enough peers already knew it |
+//! | G-I8 | an exchange is complete: the digest is current, and all requested entries are sent |
+//! | G-I9 | members are added only by MEET, forgotten nodes stay out, and only gossip from members is accepted |
+//! | C-CONV | eventually all nodes have the same keys and roster, and nothing older than a version that was durable anywhere |
+//! | C-FD | suspicions and failures are propagated; eventually no running node is considered dead |
 //!
-//! What traces alone decide ([`TraceJudge`]) also judges runs of real processes.
+//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

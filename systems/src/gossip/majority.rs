@@ -1,8 +1,10 @@
-//! Failure detection as in Redis Cluster: a member that does not answer in time is *suspected* (PFAIL), and *failed* (FAIL)
-//! once a majority of all members suspects it. So the smaller side of a partition never declares the larger one dead.
+//! Failure detection as in Redis Cluster. A member that does not respond in time is *suspected* (PFAIL), and is
+//! *failed* (FAIL) once a majority of all members suspects it. The minority side of a partition therefore never
+//! declares the majority dead.
 //!
-//! Redis gathers that majority by having everybody ping everybody twice a time-out (`ping-all=on`). To keep traffic constant,
-//! a node here pings those whom others suspect, and sends its own suspicions to the lowest member that it trusts.
+//! Redis collects the reports by having every node ping every other node twice per timeout (`ping-all=on`). To keep
+//! traffic constant, a node here pings the members that others suspect, and sends its own suspicions to the
+//! lowest-numbered member that it trusts.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Membership: MEET admits a node, FORGET removes one, and gossip carries both to everybody.
+//! Membership: MEET admits a node, FORGET removes one, and gossip spreads both.
 //!
-//! Only a node itself raises its admission number, when it is met. Forgetting blacklists the admission that is known, so
-//! that stale gossip cannot bring the node back and a later MEET always can.
+//! Only a node itself raises its admission number, when it receives a MEET. FORGET blacklists the known admission
+//! number, so stale gossip cannot bring the node back but a later MEET always can.
 
 use std::time::Duration;
 

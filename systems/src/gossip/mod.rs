@@ -1,18 +1,22 @@
-//! Gossip: a store without leader and quorum, whose nodes tell each other what they know until all know it (Demers et al.,
-//! Epidemic algorithms for replicated database maintenance, PODC 1987).
+//! Gossip: an eventually consistent store without a leader or quorums (Demers et al., Epidemic algorithms for
+//! replicated database maintenance, PODC 1987).
 //!
-//! Every node holds every key, and serves reads and writes alone. A write gets a version above everything that its node has
-//! heard of; of two versions the greater one stays, everywhere, so that it does not matter in which order, and how often,
-//! nodes hear of them.
+//! Every node stores every key and serves reads and writes locally. A write gets a version greater than any that its
+//! node has seen. A merge keeps the greater version, so the order and number of deliveries do not matter.
 //!
-//! - **Rumours** spread what is new fast: a node tells it to random others every round, until enough of them say that they
-//!   know it already. Some nodes may never hear it.
-//! - **Anti-entropy** makes sure of the rest: every so often a node compares all that it holds with a random other one, by
-//!   push, pull, or both.
-//! - **Removals** are versions too, and kept for long: else an old value would come back from a node that had not heard.
+//! - **Rumour mongering** (`rumours.rs`) spreads updates quickly. Each round, a node sends an update to random peers,
+//!   until enough of them reply that they already have it. Some nodes may be missed.
+//! - **Anti-entropy** (`compare.rs`) repairs the rest. Periodically a node compares all its entries with a random peer,
+//!   by push, pull or both.
+//! - **Tombstones** are versions too, and are kept for a long time. Otherwise a node that missed a delete would bring
+//!   the old value back.
 //!
-//! Nodes also tell each other who is a member (`members.rs`) and who is alive (`majority.rs` or `swim.rs`). Clients read
-//! that under the key `_members`.
+//! Nodes also gossip the membership (`members.rs`) and detect failures, either by majority reports (`majority.rs`) or
+//! by SWIM (`swim.rs`). Clients can read a node's membership list under the key `_members`.
+//!
+//! The checker's `convergence` module checks the final reads, and its `detection` module checks the membership lists
+//! against the actual outages. [`crate::Replica::observation`] selects the steps that the report
+//! plots (`gossip.json`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Rumours: what is new is told to random others, until enough of them know it already (feedback and counter, Demers et
-//! al. §1.4).
+//! Rumour mongering: a node sends an update to random peers until enough of them already have it (feedback and counter,
+//! Demers et al. §1.4).
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! SWIM (Das, Gupta and Motivala, DSN 2002): a member that answers neither a probe nor probes through others is suspected,
-//! and dead unless it refutes that in time with a higher incarnation.
+//! SWIM (Das, Gupta and Motivala, DSN 2002). A member that responds to neither direct nor indirect probes is suspected.
+//! It is declared dead unless it refutes the suspicion in time with a higher incarnation.
 //!
-//! No majority is asked, so both sides of a partition declare each other dead. Unlike in the paper, dead members are still
-//! probed and may refute, which brings the sides together again.
+//! No majority is needed, so both sides of a partition declare each other dead. Unlike in the paper, dead members are
+//! still probed and may refute, which lets the sides merge again.
 
 use std::collections::BTreeMap;
 

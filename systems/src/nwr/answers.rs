@@ -1,4 +1,4 @@
-//! Answers to clients, and the end of an operation.
+//! Completes operations and responds to clients.
 
 use std::sync::Arc;
 

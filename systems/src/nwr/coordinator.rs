@@ -1,4 +1,4 @@
-//! Reads and writes, as the node that a client asked carries them out.
+//! The coordinator: the node that receives a client's read or write and collects its quorum.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

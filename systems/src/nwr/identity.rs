@@ -1,10 +1,13 @@
-//! Whether a node may answer for what its disk holds.
+//! Disk identity: whether a node may serve the data on its disk.
 //!
-//! A node that lost its disk has forgotten what it acknowledged; a reader that counts it would miss that. An empty disk looks
-//! the same at the first boot, though. So a node names its empty disk and asks the others to write that name down; once so many
-//! did that any two such sets have a node in common, it answers, and what it stores counts. Whoever knows another disk of it
-//! says so: then the node is an amnesiac, which stores but does not answer until a change of the ring has brought it what it
-//! has to hold. (The change gives the ring a new epoch, so that nothing that counted on the old disk is completed after it.)
+//! A node that lost its disk has forgotten the writes that it acknowledged, so a read quorum that counts it could miss
+//! them. But an empty disk looks the same as a first boot. A node therefore gives its empty disk an ID and registers it
+//! with the other nodes. It responds to reads, and counts for writes, once so many have stored the ID that any two such
+//! sets intersect.
+//!
+//! A peer that knows another disk for the node reports this, and the node becomes an *amnesiac*. It stores writes but
+//! does not respond until a ring change has restored its data. The change starts a new epoch, so no operation that
+//! counted the old disk can complete after it.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The rare places that a campaign should reach.
+//! Coverage marks: the rare code paths that a campaign should reach.
 
 use crate::skeleton::marks::marks;
 

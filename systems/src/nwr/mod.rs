@@ -1,18 +1,27 @@
-//! A store without a leader: each key has N replicas, a write is done when W of them stored it, a read when R of them
-//! answered (Gifford, SOSP 1979; DeCandia et al., Dynamo, SOSP 2007; Attiya, Bar-Noy and Dolev, 1995).
+//! Quorum NWR, a leaderless store: each key has N replicas, a write completes when W have stored it, and a read when R
+//! have responded (Gifford, SOSP 1979; DeCandia et al., Dynamo, SOSP 2007; Attiya, Bar-Noy and Dolev, 1995).
 //!
-//! Any node coordinates. Keys are placed by consistent hashing ([`crate::ring`]). With W + R > N every read quorum meets every
-//! write quorum, which makes registers *regular*: a read returns the last write that completed before it, or one that was
-//! under way. With `reads=abd` a read stores what it found before it returns it, which makes them atomic. With W + R ≤ N
-//! nothing but convergence is promised.
+//! Keys are placed by consistent hashing ([`crate::ring`]). With W + R > N, every read quorum intersects every write
+//! quorum, so registers are *regular*: a read returns the last completed write or a concurrent one. With `reads=abd`, a
+//! read writes its result back before returning, which makes registers atomic. With W + R ≤ N, only convergence is
+//! guaranteed.
 //!
-//! Nodes join and leave one change after the other, each in two views: in the first, writes need quorums of both rings and
-//! reads are served by the old one, while members fetch what they will have to hold; when all have it, the second view is the
-//! new ring alone. A replica serves requests of its own view only. The first node of the cluster orders the changes (as an
-//! administrator does in Dynamo §4.8.1); reads and writes do not need it.
+//! There is no shared log. Every node is both a coordinator of requests (`coordinator.rs`, `answers.rs`) and a replica
+//! of keys (`replicas.rs`, `repair.rs`). `removals.rs` purges tombstones.
 //!
-//! A node that lost its disk must not answer for what it acknowledged and forgot: it is told by the others that they know
-//! another disk of it, and comes back by a change of the ring that brings it what it has to hold.
+//! Membership changes happen one at a time. The first node orders them (`views.rs`), as an administrator does in Dynamo
+//! §4.8.1; reads and writes do not depend on that node. A replica serves only requests of its own view, and a change
+//! passes through three views:
+//!
+//! - The old replicas serve reads, and writes need quorums of both rings. The new replicas fetch their data (`transfer.rs`).
+//! - The new replicas serve reads, and writes still go to both rings.
+//! - Once too few old replicas are unaware of this to form a read quorum, only the new ring is used.
+//!
+//! A node that lost its disk must not respond for writes that it acknowledged and forgot. Its peers report that they
+//! know another disk for it, and it rejoins through a ring change that restores its data (`identity.rs`).
+//!
+//! Responses list the replicas that took part. The checker's `quorum` module checks these lists, measures the staleness
+//! of reads, and predicts it from known network delays.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Starting from what was durable, and snapshots of it.
+//! Recovery from durable state, and snapshots.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

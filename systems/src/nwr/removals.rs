@@ -1,20 +1,23 @@
-//! How removals are forgotten.
+//! Purging tombstones safely.
 //!
-//! A removal is held like a value, so that it wins over older ones. It may be forgotten once all replicas of its key hold it, or
-//! something newer: then no replica holds anything older, and none must ever take that again. Three things may bring it back:
+//! A delete is stored as a tombstone, which wins over older values. The tombstone may be purged once every replica of
+//! the key has it or a newer version. From then on no replica has an older value, and none may accept one again. There
+//! are three hazards:
 //!
-//! - **A new version below the removal.** So a node keeps one number, durably: the greatest counter of a removal that it forgot.
-//!   It says so where it holds no value, and a writer goes above it. Each replica of the key holds the removal or has such a
-//!   number, so any that a writer hears is enough. Whoever fetches keys for a view takes over the number.
-//! - **An old message or hint.** So a node that holds no value takes nothing at or below its number from anybody who tells it to.
-//!   It asks the other replicas what they hold *now*, and takes it from them: what they hold after it has forgotten a removal
-//!   cannot be older than that. If none of them holds anything, what was kept for it has had its day. A node that is to hold a key
-//!   under a new view does the same with what was chosen under an earlier one, until it has fetched its keys.
-//! - **An old answer.** A reader that hears an old version from one replica, and later from another one that it holds nothing and
-//!   has a number as great, asks all again, until none of those has forgotten anything since it asked.
+//! - **A new version below the tombstone.** Each node durably keeps a *floor*: the greatest counter of any tombstone
+//!   that it purged. It reports the floor when it has no value, and a writer chooses a greater counter. Every replica
+//!   of the key has either the tombstone or such a floor, so a response from any of them is enough. A node that fetches
+//!   keys for a new view inherits the floor.
+//! - **An old message or hint.** A node without a value does not accept a pushed version at or below its floor. It asks
+//!   the other replicas for their *current* versions and accepts those, which cannot be older than a tombstone that it
+//!   has already purged. If none has a value, the hint is obsolete. A key's new replica treats versions chosen under an
+//!   earlier view in the same way, until it has fetched its keys.
+//! - **An old response.** A reader may get an old version from one replica and later, from another, no value and a
+//!   floor at least as great. It then queries all replicas again, until none of those has purged anything since the
+//!   query.
 //!
-//! With version vectors, with clocks instead of counters and in sloppy quorums (where who stands in for a replica may hold what
-//! is older) removals are kept for ever.
+//! Tombstones are never purged with version vectors, with wall-clock versions, or with sloppy quorums (where a fallback
+//! node may hold an older version).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,15 +1,15 @@
-//! How replicas that lag are brought up to date: read repair (Dynamo §5), hinted handoff (Dynamo §4.6) and anti-entropy by
-//! Merkle trees (Dynamo §4.7).
+//! Repairs stale replicas by read repair (Dynamo §5), hinted handoff (Dynamo §4.6) and Merkle-tree anti-entropy (Dynamo
+//! §4.7).
 //!
-//! **Read repair.** Whoever answered a read with something older than what it returned is told to store that.
+//! **Read repair.** The result of a read is sent to each replica that responded with an older version.
 //!
-//! **Handoff.** What a replica is too slow to store is kept, durably, by the next node on the ring behind the replicas, or by
-//! the coordinator if there is none, and sent to the replica until it says that it has it. Only in a sloppy quorum does the
-//! stand-in count.
+//! **Hinted handoff.** If a replica is too slow to store a write, the next node on the ring after the replicas keeps it
+//! as a durable hint, or the coordinator does if there is no such node. The hint is resent until the replica
+//! acknowledges it. The fallback node counts only in a sloppy quorum.
 //!
-//! **Anti-entropy.** Each node compares itself with one other after the other: the keys that both have to hold form a tree of
-//! 16 branches with 16 leaves each, by the hash of the key. Where branches differ, their leaves are compared; where leaves
-//! differ, both send what they hold there.
+//! **Anti-entropy.** Each node compares itself with the others in turn. The keys that both must store form a tree of 16
+//! branches with 16 leaves each, by key hash. If branches differ, their leaves are compared. If leaves differ, both
+//! nodes send their contents.
 
 use std::sync::Arc;
 

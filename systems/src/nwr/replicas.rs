@@ -1,4 +1,4 @@
-//! A replica's storage, and its answers.
+//! A replica's storage and its responses to coordinators.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! A member fetches what it has to hold under a new view, before the view before it ends.
+//! Data transfer: a member fetches its keys for a new view before the previous view ends.
 //!
-//! It asks the members of before, which have taken over the view and so no longer serve requests of the one before it. Of a
-//! key's N replicas of before, N − W + 1 must have answered: every write that completed under the old view is at one of them
-//! at least. Asking all members but W − 1 makes sure of that for every key; a node that lost what it held asks all but W − 2,
-//! since its own acknowledgement may be one of the W.
+//! It queries the previous members, which have adopted the new view and so no longer serve requests of the old one. N −
+//! W + 1 of a key's N previous replicas must respond, so that at least one has every write that completed under the old
+//! view. Responses from all but W − 1 members ensure this for every key. A node that lost its data needs all but W − 2,
+//! because its own acknowledgement may have been one of the W.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Views of the members, and their changes.
+//! Membership views and view changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The ledger of proposals and votes, seen from outside: what the invariants of both kinds of Paxos are judged by.
+//! A global record of proposals and votes, from which the invariants of both Paxos variants are checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

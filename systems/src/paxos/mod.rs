@@ -1,5 +1,5 @@
-//! Paxos, twice: [`basic`] decides one value for each key, once and for all; [`multi`] decides a log of commands, and
-//! so replicates the whole store.
+//! Two variants of Paxos: [`basic`] chooses one value for each key, and [`multi`] chooses a log of commands that
+//! replicates the whole store.
 //!
 //! "Paxos Made Simple" is Lamport, ACM SIGACT News 32 (2001); "Voting" is the specification of that name in Lamport's
 //! TLA+ proof of Paxos; "Paxos Made Live" is Chandra, Griesemer and Redstone, PODC 2007; "PMMC" is van Renesse and

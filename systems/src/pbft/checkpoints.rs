@@ -1,7 +1,8 @@
 //! Checkpoints, garbage collection and state transfer (Castro and Liskov 2002, §4.4).
 //!
-//! f + 1 equal claims prove a checkpoint right, so it may be fetched. Only a quorum makes it stable, also if it was fetched:
-//! then f + 1 correct replicas hold it, which the next view change needs when all traitors are silent.
+//! f + 1 matching claims prove that a checkpoint is correct, so it may be fetched. It becomes stable only with a
+//! quorum, even if it was fetched. Then f + 1 correct replicas hold it, which the next view change needs if all
+//! Byzantine nodes stay silent.
 
 use std::sync::Arc;
 

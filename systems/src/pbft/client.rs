@@ -1,8 +1,8 @@
-//! The protocol's client: it sends a request to all replicas and waits for f + 1 equal replies (Castro and Liskov 2002,
-//! §4.2).
+//! The protocol's client, which sends a request to all replicas and waits for f + 1 matching replies (Castro and Liskov
+//! 2002, §4.2).
 //!
-//! It runs in the node at which the request arrives, so that PBFT has the API of the other systems. It stands for a library
-//! in the user's process, and is therefore honest even in a traitor's node.
+//! It runs in the node that receives the request, so that PBFT has the same API as the other systems. It represents a
+//! library in the user's process, and is therefore honest even in a Byzantine node.
 
 use std::time::Duration;
 

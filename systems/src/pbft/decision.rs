@@ -1,5 +1,5 @@
-//! The decision procedure of a view change: which checkpoint and which batches a new view begins with (Castro and Liskov
-//! 2002, §4.5). Up to f of the messages that it reads are lies.
+//! The decision procedure of a view change, a pure function that selects the checkpoint and the batches with which the
+//! new view begins (Castro and Liskov 2002, §4.5). Up to f of its input messages may be false.
 
 use super::crypto::Digest;
 use super::types::{Checkpoint, NULL_BATCH, Seq, ViewChange, Vote};

@@ -1,7 +1,7 @@
-//! The lies of a traitor that knows PBFT.
+//! Forged messages of a Byzantine node that knows PBFT.
 //!
-//! A random change rarely survives the first digest check. These lies all tell one story, that every batch was empty and the
-//! store still is, so they support each other, also between traitors.
+//! A random change rarely passes the first digest check. These forgeries all claim that every batch was empty and that
+//! the store still is, so they are consistent with each other, even across Byzantine nodes.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Invariants of the correct replicas, whatever the traitors do (Castro and Liskov 2002, §4.3 to §4.5). They need only
-//! traces, so runs of real processes are judged too.
+//! The invariants that correct replicas keep whatever the Byzantine nodes do (Castro and Liskov 2002, §4.3 to §4.5).
+//! They need only traces, so they are also checked for real processes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Places in the protocol's code that a campaign should reach.
+//! Coverage marks: the rare code paths that a campaign should reach.
 
 use crate::skeleton::marks::marks;
 

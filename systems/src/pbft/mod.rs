@@ -1,14 +1,19 @@
-//! PBFT: a replicated store that stays linearizable although f of 3f + 1 nodes lie.
+//! PBFT: a replicated store that stays linearizable with up to f Byzantine nodes out of 3f + 1.
 //!
-//! This is the variant without signatures (Castro and Liskov, Practical Byzantine Fault Tolerance and Proactive Recovery,
-//! TOCS 2002). A node knows the sender of a message from its link. What is passed on needs more: a client's request carries a
-//! MAC for each replica, and a view-change message is believed if enough replicas acknowledge it.
+//! This is the variant without signatures (Castro and Liskov, Practical Byzantine Fault Tolerance and Proactive
+//! Recovery, TOCS 2002). A link identifies the sender of a message. Forwarded messages need more proof: a client
+//! request carries a MAC for each replica, and a view-change message is accepted if enough replicas acknowledge it.
 //!
 //! The paper counts a crashed replica among the f faulty ones. Here any number may crash and restart, so every vote and
-//! every checkpoint is durable before another replica hears of it.
+//! checkpoint is durable before it is sent.
 //!
-//! [`Pbft`] is one node; its parts are methods on it, a file each. [`rules`] has the decisions that the proof rests on,
-//! [`mutants`] the planted bugs, [`invariants`] what must always hold.
+//! [`Pbft`] is one node, which is both a replica (`ordering.rs`, `execution.rs`, `checkpoints.rs`) and the protocol's
+//! client (`client.rs`). `views.rs` authenticates view-change messages, and `decision.rs` computes the new view from
+//! them. `status.rs` retransmits lost messages in response to heartbeats. `forgery.rs` has the Byzantine behaviour that
+//! needs knowledge of the protocol.
+//!
+//! [`rules`] has the decisions that the proof depends on, [`mutants`] the bugs that can replace them, and
+//! [`invariants`] the properties that must always hold.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Starting from the write-ahead log, and compacting it.
+//! Recovery from the write-ahead log, and log compaction.
 
 use std::collections::{BTreeMap, VecDeque};
 

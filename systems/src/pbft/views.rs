@@ -1,8 +1,8 @@
 //! View changes (Castro and Liskov 2002, §4.5).
 //!
-//! Without signatures a backup cannot check a view-change message that the primary passes on. So replicas acknowledge those
-//! that they received, and the primary uses only those that a quorum has. Then f + 1 correct replicas can vouch for each of
-//! them to a backup that was sent another one, or none.
+//! Without signatures, a backup cannot verify a view-change message that the primary forwards. Replicas therefore
+//! acknowledge the view-change messages that they receive, and the primary uses only those that a quorum has. For each
+//! of these, f + 1 correct replicas can then vouch to a backup that received a different message or none.
 
 use std::sync::Arc;
 

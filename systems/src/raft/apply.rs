@@ -1,4 +1,4 @@
-//! Applying what is committed, in order, once; and what follows from it.
+//! Applies committed entries in order, once each, and acts on the results.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Configurations of members (paper §6, thesis §4).
+//! Cluster configurations (paper §6, thesis §4).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

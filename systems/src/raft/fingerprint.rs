@@ -1,8 +1,8 @@
-//! The fingerprint of a node's state: for exploring all of them.
+//! A fingerprint of a node's state, for model checking.
 //!
-//! Two nodes that are written alike behave alike from here on, provided that time stands still (no `prevote`, no
-//! leases: what was heard when does not matter), disks are not exchanged, and the write-ahead log's positions are
-//! told from the durable end on: nothing but their order ever matters.
+//! Two nodes with the same fingerprint behave identically from then on, under three conditions. Time does not advance
+//! (no `prevote` and no leases, so arrival times do not matter). Disks are not replaced. Positions in the write-ahead
+//! log are taken relative to its durable end, since only their order matters.
 
 use std::collections::BTreeMap;
 use std::fmt;

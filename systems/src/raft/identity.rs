@@ -1,7 +1,7 @@
-//! A node's disk, and whether it may vote with it ([`crate::skeleton::identity`]).
+//! Disk identity: whether a node may vote with its current disk ([`crate::skeleton::identity`]).
 //!
-//! A candidate names the disk that it expects, so that a node which does not know its latest configuration can judge
-//! all the same.
+//! A candidate names the disk that it expects the voter to have, so a voter can decide without knowing the latest
+//! configuration.
 
 use super::types::{Message, Record, Timer, Trace};
 use super::{Cx, Raft};

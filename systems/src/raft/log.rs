@@ -1,4 +1,4 @@
-//! The replicated log as one node holds it: what follows the last compacted entry, and how far it is durable.
+//! One node's replicated log: the entries after the last compacted one, and which of them are durable.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Changing the members: learners that catch up first, joint consensus, single steps (paper §6; thesis §4).
+//! Membership changes: learner catch-up, joint consensus and single-server changes (paper §6; thesis §4).
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
-//! Raft (Ongaro and Ousterhout 2014), complete: elections with PreVote and CheckQuorum, pipelined replication,
-//! linearizable reads, client sessions, snapshots, membership changes, leadership transfer.
+//! A complete Raft (Ongaro and Ousterhout 2014): elections with PreVote and CheckQuorum, pipelined replication,
+//! linearizable reads, client sessions, snapshots, membership changes and leadership transfer.
 //!
-//! [`Raft`] is one node. Its parts are methods on it, a file each; what the proof rests on is gathered in
-//! [`rules`], what can be planted in [`mutants`], what must always hold in [`invariants`].
+//! [`Raft`] is one node, with one file of methods for each part of the protocol. [`rules`] has the decisions that the
+//! proof depends on, [`mutants`] the bugs that can replace them, and [`invariants`] the properties that must always
+//! hold.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

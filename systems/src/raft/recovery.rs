@@ -1,4 +1,4 @@
-//! Starting from what was durable.
+//! Recovery from durable state.
 
 use super::config::{Config, ConfigHistory};
 use super::log::Log;

@@ -1,4 +1,4 @@
-//! Clients' requests: who answers them, when, and what is said when the outcome is not known.
+//! Client requests: which node responds, when, and how an unknown outcome is reported.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Snapshots: taking them, dropping the log in front of them, sending and installing them (paper §7; thesis §5).
+//! Snapshots: taking, sending and installing them, and compacting the log (paper §7; thesis §5).
 
 use serde::{Deserialize, Serialize};
 

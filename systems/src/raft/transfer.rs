@@ -1,4 +1,4 @@
-//! Handing over leadership (thesis §3.10).
+//! Leadership transfer (thesis §3.10).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How even a ring is, and how much it moves, against the ideal.
+//! Measures a ring's balance, and the share of keys that a change moves, against the ideal.
 
 use super::{CorrectPlacement, Ring};
 

@@ -7,9 +7,9 @@
 //!                          └▶ n1, n3, n2: the key's replicas, clockwise, each node once
 //! ```
 //!
-//! Every node owns some tokens of the ring. A key belongs to the first token at or after its hash; its replicas are the
-//! next distinct nodes from there, past the end to the beginning. A node that joins or leaves takes over, or hands on,
-//! only what lies before its own tokens. The ring depends on the set of nodes alone, not on the order in which they came.
+//! Every node owns some tokens on the ring. A key belongs to the first token at or after its hash, and its replicas are
+//! the next distinct nodes from there, wrapping around at the end. When a node joins or leaves, only the ranges that
+//! end at its tokens move. The ring depends only on the set of nodes, not on the order in which they joined.
 
 use crate::digest::digest;
 use crate::replica::NodeId;

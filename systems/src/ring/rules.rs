@@ -1,4 +1,4 @@
-//! The decisions that placement rests on, each a pure function that cites its source.
+//! The rules of placement, each a pure function that cites its source.
 //!
 //! "Dynamo" is DeCandia et al., Dynamo: Amazon's highly available key-value store, SOSP 2007.
 

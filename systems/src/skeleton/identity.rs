@@ -1,11 +1,13 @@
-//! Whether a node may use its vote with the disk that it has.
+//! Disk identity: whether a node may vote with its current disk.
 //!
-//! A node that lost its disk has forgotten what it promised and what it acknowledged; voting again under the same id
-//! can elect two leaders or lose what was committed. An empty disk looks the same at the first boot, though. So an
-//! initial member draws a name for its empty disk, writes it down, and asks the other initial members to write it down
-//! too; it may vote once so many of them did that no two such sets are disjoint. Whoever knows another disk as that
-//! node's refuses: the node is then an amnesiac, which has no vote until it is removed and joined again, where the
-//! system can do that. A node that joins later is known by its disk in the configuration itself.
+//! A node that lost its disk has forgotten its votes and acknowledgements. If it votes again under the same ID, two
+//! leaders can be elected or committed data lost. But an empty disk looks the same as a first boot. An initial member
+//! therefore generates a random ID for its empty disk, persists it, and registers it with the other initial members. It
+//! may vote once so many have stored the ID that any two such sets intersect.
+//!
+//! A peer that knows another disk for the node rejects the registration. The node is then an *amnesiac*, and has no
+//! vote until it is removed and added again, if the system supports that. For a node that joins later, the
+//! configuration itself records the disk ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Marks: places in a protocol's code that a campaign should reach.
+//! Coverage marks: code paths of a protocol that a campaign should reach.
 //!
-//! "Found nothing" says little of what was never tried. A system declares its marks in one place, its code says when one
-//! is reached, and whoever runs it asks in the end which were: those that no run reached were not tested.
+//! A campaign without violations says nothing about code that it never ran. A system declares its marks in one place
+//! and records each when it is reached. The marks that no run reached are reported as untested.
 
 /// A mark, as whoever reports it shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

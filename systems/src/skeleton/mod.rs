@@ -1,15 +1,15 @@
-//! The parts that every system needs besides its protocol. `docs/extending.md` says in which order to use them.
+//! The parts that every system needs besides its protocol. `CONTRIBUTING.md` explains how to add a system with them.
 //!
 //! | need | part |
 //! |---|---|
-//! | options, their parser and their help | [`settings`] |
-//! | decisions that a planted bug can replace | [`rules`] |
-//! | rare places that a campaign should reach | [`marks`] |
-//! | no vote with a disk that was emptied | [`identity`] |
-//! | messages to oneself | `Loopback` |
-//! | invariants about what is durable | `Unsynced` |
+//! | settings, with their parser and help | [`settings`] |
+//! | rules that a mutant can replace | [`rules`] |
+//! | coverage of rare code paths | [`marks`] |
+//! | preventing votes after a disk was wiped | [`identity`] |
+//! | messages from a node to itself | `Loopback` |
+//! | invariants about durable state | `Unsynced` |
 //! | one timer for many deadlines | [`Context::ensure_armed`](crate::Context::ensure_armed) |
-//! | refusing to run from a damaged disk | [`Context::halt`](crate::Context::halt) |
+//! | halting on a corrupt disk | [`Context::halt`](crate::Context::halt) |
 
 pub mod identity;
 mod loopback;

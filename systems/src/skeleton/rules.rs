@@ -1,7 +1,6 @@
-//! The rules that a protocol's proof rests on, as a node follows them, and how a mistake takes the place of one.
+//! Calls a protocol's rules, and lets a mutant replace one.
 //!
-//! A mutant replaces exactly one rule. The rule is evaluated all the same, to count how often the mistake changed a
-//! decision.
+//! A mutant replaces exactly one rule. The correct rule is still evaluated, to count how often the mutant changed a decision.
 
 use std::cell::Cell;
 

@@ -1,4 +1,4 @@
-//! A system's options, as `name=value`: one table each, from which they are listed and read.
+//! A system's settings, as `name=value`. One table per system defines both their help and their parser.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

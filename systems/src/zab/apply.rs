@@ -1,4 +1,4 @@
-//! Applying what is committed, in order; and what follows from it.
+//! Applies committed transactions in order and acts on the results.
 
 use super::marks::Place;
 use super::types::{Timer, Trace, Zxid};

@@ -1,5 +1,5 @@
-//! Discovery: a leader finds an epoch that a quorum has not agreed to before, and makes sure that nobody in that quorum
-//! has more than it has (paper, phase 1).
+//! Discovery: a leader gets a quorum to accept a new epoch, and verifies that no member of that quorum has a more
+//! recent history (paper, phase 1).
 
 use super::leading::{Learner, Phase, SyncStage};
 use super::marks::Place;

@@ -1,8 +1,8 @@
-//! Fast leader election: who should lead (Medeiros §3.3; ZooKeeper's `FastLeaderElection`).
+//! Fast leader election (Medeiros §3.3; ZooKeeper's `FastLeaderElection`).
 //!
-//! Each node votes for the best that it knows of and says so to all voters whenever it changes its mind. When a quorum
-//! of equal votes of its round agrees with it and no better one comes for a while, it looks no further. An observer does
-//! the same, but has no vote of its own.
+//! Each node votes for the best candidate that it knows, and notifies all voters whenever its vote changes. It ends the
+//! election when a quorum has cast the same vote in its round and no better vote arrives for a while. An observer does
+//! the same, but has no vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

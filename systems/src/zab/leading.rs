@@ -1,4 +1,4 @@
-//! A leader's state, its learners' messages, and when it gives up.
+//! The leader's state, its handling of learners' messages, and stepping down.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A learner, follower or observer: how it joins a leader, gets its history, and follows its broadcasts (paper, the
+//! A learner (follower or observer): joins a leader, receives its history and follows its broadcasts (paper, the
 //! follower's side of phases 1 to 3).
 
 use std::sync::Arc;

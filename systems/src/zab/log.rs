@@ -1,5 +1,4 @@
-//! The transaction log as one node holds it: what follows the last transaction that was trimmed, and how far it is
-//! durable.
+//! One node's transaction log: the transactions after the last trimmed one, and which of them are durable.
 
 use std::collections::VecDeque;
 

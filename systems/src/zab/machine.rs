@@ -1,9 +1,9 @@
-//! Requests turned into transactions by the leader, and applied by every node.
+//! The state machine: the leader converts requests to transactions, and every node applies them.
 //!
-//! A leader carries each request out on a copy of the state that is ahead of what is committed, and proposes what came
-//! of it: the values, the client's answer. So applying a transaction decides nothing, and applying it again changes
-//! nothing (Hunt et al., ZooKeeper, ATC 2010, §4.1). That is what lets a snapshot be taken while the state goes on
-//! changing (§4.3): it may hold more than it says, and replaying the log over it comes to the same.
+//! The leader executes each request on a copy of the state that includes uncommitted transactions, and proposes the
+//! result: the new values and the client's response. Transactions are therefore idempotent (Hunt et al., ZooKeeper, ATC
+//! 2010, §4.1). This allows fuzzy snapshots, which are taken while the state keeps changing (§4.3): a snapshot may
+//! include later transactions than its label says, and replaying the log over it still gives the right state.
 
 use std::sync::Arc;
 use std::time::Duration;

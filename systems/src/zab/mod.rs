@@ -1,13 +1,14 @@
-//! ZAB, the atomic broadcast of ZooKeeper (Junqueira, Reed and Serafini 2011), complete: fast leader election,
-//! discovery, synchronisation, broadcast; observers, requests passed on by followers, sync before reads, reads of a
-//! server's own state, fuzzy snapshots.
+//! A complete ZAB, ZooKeeper's atomic broadcast (Junqueira, Reed and Serafini 2011): fast leader election, discovery,
+//! synchronisation and broadcast, with observers, request forwarding, sync before reads, local reads and fuzzy
+//! snapshots.
 //!
-//! [`Zab`] is one node. Its parts are methods on it, a file each; what the proof rests on is gathered in [`rules`], what
-//! can be planted in [`mutants`], what must always hold in [`invariants`].
+//! [`Zab`] is one node, with one file of methods for each part of the protocol. [`rules`] has the decisions that the
+//! proof depends on, [`mutants`] the bugs that can replace them, and [`invariants`] the properties that must always
+//! hold.
 //!
-//! A learner's session with its leader is a FIFO channel: it ends when the connection breaks or either side leaves, and
-//! a message of another session is void. What leaves a node before its log is durable says so (`send_now`); the order
-//! of messages matters only among those of one gate.
+//! A learner's session with its leader is a FIFO channel. It ends when the connection breaks or either side leaves, and
+//! messages of other sessions are ignored. Messages that need not wait for an fsync use `send_now`. Order matters only
+//! among messages that are gated in the same way.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

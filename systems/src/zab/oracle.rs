@@ -1,7 +1,7 @@
-//! Elections by chance: the paper's phase 0 is an oracle that may be wrong, and safety must not depend on whom it names.
+//! Random leader election. The paper's phase 0 is an oracle that may be wrong, and safety must not depend on its choice.
 //!
-//! Any server may be named at any time, several at once, and also one that lacks what is committed. So that something
-//! is committed now and then, half of the draws fall to a server that has said that it leads.
+//! The oracle may name any server at any time, including several at once or one that lacks committed transactions. So
+//! that the cluster still makes progress, half of its choices go to a server that has claimed leadership.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Reads: after a sync, which makes them linearizable, or from the server's own state, which is sequentially
-//! consistent for a client that says what it has seen (Hunt et al., ZooKeeper, ATC 2010, §2.3 and §4.4).
+//! Reads. A read after a sync is linearizable. A local read is sequentially consistent for a client that sends the last
+//! position it has seen (Hunt et al., ZooKeeper, ATC 2010, §2.3 and §4.4).
 //!
-//! ZooKeeper's own leader answers a sync without asking anybody, so that one which was replaced and does not know it
-//! answers with the past. This one asks: a quorum has to answer a round of heartbeats that began after the sync came.
+//! In ZooKeeper the leader responds to a sync without contacting other servers, so a deposed leader can return stale
+//! data. Here a quorum must acknowledge a round of heartbeats that began after the sync arrived.
 
 use std::time::Duration;
 

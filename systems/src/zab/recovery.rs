@@ -1,4 +1,4 @@
-//! Starting from what was durable.
+//! Recovery from durable state.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Clients' requests: who orders them, when they are answered, and what is said when the outcome is not known.
+//! Client requests: which node orders them, when it responds, and how an unknown outcome is reported.
 //!
-//! Any server that serves takes any request. What changes something goes to the leader; the server whose client waits
-//! answers it when it has applied the transaction itself.
+//! Any serving node accepts any request, and forwards writes to the leader. The node that received a write responds
+//! once it has applied the transaction itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Snapshots: written piece by piece while the state goes on changing (Hunt et al., ZooKeeper, ATC 2010, §4.3), and the
-//! state that a leader sends to a learner whose log it cannot continue.
+//! Fuzzy snapshots, written in chunks while the state keeps changing (Hunt et al., ZooKeeper, ATC 2010, §4.3), and
+//! state transfer to a learner whose log the leader cannot continue.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A traitor's lie, reduced to the fields that it falsifies.
+//! A message falsified by a Byzantine node, reduced to the fields that differ.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! A protocol's steps and messages as trees of named values, whatever their types, and these trees in words.
+//! Protocol steps and messages as untyped trees of named values, and their text form.
 
 mod lie;
 mod serializer;

@@ -1,4 +1,4 @@
-//! A cluster that moves only when it is told to.
+//! A cluster that advances only by the steps of a schedule.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -1,8 +1,9 @@
-//! Directed schedules: nothing is delivered, synced or timed out unless the schedule says so.
+//! Directed schedules: no message is delivered, no disk synced and no timer fired unless the schedule says so.
 //!
-//! Some mistakes need half a dozen messages to be late in one order out of millions; chance does not find them within
-//! any sensible budget. Such an order is written down as a schedule, a text with one step a line, and played to the
-//! system: with the mistake planted it has to convict, and the correct system has to walk through it unharmed.
+//! Some bugs need half a dozen messages to be delayed in one order out of millions, which random search does not find
+//! within a reasonable budget. Such an order is written as a schedule, a text file with one step per line (see
+//! `schedules/`). `perjury play` and the detection matrix run these files. The schedule must detect its mutant, and the
+//! correct system must pass it.
 //!
 //! ```text
 //! # What it is about.
@@ -14,8 +15,8 @@
 //! deliver n1 n2
 //! ```
 //!
-//! Whatever the schedule leaves of the cluster is healed in the end: everything is delivered, somebody is elected, and
-//! every key is read, so that the history has the chance to convict too.
+//! After the last step the cluster is healed: all messages are delivered, a leader is elected and every key is read, so
+//! that the client history can show the violation too.
 
 mod cluster;
 mod parse;

@@ -1,4 +1,4 @@
-//! Schedules as text.
+//! The parser for schedule files.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,8 +1,7 @@
-//! Changes of the members and of the leader, by the cluster's own means.
+//! Membership changes and leadership transfers, requested through the cluster's own API.
 //!
-//! A node that left joins again when its fault is healed; now and then it does so in the place of another one, which
-//! joins after it, so that two voters change at once. Some requests go to a node that claims to lead without being the
-//! newest leader: what it appends will be taken back.
+//! A node that left rejoins when its fault is healed. Sometimes it replaces another node, which then joins after it, so
+//! that two voters change at once. Some requests go to a stale leader, whose new entries will be truncated later.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The clients' side of the simulated network: their open requests, and what their sessions have seen.
+//! The client side of the simulated network: open requests, and the position that each session has seen.
 
 use perjury_runner::{Answer, Attempt, Input};
 use perjury_systems::api::{Failure, Response};

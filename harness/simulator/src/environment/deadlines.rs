@@ -1,4 +1,4 @@
-//! Until when clients wait for answers.
+//! The deadlines of client requests.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Breaks and mends what the runner says.
+//! Injects and heals the faults that the runner requests.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

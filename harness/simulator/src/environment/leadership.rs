@@ -1,4 +1,4 @@
-//! Leadership as only an observer of the whole cluster sees it.
+//! Tracks leadership with a global view of the cluster.
 
 /// Observations of the nodes' claims to lead.
 #[derive(Debug, Default)]

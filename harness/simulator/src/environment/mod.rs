@@ -1,4 +1,4 @@
-//! Carries out what the runner says, in a simulated world.
+//! Executes the runner's actions in the simulated world.
 
 mod admin;
 mod clients;

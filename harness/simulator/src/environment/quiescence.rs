@@ -1,7 +1,7 @@
-//! The time after the last answer: a cluster that is whole again, and of which nothing is asked any more, comes to rest
-//! as its invariants say.
+//! The quiet period after the last response, in which the healed, idle cluster must converge as its invariants require.
 //!
-//! It is no part of the run as others see it: a run that nobody watches has the same events and the same hash.
+//! This period is not part of the recorded run: without invariant checking, a run has the same events and the same
+//! trace hash.
 
 use perjury_runner::Phase;
 use perjury_systems::replica::Replica;

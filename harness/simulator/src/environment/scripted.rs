@@ -1,4 +1,4 @@
-//! Scripted events: when clients, the operator and the weather act in a run that is written out ([`crate::script`]).
+//! Client operations, operator requests and changes of the network and disk profile in a scripted run ([`crate::script`]).
 
 use perjury_systems::api::Request;
 use perjury_systems::replica::Replica;

@@ -1,4 +1,4 @@
-//! How often nodes recorded each kind of step.
+//! Counts the steps that nodes record, by kind.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};

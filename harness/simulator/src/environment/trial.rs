@@ -1,8 +1,8 @@
-//! The trial of a quorum: when everything is healed, first a majority alone, then the rest.
+//! The quorum trial: after all faults are healed, a majority must be available before the other nodes return.
 //!
-//! A cluster that serves again once every node is back proves little: replicated systems promise to serve when any
-//! majority is there. So the nodes outside a random one stay down, or are killed, while the majority has to carry out
-//! a write within a limit.
+//! Recovering once every node is back proves little, because replicated systems guarantee availability with any
+//! majority. The nodes outside a random majority therefore stay down, or are killed, and the majority must complete a
+//! write within a time limit.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Latency and loss of requests and answers.
+//! Latency and loss of client requests and responses.
 
 use perjury_systems::replica::Replica;
 

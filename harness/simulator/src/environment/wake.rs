@@ -1,4 +1,4 @@
-//! When the runner is called back.
+//! Schedules the runner's wake-ups.
 
 /// The one call that the runner has asked for, and the one alarm of the world that stands for it.
 ///

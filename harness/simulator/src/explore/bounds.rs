@@ -1,4 +1,4 @@
-//! How far an exploration goes.
+//! The bounds of an exploration.
 
 use perjury_checker::{Function, Value};
 use perjury_systems::replica::ConfigError;

@@ -1,4 +1,4 @@
-//! The clients' observations: every distinct state of their operations once, each judged for linearizability once.
+//! Client histories. Each distinct history is stored once and checked for linearizability once.
 
 use std::sync::Arc;
 

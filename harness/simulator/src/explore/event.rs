@@ -1,4 +1,4 @@
-//! The events of a node, by number.
+//! The events of a node, identified by number.
 
 /// An event that can happen to a node, in 32 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Things that are told apart by what they write about themselves, or by their hashes.
+//! Interns values by their text form or by their hash.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -1,4 +1,4 @@
-//! The joint history of the nodes, as far as invariants need it: judged once for each distinct past and step.
+//! The part of the cluster's history that invariants need. Each distinct pair of history and step is checked once.
 
 use std::rc::Rc;
 

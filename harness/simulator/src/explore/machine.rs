@@ -1,4 +1,4 @@
-//! One node: the code that ships, its disk, and what it did before. A step is one event handled to its end.
+//! One node: the real replica code, its disk and its history. A step handles one event to completion.
 
 use std::fmt::Write;
 use std::time::Duration;

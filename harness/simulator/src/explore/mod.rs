@@ -1,22 +1,21 @@
-//! Everything that can happen to a tiny cluster, tried.
+//! Explicit-state model checking of a very small cluster.
 //!
-//! [`explore`] walks every state that two or three nodes of a bundled system can reach within [`Bounds`]: every order
-//! of messages, timers, requests, fsyncs and crashes. It walks the code that ships, not a model of it. Invariants are
-//! checked in every step, and what clients saw is checked for linearizability in every state. The walk is breadth
-//! first, so that a violation comes with a path of as few steps as any.
+//! [`explore`] visits every state that two or three nodes of a bundled system can reach within [`Bounds`], under every
+//! order of messages, timers, requests, fsyncs and crashes. It runs the real implementation, not a model of it.
+//! Invariants are checked at every step, and the client history is checked for linearizability in every state. The
+//! search is breadth-first, so a counterexample is as short as possible.
 //!
-//! **What a state is.** Each node (the replica, its disk, its timers, what it did before), the messages on their way
-//! to each node, what the nodes did together as far as invariants ask, what clients saw, and what of the bounds is
-//! used up. Each of these is kept once and known by a number, and what follows when something happens to a node is
-//! computed once for each state of *that node*: so a state of the cluster is a few words, a step is a few look-ups,
-//! and the replica's code runs rarely.
+//! **States.** A state consists of each node (replica, disk, timers and history), the messages in flight to each node,
+//! the cluster history that invariants need, the client history, and the part of the bounds that is used up. Each
+//! component is interned, and a transition is computed once per state of *the node that it affects*. A cluster state is
+//! therefore a few machine words, a step is a few table lookups, and the replica code rarely runs.
 //!
-//! **What is left out.** Time stands still: a timer may run out at any moment, as often as the bounds allow, and
-//! what depends on the passing of time (PreVote, leases, slow state machines, requests that wait too long) is off.
-//! Chance is fixed. A message that is lost is one that never arrives, and a node that is down is one to which
-//! nothing happens: neither needs a step. A step that changes nothing is not taken. Client answers arrive at once,
-//! which is the strictest real-time order that a client can have seen. An fsync makes everything durable that was
-//! written; a crash keeps any prefix of the rest.
+//! **Abstractions.** Time does not advance: a timer may fire at any point, as often as the bounds allow, and features
+//! that depend on elapsed time (PreVote, leases, slow state machines, request timeouts) are off. The nodes' random
+//! choices are fixed. A lost message is one that is never delivered, and a stopped node is one that is never scheduled,
+//! so neither needs a step. Steps that change nothing are skipped. Responses reach clients immediately, which gives the
+//! strictest real-time order that a client could observe. An fsync makes all earlier writes durable, and a crash keeps
+//! any prefix of the others.
 
 mod bounds;
 mod clients;

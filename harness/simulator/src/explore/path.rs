@@ -1,4 +1,4 @@
-//! A path in words.
+//! Formats a path as a counterexample.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! The walk itself: breadth first, so that the first violation found is one with the fewest steps.
+//! The breadth-first search. The first violation that it finds has a shortest path.
 
 use perjury_systems::replica::ConfigError;
 

@@ -1,4 +1,4 @@
-//! Lists of numbers, each kept once and known by a number of its own.
+//! Interned lists of numbers.
 
 use std::hash::Hasher;
 

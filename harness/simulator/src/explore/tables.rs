@@ -1,11 +1,10 @@
-//! Everything that a state is made of, each distinct thing kept once and known by a number; and what follows from
-//! what, computed once.
+//! The interned components of states, and the memoised transitions between them.
 //!
-//! **Symmetry without renaming.** A permutation of the nodes turns a run of a symmetric system into another run of
-//! it. So the image of a node's state is not made by replacing names in it: it is the state that the permuted node
-//! reaches by the permuted events, and is computed together with it. What a system does with the images is compared
-//! with the images of what it does, for every step that is ever computed, so that symmetry is not assumed: a system
-//! that prefers one node to another is found out ([`Asymmetric`]).
+//! **Symmetry without renaming.** Permuting the nodes maps a run of a symmetric system to another run. The image of a
+//! node's state is therefore not built by replacing node names: it is the state that the permuted node reaches by the
+//! permuted events, and is computed along with the original. Symmetry is verified, not assumed: for every computed
+//! step, the step of the image is compared with the image of the step. A system that treats nodes differently is
+//! reported as [`Asymmetric`].
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

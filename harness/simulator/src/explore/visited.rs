@@ -1,4 +1,5 @@
-//! The states that were seen: exactly, not by a hash that may lie; packed, with the state that each came from.
+//! The set of visited states, each packed with its predecessor. States are compared exactly, so hash collisions cannot
+//! hide one.
 
 /// States in one block of memory, so that nothing is copied or left half empty when there are more.
 const STATES_PER_BLOCK: usize = 1 << 15;

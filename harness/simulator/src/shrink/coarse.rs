@@ -1,7 +1,8 @@
-//! Shrinks what runs are drawn from: fewer faults, nodes, clients and operations, less time, fairer weather.
+//! Shrinks the parameters of a run: fewer faults, nodes, clients and operations, less time, a milder network and disk
+//! profile.
 //!
-//! What is removed changes what is drawn after it, so a removal can lose the failure by chance: a rejected one is
-//! tried again with other noise.
+//! A removal changes all later random choices, so the failure can disappear by accident. A rejected removal is
+//! therefore retried with other scheduling seeds.
 
 use perjury_nemesis::{Fault, Plan, PlanStep, Shape, StepKind, Target};
 

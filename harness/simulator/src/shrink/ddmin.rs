@@ -1,4 +1,4 @@
-//! Removal of subsets (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, TSE 2002).
+//! Delta debugging (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, TSE 2002).
 
 use std::ops::Range;
 

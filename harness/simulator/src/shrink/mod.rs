@@ -1,8 +1,8 @@
-//! Makes a failing run small, with the same property broken.
+//! Shrinks a failing run to a small one that violates the same property.
 //!
-//! First what the run is drawn from is made small; then the run is written out as a [`Script`](crate::Script), in
-//! which every message, every timer and every request can be taken out alone, and what is left is brought nearer
-//! together in time.
+//! The parameters of the run are reduced first. The run is then converted to a [`Script`](crate::Script), from which
+//! each message, timer and request can be removed on its own. Finally, the remaining events are moved closer together
+//! in time.
 
 mod coarse;
 pub(crate) mod ddmin;

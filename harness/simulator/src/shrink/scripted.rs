@@ -1,4 +1,4 @@
-//! Shrinks a run that is written out.
+//! Shrinks a scripted run.
 
 use std::collections::BTreeSet;
 

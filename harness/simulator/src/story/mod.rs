@@ -1,4 +1,4 @@
-//! A run in words: what was violated, and what the protocol did and what broke on the way there.
+//! Prints a run as a counterexample: the violation, then the protocol steps and faults that led to it.
 
 mod proof;
 

@@ -1,4 +1,4 @@
-//! Chooses the few steps that prove the breach of an invariant, by the values that they share with the breaking ones.
+//! Selects the few steps that prove an invariant violation, by the values that they share with the violating steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Draws faults that strike at events: a few at any events, or again and again at moments of one kind.
+//! Generates event-triggered faults: either a few at arbitrary events, or many at one kind of trigger point.
 
 use std::collections::BTreeSet;
 

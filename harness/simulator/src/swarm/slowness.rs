@@ -1,9 +1,9 @@
-//! How slow a run's world is: everything takes as many times as long.
+//! Scales all durations of a run by one factor.
 //!
-//! Clusters beat their hearts every twenty milliseconds on one rack, every few seconds between continents; what a
-//! protocol does depends on how its time-outs compare with its latencies, and not on how long either takes. So a run is
-//! drawn as if all its machines stood side by side, and then slowed down as a whole: the system's timers, the network,
-//! the disks, the clients, the faults, and all limits.
+//! Heartbeat intervals range from twenty milliseconds in one rack to seconds between continents. A protocol's behaviour
+//! depends on the ratio of its timeouts to its latencies, not on their absolute values. A run is therefore generated
+//! for a local network and then slowed down as a whole: the system's timers, the network, the disks, the clients, the
+//! faults and all limits.
 
 use perjury_nemesis::{ClockFault, DiskFault, Fault, Plan, StepKind};
 use perjury_systems::registry;

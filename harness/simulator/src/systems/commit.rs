@@ -1,4 +1,4 @@
-//! Atomic commitment and compensation in simulation: their invariants, their timers, and what campaigns draw of them.
+//! Atomic commitment and compensation in simulation: their invariants, timers and campaign parameters.
 
 use std::collections::BTreeMap;
 

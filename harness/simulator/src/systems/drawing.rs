@@ -1,4 +1,4 @@
-//! The terms in which a system says what campaigns draw of it, and what its operations may cost.
+//! The types with which a system declares its campaign parameters and cost budgets.
 
 use crate::world::TriggeredFault;
 

@@ -1,4 +1,4 @@
-//! The systems that can be simulated, by name: with their invariants, and what campaigns draw of each.
+//! The systems that can be simulated, by name, with their invariants and campaign parameters.
 
 mod basic_paxos;
 mod commit;

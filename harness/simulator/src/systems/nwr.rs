@@ -1,4 +1,4 @@
-//! Quorum NWR in simulation: its invariants, its timers, and what campaigns draw of it.
+//! Quorum NWR in simulation: its invariants, timers and campaign parameters.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! PBFT in simulation: its invariants, its timer, and what campaigns draw of it.
+//! PBFT in simulation: its invariants, timer and campaign parameters.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Raft in simulation: its invariants, its timers, and what campaigns draw of it.
+//! Raft in simulation: its invariants, timers and campaign parameters.
 
 use std::collections::BTreeMap;
 

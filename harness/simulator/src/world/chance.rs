@@ -1,4 +1,5 @@
-//! Draws that are the same on every machine: integers only, since logarithms differ between mathematical libraries.
+//! Random distributions that are identical on every machine. They use only integers, because logarithms differ between
+//! maths libraries.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;

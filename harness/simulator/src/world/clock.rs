@@ -1,4 +1,4 @@
-//! A node's clocks: virtual time, bent.
+//! A node's clocks: virtual time with skew.
 
 use std::time::Duration;
 

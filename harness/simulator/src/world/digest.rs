@@ -1,4 +1,4 @@
-//! A hash of what happened: the same on every machine and in every build.
+//! The trace hash, which is identical on every machine and in every build.
 
 use std::fmt::{self, Display};
 

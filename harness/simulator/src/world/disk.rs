@@ -1,4 +1,4 @@
-//! A node's disk: what was written, and how much of it is durable.
+//! A node's disk: its writes, and which of them are durable.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Planned events, their results, and notes for the environment.
+//! Scheduled events, their results, and notifications for the environment.
 
 use perjury_nemesis::Node;
 use perjury_systems::api::{Request, Response};

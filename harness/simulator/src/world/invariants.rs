@@ -1,4 +1,4 @@
-//! Invariants: what must hold after every step of every node.
+//! The invariants that are checked after every step of every node.
 
 use perjury_systems::invariants::Breach;
 pub use perjury_systems::invariants::Invariants;

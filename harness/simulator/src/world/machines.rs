@@ -1,4 +1,4 @@
-//! Faults of machines: they are started, killed, frozen; their disks stand still, their clocks are bent.
+//! Machine faults: starting, killing and pausing processes, stalling disks and skewing clocks.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,4 @@
-//! The messages between nodes, for whoever wants to see them.
+//! An optional log of the messages between nodes.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! A cluster in virtual time.
 //!
-//! The `World` knows machines, disks, clocks and the network, and nothing of clients, workloads or verdicts. It
-//! moves from event to event; between two events no time passes and nothing happens, so an idle cluster costs nothing.
-//! Everything that it draws comes from streams named after what draws (`network`, `machine/2`, `node/2/0`).
+//! The `World` simulates machines, disks, clocks and the network. It knows nothing about clients, workloads or
+//! verdicts. It jumps from one event to the next, so an idle cluster costs nothing. Each component has its own named
+//! random stream (`network`, `machine/2`, `node/2/0`).
 
 mod chance;
 mod clock;

@@ -1,7 +1,7 @@
-//! In which order messages arrive: as their latencies have it, in a random order, or by priorities.
+//! The order of message delivery: by link latency, at random, or by priority.
 //!
-//! A scheduler only chooses how long each message is under way; loss, cuts and clogs are as they are. So every order that
-//! it makes is one that an asynchronous network could have made.
+//! A scheduler only chooses each message's delay, and does not affect loss, partitions or clogged links. Every order
+//! that it produces is therefore possible in an asynchronous network.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

@@ -1,4 +1,4 @@
-//! Plays a script, and writes down what a script could be made of.
+//! Plays a script, and records the events from which a script can be built.
 
 use perjury_nemesis::Node;
 

@@ -1,4 +1,4 @@
-//! Things that are kept until they are wanted.
+//! A slab that stores values until they are taken out.
 
 /// The most things that are kept at a time.
 const MAX_ENTRIES: usize = 1 << 24;

@@ -1,4 +1,4 @@
-//! Steps of nodes: what brings them about, and how what they want done is carried out.
+//! Runs the steps of nodes and executes their outputs.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,4 @@
-//! Faults that strike at an event instead of at a time.
+//! Faults that fire at an event instead of at a fixed time.
 
 use std::fmt;
 

@@ -1,5 +1,4 @@
-//! The turns of every process in a run, and the runner's inputs: real processes can be led through the
-//! same run in step.
+//! Records every turn of every process and the runner's inputs, so that real processes can repeat the run in lockstep.
 
 use std::collections::BTreeSet;
 

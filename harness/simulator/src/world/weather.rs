@@ -1,4 +1,4 @@
-//! How good or bad the machines and their network are apart from any fault.
+//! The network and disk profile: how the machines and their network behave apart from injected faults.
 
 use serde::{Deserialize, Serialize};
 

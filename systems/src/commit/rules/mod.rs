@@ -1,7 +1,6 @@
-//! The decisions that rest on proofs, or on the experience of others, each a pure function that cites its source.
+//! The rules that follow from proofs or from known bugs, each a pure function that cites its source.
 //!
-//! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
-//! ([`super::mutants`]).
+//! The protocol calls them through [`Rules`], which lets a mutant replace one ([`super::mutants`]).
 
 use super::types::{BranchStage, Tx};
 use crate::skeleton::rules::{Gate, rules};

@@ -1,4 +1,4 @@
-//! How many participants have to be ready for the same, in 3PC.
+//! The commit and abort quorums of 3PC.
 
 /// Does the coordinator wait until participants know that all voted yes, before it commits? Yes: nobody may be about to
 /// abort while somebody commits (Skeen 1981, "no committable state next to one that may abort").

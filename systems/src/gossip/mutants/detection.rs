@@ -1,4 +1,4 @@
-//! Mistakes about who is dead.
+//! Mutants of failure detection.
 
 crate::skeleton::rules::planted_bugs! { "gossip":
     G13 core Easy "fail-on-own-suspicion": "declares a node dead as soon as it does not answer here",

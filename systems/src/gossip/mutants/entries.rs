@@ -1,4 +1,4 @@
-//! Mistakes about which version stays.
+//! Mutants of versioning and merging.
 
 use std::time::Duration;
 

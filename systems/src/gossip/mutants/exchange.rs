@@ -1,4 +1,4 @@
-//! Mistakes about who is told what.
+//! Mutants of rumour spreading and anti-entropy.
 
 crate::skeleton::rules::planted_bugs! { "gossip":
     G06 core Medium "biased-peer-selection": "never draws the last of the others",

@@ -1,4 +1,4 @@
-//! Mistakes about who is a member.
+//! Mutants of membership.
 
 crate::skeleton::rules::planted_bugs! { "gossip":
     G20 more Easy "meet-not-gossiped": "knows a new member only if it met it itself",

@@ -1,4 +1,4 @@
-//! Planted bugs: each puts one mistake in the place of one rule.
+//! Mutants: each replaces exactly one rule with a realistic bug.
 
 mod detection;
 mod entries;

@@ -1,4 +1,4 @@
-//! When a node is taken for dead.
+//! The rules of failure detection.
 //!
 //! "Redis" is the Redis Cluster specification, "Failure detection".
 

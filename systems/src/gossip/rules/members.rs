@@ -1,4 +1,4 @@
-//! The rules of membership, and of the slot's owner.
+//! The rules of membership and slot ownership.
 
 use crate::gossip::members::{Admission, SlotClaim};
 

@@ -1,4 +1,4 @@
-//! The decisions that convergence rests on, each a pure function that cites its source.
+//! The rules that convergence depends on, each a pure function that cites its source.
 //!
 //! "Demers" is Demers et al., Epidemic algorithms for replicated database maintenance, PODC 1987.
 

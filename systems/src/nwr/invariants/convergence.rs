@@ -1,8 +1,6 @@
-//! Q-I5: when nothing is asked any more, replicas of a key come to hold the same, and what was kept for one that was silent
-//! gets there.
+//! Q-I5: once requests stop, the replicas of a key converge and all hints are delivered.
 //!
-//! Replicas agree in the end where they compare themselves with each other; without that they may differ for ever, but for
-//! what somebody keeps for them.
+//! Convergence requires anti-entropy. Without it, replicas may differ forever, except for the writes that are held as hints.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Q-I3: what a coordinator counts as stored is durable at that replica, or was before it lost its disk.
+//! Q-I3: a write that a coordinator counts as stored is durable at that replica, or was before the replica lost its disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

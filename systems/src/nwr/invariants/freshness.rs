@@ -1,10 +1,10 @@
-//! Q-I4 in real time: an operation that begins when another one is over sees what that one did.
+//! Q-I4 in real time: an operation sees the effects of every operation that completed before it began.
 //!
-//! With W + R > N a read returns nothing older than the newest write that was over when it began, and a write is newer than
-//! that; where reads are atomic, the same goes for what reads returned.
+//! With W + R > N, a read returns nothing older than the newest write that completed before it began, and a write gets
+//! a newer version than that. With atomic reads, the same holds for the versions that earlier reads returned.
 //!
-//! What clients asked for is known only where they are watched, too: the cluster's settings say it, and not what its nodes make
-//! of it.
+//! The required quorum sizes are taken from the cluster's settings, not from what the nodes report. They are known only
+//! in runs where the clients are observed too.
 
 use std::sync::Arc;
 

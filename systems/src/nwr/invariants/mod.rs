@@ -1,18 +1,18 @@
-//! The invariants, checked after every step of every node. Nothing here is used by the store.
+//! The invariants, checked after every step of every node. The store itself does not use this module.
 //!
-//! | id | what |
+//! | id | invariant |
 //! |---|---|
-//! | Q-I1 | a replica's version of a key never falls, also while it is down, until it is forgotten or lost |
-//! | Q-I2 | a version has one value, wherever it is |
-//! | Q-I3 | what is counted as stored is, or was, durable there |
-//! | Q-I4 | an operation that succeeds had its quorum, returns the newest version in it, and sees what was done before |
-//! | Q-I5 | replicas of which nothing is asked any more hold the same in the end, and what was kept for them |
-//! | Q-I6 | a version that was acknowledged goes only when one takes its place that knew of it |
-//! | H-I1 | the same members place a key alike, on every node, whatever happened before |
-//! | H-I5 | a key's replicas are as many distinct nodes as there should be |
-//! | H-I8 | a replica serves requests of its own view only |
+//! | Q-I1 | a replica's version of a key never decreases, even across restarts, unless the key is purged or lost |
+//! | Q-I2 | a version has the same value on every replica |
+//! | Q-I3 | a write that is counted as stored is, or was, durable at that replica |
+//! | Q-I4 | a successful operation had a quorum, returns its newest version, and sees earlier completed operations |
+//! | Q-I5 | once requests stop, replicas converge and receive their hints |
+//! | Q-I6 | an acknowledged version is replaced only by a version that causally follows it |
+//! | H-I1 | the same members give a key the same placement on every node, whatever the order of changes |
+//! | H-I5 | a key has the required number of distinct replicas |
+//! | H-I8 | a replica serves only requests of its own view |
 //!
-//! What traces alone decide ([`RecordedSteps`]) also judges runs of real processes.
+//! [`RecordedSteps`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Where keys belong, worked out apart from the store's own ring: all tokens in order, and the first distinct nodes from a
-//! key's place on. A test holds it against a table.
+//! An independent implementation of placement: sort all tokens, and take the first distinct nodes from the key's
+//! position. A test compares it with a table.
 
 use crate::digest::digest;
 use crate::replica::NodeId;

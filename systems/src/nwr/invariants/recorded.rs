@@ -1,4 +1,4 @@
-//! The invariants that traces alone decide: Q-I1, Q-I2, Q-I4 without real time, H-I1, H-I5.
+//! The invariants that need only traces: Q-I1, Q-I2, Q-I4 without real time, H-I1, H-I5.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

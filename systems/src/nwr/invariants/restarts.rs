@@ -1,6 +1,6 @@
-//! Q-I1 across restarts and changes of the members: what was durable is still there, or something newer.
+//! Q-I1 across restarts and membership changes: every durable version, or a newer one, is still present.
 //!
-//! What it had let go of is not looked for: the record of that may have been lost, or not.
+//! Keys that the node had dropped are not checked, because the record of dropping them may or may not have survived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

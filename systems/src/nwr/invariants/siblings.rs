@@ -1,7 +1,7 @@
-//! Q-I6: a version that was acknowledged goes from a replica only when another one takes its place that knew of it.
+//! Q-I6: an acknowledged version leaves a replica only when a version that causally follows it replaces it.
 //!
-//! What knew of what is taken from what coordinators say that they read, not from version vectors: a vector that is wrong
-//! claims to include what nobody read.
+//! Causality is derived from the versions that coordinators report having read, not from version vectors, because a
+//! wrong vector can claim to include versions that were never read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

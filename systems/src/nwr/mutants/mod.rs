@@ -1,4 +1,4 @@
-//! Planted bugs: each puts one mistake in the place of one rule. Those of placement are called `ring-…`.
+//! Mutants: each replaces exactly one rule with a realistic bug. The names of placement mutants begin with `ring-`.
 
 mod placement;
 mod quorums;

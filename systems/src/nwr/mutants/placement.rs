@@ -1,4 +1,4 @@
-//! Mistakes about where keys are.
+//! Mutants of key placement.
 
 use crate::ring::rules as ring;
 

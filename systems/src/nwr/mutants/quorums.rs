@@ -1,4 +1,4 @@
-//! Mistakes about who counts, and when.
+//! Mutants of quorum counting.
 
 use super::super::rules::quorums::{AckGate, PartialWriteAnswer};
 

@@ -1,4 +1,4 @@
-//! Mistakes about removals and their forgetting.
+//! Mutants of deletes and tombstone purging.
 
 use std::time::Duration;
 

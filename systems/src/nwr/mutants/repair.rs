@@ -1,4 +1,4 @@
-//! Mistakes about how replicas are brought up to date.
+//! Mutants of replica repair.
 
 crate::skeleton::rules::planted_bugs! { "nwr":
     Q01 core Medium "no-write-back": "an atomic read returns without storing what it found",

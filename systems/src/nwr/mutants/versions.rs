@@ -1,4 +1,4 @@
-//! Mistakes about what is newer than what.
+//! Mutants of version ordering.
 
 use super::super::rules::versions::CausalOrder;
 use super::super::types::Clock;

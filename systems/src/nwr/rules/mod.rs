@@ -1,8 +1,8 @@
-//! The decisions that the store's promise rests on, each a pure function that cites its source.
+//! The rules that the store's guarantees depend on, each a pure function that cites its source.
 //!
-//! "ABD" is Attiya, Bar-Noy and Dolev, Sharing memory robustly in message-passing systems, 1995, with several writers as in
-//! Lynch and Shvartsman, FTCS 1997; "Gifford" is Weighted voting for replicated data, SOSP 1979; "Dynamo" is DeCandia et
-//! al., SOSP 2007.
+//! "ABD" is Attiya, Bar-Noy and Dolev, Sharing memory robustly in message-passing systems, 1995, with several writers
+//! as in Lynch and Shvartsman, FTCS 1997; "Gifford" is Weighted voting for replicated data, SOSP 1979; "Dynamo" is
+//! DeCandia et al., SOSP 2007.
 
 use std::time::Duration;
 

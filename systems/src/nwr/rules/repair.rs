@@ -1,4 +1,4 @@
-//! How replicas that lag are brought up to date.
+//! The rules of replica repair.
 
 use crate::api::Tag;
 

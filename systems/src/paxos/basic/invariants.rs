@@ -1,8 +1,8 @@
-//! The invariants: agreement, validity, one value per ballot, acceptors that keep their word, proposals
-//! that a quorum shows to be safe, and learners that know only what is chosen.
+//! The invariants: agreement, validity, one value per ballot, acceptors keep their promises, only safe values are
+//! proposed, and only chosen values are learned.
 //!
-//! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
-//! [`TraceJudge`] judges what traces alone decide, for runs of real processes.
+//! [`Invariants`] observes a cluster from outside, across restarts. A promise or vote counts once it is durable.
+//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

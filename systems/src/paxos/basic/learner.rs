@@ -1,4 +1,4 @@
-//! The learner: what is chosen, and who is told (Paxos Made Simple §2.3).
+//! The learner: detects and announces the chosen value (Paxos Made Simple §2.3).
 
 use std::collections::BTreeSet;
 

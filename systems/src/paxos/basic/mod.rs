@@ -1,8 +1,8 @@
-//! Basic Paxos (Lamport, Paxos Made Simple, 2001): every key is one instance, which chooses one value, once. So a key
-//! is a register that is written once. Every node is proposer, acceptor and learner.
+//! Basic Paxos (Lamport, Paxos Made Simple, 2001). Each key is one instance that chooses one value, so a key is a
+//! write-once register. Every node is a proposer, an acceptor and a learner.
 //!
-//! A client's write becomes a proposal. A read runs a ballot too: it finds that nothing can have been chosen before it
-//! asked, or it gets chosen what it found.
+//! A client's write becomes a proposal. A read also runs a ballot: it either establishes that no value was chosen
+//! before the read began, or gets the value that it found chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

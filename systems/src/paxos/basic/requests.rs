@@ -1,4 +1,4 @@
-//! Clients: a register is written once, by whoever gets a value chosen, and read by running a ballot.
+//! Client requests. The write whose value is chosen succeeds, and a read runs a ballot.
 
 use std::time::Duration;
 

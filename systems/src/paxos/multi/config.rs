@@ -1,5 +1,5 @@
-//! The members, by the slot from which they decide (PMMC §4.4: a configuration chosen in a slot is in force some slots
-//! later, so that everybody who may propose for a slot knows who decides it).
+//! Configurations, indexed by the first slot that they govern. A configuration takes effect some slots after the one in
+//! which it is chosen, so every proposer for a slot knows its acceptors (PMMC §4.4).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

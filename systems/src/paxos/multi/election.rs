@@ -1,4 +1,4 @@
-//! Becoming leader: one Prepare for the whole suffix of the log; and ceasing to be (Paxos Made Simple §3, PMMC §3).
+//! Leader election, with one Prepare for the whole suffix of the log, and stepping down (Paxos Made Simple §3, PMMC §3).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

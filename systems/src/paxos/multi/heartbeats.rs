@@ -1,4 +1,4 @@
-//! Heartbeats: that the leader is alive, that it still leads, and leases for those who read.
+//! Heartbeats, which show that the leader is alive, confirm its leadership and grant read leases.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

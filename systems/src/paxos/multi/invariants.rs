@@ -1,9 +1,9 @@
-//! The invariants, besides those that both kinds of Paxos share ([`crate::paxos::ledger`]): replicas that execute
-//! the same decrees in the same order, at most one lease, trimming only what a snapshot covers, requests that take
-//! effect once, reads that see what was answered.
+//! The invariants in addition to those of both Paxos variants ([`crate::paxos::ledger`]): replicas execute the same
+//! decrees in the same order, there is at most one lease, only slots covered by a snapshot are trimmed, requests take
+//! effect at most once, and reads see all acknowledged writes.
 //!
-//! [`Invariants`] watches a cluster from outside, across restarts; a promise or a vote counts once it is durable.
-//! [`TraceJudge`] judges what traces alone decide, for runs of real processes.
+//! [`Invariants`] observes a cluster from outside, across restarts. A promise or vote counts once it is durable.
+//! [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

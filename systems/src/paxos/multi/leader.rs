@@ -1,5 +1,5 @@
-//! Leading: what earlier leaders may have got chosen first, then clients' commands, each with one round of Accepts (Paxos
-//! Made Simple §3).
+//! The leader. It first re-proposes the values that earlier leaders may have got chosen, then proposes client commands,
+//! each with one round of Accepts (Paxos Made Simple §3).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

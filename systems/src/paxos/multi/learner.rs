@@ -1,4 +1,4 @@
-//! The replica: what is chosen, execution in order, and catching up (Paxos Made Simple §2.3, §3).
+//! The learner: learns chosen values, executes them in order, and catches up (Paxos Made Simple §2.3, §3).
 
 use std::time::Duration;
 

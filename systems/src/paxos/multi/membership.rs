@@ -1,5 +1,5 @@
-//! Changing the members: a decree sets them, and α slots later they are in force; a node that joins catches up without a
-//! vote first (PMMC §4.4). And handing leadership over.
+//! Membership changes and leadership transfer. A decree sets the members and takes effect α slots later. A joining node
+//! first catches up without a vote (PMMC §4.4).
 
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
-//! Multi-Paxos (Lamport, Paxos Made Simple §3, 2001; van Renesse and Altinbuken, PMMC, 2015): a log of instances that
-//! replicates the store. A leader runs phase 1 once, for the whole suffix of the log, and then phase 2 alone for each
-//! command, several at a time.
+//! Multi-Paxos (Lamport, Paxos Made Simple §3, 2001; van Renesse and Altinbuken, PMMC, 2015): a log of Paxos instances
+//! that replicates the store. A leader runs phase 1 once for the whole suffix of the log, then only phase 2 for each
+//! command, with several commands in flight.
 //!
-//! [`Paxos`] is one node; its parts are methods on it, a file each. What the proof rests on is gathered in [`rules`],
-//! what can be planted in [`mutants`], what must always hold in [`invariants`].
+//! [`Paxos`] is one node, with one file of methods for each part of the protocol. [`rules`] has the decisions that the
+//! proof depends on, [`mutants`] the bugs that can replace them, and [`invariants`] the properties that must always
+//! hold.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

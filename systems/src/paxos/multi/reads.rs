@@ -1,4 +1,5 @@
-//! Linearizable reads: by asking a quorum, by a slot of their own, by the leader's lease, or by every replica's.
+//! Linearizable reads: confirmed by a quorum, ordered in a log slot, or served under a lease of the leader or of each
+//! replica.
 
 use std::time::Duration;
 

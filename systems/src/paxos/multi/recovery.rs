@@ -1,4 +1,4 @@
-//! Starting from what was durable, and registering the disk.
+//! Recovery from durable state, and disk registration.
 
 use std::collections::BTreeMap;
 

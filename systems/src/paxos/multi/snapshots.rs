@@ -1,4 +1,4 @@
-//! Snapshots: taking them, trimming the log in front of them, installing another node's.
+//! Snapshots: taking them, trimming the log that they cover, and installing one from another node.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Mistakes in checkpoints and state transfer.
+//! Mutants of checkpoints and state transfer.
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B27 more Easy "checkpoint-minority":

@@ -1,4 +1,4 @@
-//! Mistakes in requests and replies.
+//! Mutants of requests and replies.
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B26 more Easy "client-accepts-one-reply":

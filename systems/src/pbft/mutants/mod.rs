@@ -1,4 +1,4 @@
-//! Planted bugs: each replaces exactly one rule by a realistic mistake.
+//! Mutants: each replaces exactly one rule with a realistic bug.
 
 mod checkpoints;
 mod clients;

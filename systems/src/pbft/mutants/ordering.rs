@@ -1,4 +1,4 @@
-//! Mistakes in the three phases.
+//! Mutants of the three phases.
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B23 more Medium "second-preprepare-accepted":

@@ -1,4 +1,4 @@
-//! Mistakes in view changes.
+//! Mutants of view changes.
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B33 more Easy "reports-last-view-only":

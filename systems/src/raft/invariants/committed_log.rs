@@ -1,8 +1,8 @@
 //! R-I5, state-machine safety: "if a server has applied a log entry at a given index to its state machine, no other
 //! server will ever apply a different log entry for the same index" (paper §5.4.3, figure 3).
 //!
-//! The oracle is the one log that is committed. Leaders that commit by counting write it; every commit, every
-//! application and every acknowledgement must agree with it.
+//! The oracle is a single committed log, which is extended when a leader commits by counting replicas. Every commit,
+//! applied entry and acknowledgement must agree with it.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};

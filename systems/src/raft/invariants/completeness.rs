@@ -1,9 +1,9 @@
-//! R-I4, leader completeness: "if a log entry is committed in a given term, then that entry will be present in the
-//! logs of the leaders for all higher-numbered terms" (paper §5.4, figure 3).
+//! R-I4, leader completeness: "if a log entry is committed in a given term, then that entry will be present in the logs
+//! of the leaders for all higher-numbered terms" (paper §5.4, figure 3).
 //!
-//! "Committed in a term" is the term of the leader that committed it, not that of the entry, and not the moment: a
-//! candidate of an older term may win late, without what a newer leader has committed meanwhile. It can commit
-//! nothing.
+//! "Committed in a term" refers to the term of the leader that committed the entry, not to the entry's term or to real
+//! time. A candidate of an older term may win late and lack entries that a newer leader has committed meanwhile, but it
+//! cannot commit anything.
 
 use super::{CommittedLog, NodeStep};
 use crate::raft::types::Trace;

@@ -1,4 +1,4 @@
-//! A node's log as it was seen last: what invariants compare it with.
+//! A copy of a node's log as last observed, which invariants compare with the current log.
 
 use std::collections::VecDeque;
 

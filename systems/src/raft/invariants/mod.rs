@@ -1,11 +1,11 @@
-//! The invariants, checked after every step of every node: one file an invariant.
+//! The invariants, one per file, checked after every step of every node.
 //!
-//! [`Invariants`] watches a whole cluster from outside, across restarts. It is told of each step of each node, with
-//! what the node traced in it and how far its log is durable. Nothing here is used by the protocol.
+//! [`Invariants`] observes a whole cluster from outside, across restarts. It receives each step of each node, with the
+//! step's traces and the durable end of the node's log. The protocol itself does not use this module.
 //!
-//! What is volatile (commit and applied index, a leader's bookkeeping) is compared within one incarnation only; what
-//! is durable, across them. [`TraceJudge`] is the part that needs no more than traces, in the order of each node, and
-//! so also judges runs of real processes.
+//! Volatile state (commit index, applied index, a leader's bookkeeping) is compared only within one incarnation, and
+//! durable state across incarnations. [`TraceJudge`] checks the invariants that need only each node's traces in order,
+//! so it also works for real processes.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! R-I8: commit, applied and match index never fall in one incarnation; match < next ≤ last + 1; applied ≤ commit ≤ last; a
-//! leader's commit index is at most its durable index (paper figure 2; thesis §10.2.1).
+//! R-I8: commit, applied and match index never decrease in one incarnation; match < next ≤ last + 1; applied ≤ commit ≤
+//! last; a leader's commit index is at most its durable index (paper figure 2; thesis §10.2.1).
 
 use super::NodeStep;
 use crate::node_map::NodeMap;

@@ -1,6 +1,6 @@
-//! The same invariants, taken apart: what one node's own past decides, and what the others are needed for. An
-//! explorer keeps the first with each node's state, so that it is judged once for every state of that node, and the
-//! second once for the cluster.
+//! The same invariants, split for model checking into those that depend only on one node's history and those that need
+//! the whole cluster. The explorer stores the first part with each node's state, so it is checked once per state of
+//! that node, and stores the second part once for the cluster.
 
 use std::fmt;
 

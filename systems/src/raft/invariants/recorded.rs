@@ -1,5 +1,5 @@
-//! The invariants that traces alone decide, for runs whose nodes cannot be looked into: R-I1, R-I5, R-I7, R-I9,
-//! R-I12, R-I13. Traces come in the order of each node; how nodes interleave does not matter.
+//! The invariants that need only traces, for runs whose node state cannot be inspected: R-I1, R-I5, R-I7, R-I9, R-I12,
+//! R-I13. Each node's traces must be in order; the interleaving of nodes does not matter.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! R-I14: a term begins with a candidate (paper §5.2: "To begin an election, a follower increments its current term").
 //!
-//! Nobody else makes terms up: whoever takes one on has heard of it from somebody who had it before. In particular a
-//! question before a campaign changes nothing (thesis §9.6).
+//! Only candidates create terms. Any other node adopts a term from a node that already had it. In particular, a PreVote
+//! request changes no term (thesis §9.6).
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! R-I7: a node's term never falls, also across restarts, and it votes at most once in a term (paper §5.1, §5.2,
+//! R-I7: a node's term never decreases, even across restarts, and it votes at most once per term (paper §5.1, §5.2,
 //! figure 2).
 //!
-//! What was not durable when a node stopped is forgotten lawfully; nobody can have seen it. What somebody has seen
-//! is a vote that a candidate counted.
+//! A node may forget state that was not durable when it stopped, because no other node can have observed it. A vote is
+//! observed once a candidate counts it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Mistakes about what is on disk before anybody relies on it.
+//! Mutants of durability.
 
 use super::super::rules::durability::{Gate, Removal};
 use crate::replica::Lsn;

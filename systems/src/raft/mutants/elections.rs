@@ -1,4 +1,4 @@
-//! Mistakes about who may become leader.
+//! Mutants of leader election.
 
 use super::super::types::HardState;
 

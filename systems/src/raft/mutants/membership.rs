@@ -1,4 +1,4 @@
-//! Mistakes about changing the members.
+//! Mutants of membership changes.
 
 crate::skeleton::rules::planted_bugs! { "raft":
     R78 core Medium "direct-switch": "changes several voters in one step",

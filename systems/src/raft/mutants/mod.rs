@@ -1,7 +1,7 @@
-//! Planted bugs: each puts one mistake in the place of one rule.
+//! Mutants: each replaces exactly one rule with a realistic bug.
 //!
-//! The mistakes are realistic: most were found in real systems. Each description names its source and the
-//! configuration that unmasks it, since a complete implementation often hides one bug behind another mechanism.
+//! Most of these bugs were found in real systems. Each description names its source and the settings that expose it,
+//! because in a complete implementation one mechanism often masks a bug in another.
 
 mod durability;
 mod elections;

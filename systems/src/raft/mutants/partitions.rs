@@ -1,4 +1,4 @@
-//! Mistakes of a node that is cut off from the majority.
+//! Mutants of a node that is partitioned from the majority.
 
 crate::skeleton::rules::planted_bugs! { "raft":
     K01 core Easy "minority-accepts-writes": "acknowledges writes on its own while it knows no leader",

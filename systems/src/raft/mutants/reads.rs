@@ -1,4 +1,4 @@
-//! Mistakes about reads.
+//! Mutants of reads.
 
 crate::skeleton::rules::planted_bugs! { "raft":
     R63 core Easy "read-local-at-leader": "as leader answers reads without asking anybody",

@@ -1,4 +1,4 @@
-//! Mistakes about what is replicated, committed, applied and answered.
+//! Mutants of replicating, committing, applying and responding.
 
 use super::super::rules::replication::{Loss, Splice};
 use super::super::types::Term;

@@ -1,4 +1,4 @@
-//! Mistakes about snapshots.
+//! Mutants of snapshots.
 
 crate::skeleton::rules::planted_bugs! { "raft":
     R52 core Medium "snapshot-omits-sessions": "leaves the clients' sessions out of snapshots",

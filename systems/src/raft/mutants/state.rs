@@ -1,4 +1,4 @@
-//! Mistakes about what applying a command depends on.
+//! Mutants of client sessions and state-machine determinism.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How the members change.
+//! The rules of membership changes.
 
 use super::super::types::Index;
 

@@ -1,7 +1,6 @@
-//! The decisions that Raft's proof rests on, each a pure function that cites its source.
+//! The rules that Raft's proof depends on, each a pure function that cites its source.
 //!
-//! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
-//! ([`super::mutants`]).
+//! The protocol calls them through [`Rules`], which lets a mutant replace one ([`super::mutants`]).
 //!
 //! "Paper" is Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (extended version, 2014);
 //! "thesis" is Ongaro, Consensus: Bridging Theory and Practice (2014); figures are the paper's.

@@ -1,5 +1,5 @@
-//! The rules of a node that knows no leader: nothing, which is the availability that consistency costs
-//! (Gilbert and Lynch, 2002).
+//! The rules for a node that knows no leader. It serves nothing, giving up availability for consistency (Gilbert and
+//! Lynch, 2002).
 
 /// Whether it acknowledges a write on its own: no, the majority will never hear of it.
 pub fn writes_alone() -> bool {

@@ -1,9 +1,9 @@
-//! The one history that is committed: Z-I2, the committed transactions of every node are a prefix of it; Z-I3, it holds
-//! what leaders proposed, in the order of epochs and within each in theirs; Z-I5, every established epoch begins with
-//! all that earlier ones committed (paper §III-A and §V).
+//! The invariants of the committed history (paper §III-A and §V). Z-I2: every node's committed transactions are a
+//! prefix of it. Z-I3: it holds the leaders' proposals, ordered by epoch and then in proposal order. Z-I5: every
+//! established epoch begins with all transactions that earlier epochs committed.
 //!
-//! "Earlier" is the epoch of the leader that committed it, not that of the transaction, and not the moment: a leader of
-//! an older epoch may learn late that a quorum has adopted its history.
+//! "Earlier" refers to the epoch of the leader that committed a transaction, not to the transaction's epoch or to real
+//! time: a leader of an older epoch may learn late that a quorum has adopted its history.
 
 use rustc_hash::FxHashMap;
 

@@ -1,6 +1,6 @@
-//! Z-I4: every committed transaction is in the durable log, or snapshot, of a quorum of voters; checked when it is
-//! committed, and again for what a node loses. And no leader makes a learner drop what an earlier epoch committed (paper
-//! §V).
+//! Z-I4: every committed transaction is in the durable log or snapshot of a quorum of voters, and no leader makes a
+//! learner truncate a transaction that an earlier epoch committed (paper §V). Checked at commit, and again when a node
+//! loses data.
 
 use super::NodeStep;
 use super::committed_log::{CommittedLog, CommittedTxn};

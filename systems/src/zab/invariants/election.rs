@@ -1,6 +1,6 @@
-//! Z-I9: the order of votes is total; a node looks no further only with a quorum of equal votes of voters, cast in that
-//! round, or with a quorum that follows a leader which says that it leads; and whom a quorum elects is not behind any of
-//! its voters at the time of the vote (Medeiros §3.3).
+//! Z-I9: votes are totally ordered. A node ends an election only with a quorum of equal votes cast by voters in that
+//! round, or with a quorum that follows a leader that confirms its leadership. The elected node is not behind any of
+//! its voters at the time of their vote (Medeiros §3.3).
 
 use std::collections::BTreeSet;
 

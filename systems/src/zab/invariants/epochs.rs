@@ -1,6 +1,9 @@
-//! Z-I1: at most one leader is established in an epoch. Z-I6: a node's epochs never fall, also across restarts, agreed
-//! to ≥ adopted ≥ that of its last transaction, and a server's agreement to an epoch counts for one leader only. Z-I7:
-//! whoever acknowledged NEWLEADER has the epoch's history and the epoch, durably (paper §IV).
+//! The invariants of epochs (paper §IV).
+//!
+//! - Z-I1: at most one leader is established per epoch.
+//! - Z-I6: a node's epochs never decrease, even across restarts; accepted epoch ≥ current epoch ≥ epoch of its last
+//!   transaction; and a server's acceptance of an epoch counts for only one leader.
+//! - Z-I7: a node that acknowledged NEWLEADER has durably stored the epoch and its history.
 
 use std::collections::BTreeMap;
 

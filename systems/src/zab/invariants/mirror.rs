@@ -1,5 +1,5 @@
-//! A node's log as it was seen last, and Z-I8: the transactions of an epoch are numbered 1, 2, 3, … without a gap in
-//! every log.
+//! A copy of a node's log as last observed, and Z-I8: in every log, the transactions of an epoch are numbered 1, 2, 3,
+//! … without gaps.
 
 use std::collections::VecDeque;
 

@@ -1,11 +1,11 @@
-//! The invariants, checked after every step of every node: one file a subject.
+//! The invariants, grouped by subject, checked after every step of every node.
 //!
-//! [`Invariants`] watches a whole cluster from outside, across restarts. It is told of each step of each node, with
-//! what the node traced in it and how far its log is durable. Nothing here is used by the protocol.
+//! [`Invariants`] observes a whole cluster from outside, across restarts. It receives each step of each node, with the
+//! step's traces and the durable end of the node's log. The protocol itself does not use this module.
 //!
-//! "One leader" is one of each established epoch, never one at a time; what is volatile is compared within one
-//! incarnation only; a state that a snapshot holds in part is compared once the log that makes it whole is applied.
-//! [`TraceJudge`] is the part that needs no more than traces, and so also judges runs of real processes.
+//! "One leader" means one per established epoch, not one at a time. Volatile state is compared only within one
+//! incarnation. A state restored from a fuzzy snapshot is compared once enough of the log has been replayed to make it
+//! consistent. [`TraceJudge`] checks the invariants that need only traces, so it also works for real processes.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
-//! The invariants that traces alone decide, for runs whose nodes cannot be looked into. Traces come in the order of
-//! each node; how nodes interleave does not matter.
+//! The invariants that need only traces, for runs whose node state cannot be inspected. Each node's traces must be in
+//! order; the interleaving of nodes does not matter.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,9 @@
-//! Z-I11: a session's requests take effect once, in the order in which it sent them, a server answers a write when it
-//! has applied it and reads its own state for a client only if that holds what the client has seen and what it has sent
-//! before. Z-I13: a read after a sync sees everything that was committed when it was asked for (Hunt et al., ZooKeeper,
-//! ATC 2010, §2.3 and §4.4; the latter is stronger than ZooKeeper's own promise).
+//! The guarantees to clients (Hunt et al., ZooKeeper, ATC 2010, §2.3 and §4.4).
+//!
+//! - Z-I11: a session's requests take effect once, in the order sent. A server responds to a write after applying it,
+//!   and serves a local read only if its state includes everything that the client has seen or sent before.
+//! - Z-I13: a read after a sync sees everything that was committed when it was requested. This is stronger than
+//!   ZooKeeper's guarantee.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Z-I10: a node's state is what replaying its snapshot and its log comes to: it applies every committed transaction
-//! after the other, and nodes that have applied the same are in the same state, sessions included.
+//! Z-I10: a node's state equals the replay of its snapshot and log. It applies every committed transaction in order,
+//! and nodes that have applied the same transactions have the same state, including sessions.
 
 use std::collections::BTreeMap;
 

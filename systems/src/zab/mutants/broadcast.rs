@@ -1,4 +1,4 @@
-//! Mistakes about how transactions are broadcast.
+//! Mutants of the broadcast phase.
 
 use super::super::rules::broadcast::next;
 use super::super::types::Zxid;

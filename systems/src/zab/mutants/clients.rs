@@ -1,4 +1,4 @@
-//! Mistakes about what clients are promised.
+//! Mutants of the guarantees to clients.
 
 crate::skeleton::rules::planted_bugs! { "zab":
     Z36 core Medium "sync-without-quorum": "answers a sync without asking whether it still leads",

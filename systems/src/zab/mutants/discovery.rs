@@ -1,4 +1,4 @@
-//! Mistakes about epochs and about who may begin to lead.
+//! Mutants of epochs and the discovery phase.
 
 crate::skeleton::rules::planted_bugs! { "zab":
     Z08 core Medium "observer-votes-counted": "counts observers' votes, agreements and adopted histories",

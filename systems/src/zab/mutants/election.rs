@@ -1,4 +1,4 @@
-//! Mistakes about whom to elect.
+//! Mutants of leader election.
 
 crate::skeleton::rules::planted_bugs! { "zab":
     Z01 core Hard "fle-ignores-peer-epoch": "compares votes by transaction and name, not by epoch",

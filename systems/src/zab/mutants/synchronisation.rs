@@ -1,4 +1,4 @@
-//! Mistakes about how a learner comes to have the leader's history.
+//! Mutants of the synchronisation phase.
 
 use super::super::rules::synchronisation::{NewLeaderTiming, SyncPoint, how};
 use super::super::types::SyncMode;

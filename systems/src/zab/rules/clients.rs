@@ -1,4 +1,4 @@
-//! The promises to clients (Hunt et al., ZooKeeper, ATC 2010, §2.3 and §4.4).
+//! The guarantees to clients (Hunt et al., ZooKeeper, ATC 2010, §2.3 and §4.4).
 
 use super::super::types::Zxid;
 

@@ -1,11 +1,10 @@
-//! The decisions that ZAB's proof and its promises rest on, each a pure function that cites its source.
+//! The rules that ZAB's proof and guarantees depend on, each a pure function that cites its source.
 //!
-//! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
-//! ([`super::mutants`]).
+//! The protocol calls them through [`Rules`], which lets a mutant replace one ([`super::mutants`]).
 //!
 //! "Paper" is Junqueira, Reed and Serafini, Zab: High-performance broadcast for primary-backup systems (DSN 2011);
-//! "Medeiros" is ZooKeeper's atomic broadcast protocol: Theory and practice (2012), which describes the elections and
-//! the epochs as ZooKeeper has them.
+//! "Medeiros" is ZooKeeper's atomic broadcast protocol: Theory and practice (2012), which describes ZooKeeper's
+//! elections and epochs.
 
 use super::types::{Epoch, SyncMode, Vote, Zxid};
 use crate::replica::Lsn;

@@ -1,4 +1,4 @@
-//! How a learner comes to have the leader's history (paper, phase 2; ZooKeeper's `LearnerHandler` and `Learner`).
+//! How a learner obtains the leader's history (paper, phase 2; ZooKeeper's `LearnerHandler` and `Learner`).
 
 use super::super::types::{SyncMode, Zxid};
 use crate::skeleton::rules::Gate;

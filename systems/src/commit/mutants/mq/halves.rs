@@ -1,4 +1,4 @@
-//! Mistakes about half messages.
+//! Mutants of half messages.
 
 crate::skeleton::rules::planted_bugs! { "mq":
     T48 core Easy "half-message-visible": "delivers a message of which nobody knows yet whether it happens",

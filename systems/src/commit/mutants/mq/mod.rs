@@ -1,4 +1,4 @@
-//! Planted bugs of transactional messages.
+//! Mutants of transactional messages.
 
 mod halves;
 

@@ -1,4 +1,4 @@
-//! Mistakes of producers, relays and consumers.
+//! Mutants of producers, relays and consumers.
 
 use crate::skeleton::rules::Gate;
 

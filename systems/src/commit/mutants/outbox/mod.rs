@@ -1,4 +1,4 @@
-//! Planted bugs of the outbox.
+//! Mutants of the outbox.
 
 mod events;
 

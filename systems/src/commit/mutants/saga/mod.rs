@@ -1,4 +1,4 @@
-//! Planted bugs of sagas.
+//! Mutants of sagas.
 
 mod steps;
 

@@ -1,4 +1,4 @@
-//! Mistakes about steps and compensations.
+//! Mutants of steps and compensations.
 
 crate::skeleton::rules::planted_bugs! { "saga":
     T21 core Easy "compensation-not-idempotent": "compensates again what it is told again to compensate",

@@ -1,4 +1,4 @@
-//! Mistakes about the phases of a branch.
+//! Mutants of the phases of a branch.
 
 crate::skeleton::rules::planted_bugs! { "tcc":
     T31 core Easy "empty-cancel-releases": "lets go of money that it never froze, when it is told to cancel",

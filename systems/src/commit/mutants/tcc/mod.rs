@@ -1,4 +1,4 @@
-//! Planted bugs of try, confirm, cancel.
+//! Mutants of try, confirm, cancel.
 
 mod branches;
 

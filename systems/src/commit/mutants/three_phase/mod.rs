@@ -1,4 +1,4 @@
-//! Planted bugs of three-phase commit.
+//! Mutants of three-phase commit.
 
 mod termination;
 

@@ -1,4 +1,4 @@
-//! Mistakes of those that decide without having heard.
+//! Mutants of the termination protocol.
 
 use super::super::super::types::BranchStage;
 

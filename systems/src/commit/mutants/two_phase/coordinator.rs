@@ -1,4 +1,4 @@
-//! Mistakes of coordinators.
+//! Mutants of the coordinator.
 
 use crate::skeleton::rules::Gate;
 

@@ -1,4 +1,4 @@
-//! Planted bugs of two-phase commit.
+//! Mutants of two-phase commit.
 
 mod coordinator;
 mod participant;

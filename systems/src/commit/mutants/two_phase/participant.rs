@@ -1,4 +1,4 @@
-//! Mistakes of participants.
+//! Mutants of the participant.
 
 crate::skeleton::rules::planted_bugs! { "2pc":
     T04 core Medium "prepare-not-durable": "votes yes on what it has only in memory",

@@ -1,4 +1,4 @@
-//! Mistakes of learners.
+//! Mutants of the learner.
 
 crate::skeleton::rules::planted_bugs! { "basic-paxos":
     P15 core Easy "learner-minority":

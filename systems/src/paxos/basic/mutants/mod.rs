@@ -1,7 +1,6 @@
-//! Planted bugs: each replaces exactly one rule by a realistic mistake.
+//! Mutants: each replaces exactly one rule with a realistic bug.
 //!
-//! The names are those of the catalogue, under the system's: the mistakes about one instance are here, those about the
-//! log under `paxos/`.
+//! Mutants of a single instance are named `basic-paxos/…` and are defined here. Mutants of the log are named `paxos/…`.
 
 mod acceptor;
 mod learner;

@@ -1,4 +1,4 @@
-//! Mistakes of proposers.
+//! Mutants of the proposer.
 
 use crate::paxos::Ballot;
 use crate::replica::NodeId;

@@ -1,4 +1,4 @@
-//! Mistakes of acceptors.
+//! Mutants of the acceptor.
 
 use crate::paxos::Ballot;
 

@@ -1,4 +1,4 @@
-//! Mistakes of leaders.
+//! Mutants of the leader.
 
 use super::super::rules::leader::Preempted;
 

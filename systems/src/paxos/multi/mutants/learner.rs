@@ -1,4 +1,4 @@
-//! Mistakes of replicas.
+//! Mutants of the learner.
 
 crate::skeleton::rules::planted_bugs! { "paxos":
     P27 core Easy "execute-past-holes": "executes what is chosen without waiting for the slots before it",

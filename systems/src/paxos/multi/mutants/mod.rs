@@ -1,6 +1,4 @@
-//! Planted bugs: each replaces exactly one rule by a realistic mistake.
-//!
-//! The names are those of the catalogue for Multi-Paxos, under the system's.
+//! Mutants of Multi-Paxos, named `paxos/…`. Each replaces exactly one rule with a realistic bug.
 
 mod acceptor;
 mod leader;

@@ -1,4 +1,4 @@
-//! Mistakes about reads.
+//! Mutants of reads.
 
 crate::skeleton::rules::planted_bugs! { "paxos":
     P35 more Medium "lease-drift-ignored": "takes the whole time of its lease, though clocks drift",

@@ -1,4 +1,4 @@
-//! Mistakes about what makes several changes one transaction.
+//! Mutants of transaction atomicity.
 
 use crate::atomicity::Atomicity;
 

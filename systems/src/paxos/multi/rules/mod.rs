@@ -1,7 +1,6 @@
-//! The decisions that the proof of the log rests on, each a pure function that cites its source.
+//! The rules that the proof of Multi-Paxos depends on, each a pure function that cites its source.
 //!
-//! The protocol asks [`Rules`], which answers with the rule, unless a mutant has put a mistake in its place
-//! ([`super::mutants`]).
+//! The protocol calls them through [`Rules`], which lets a mutant replace one ([`super::mutants`]).
 
 use std::time::Duration;
 
