@@ -79,7 +79,7 @@ pub const SYSTEMS: &[System] = &[
 
 const RAFT: System = System {
     name: raft::Raft::NAME,
-    about: "Raft: a linearizable key-value store with elections, snapshots, sessions, membership changes",
+    about: "Raft: a linearizable key-value store with elections, snapshots, sessions and membership changes",
     promise: "linearizable",
     workloads: REPLICATED,
     unsupported_faults: &[],
@@ -103,8 +103,7 @@ const RAFT: System = System {
 
 const BASIC_PAXOS: System = System {
     name: paxos::BasicPaxos::NAME,
-    about: "basic Paxos: registers that are written once, each decided by an instance of its own; every node is \
-            proposer, acceptor and learner",
+    about: "basic Paxos: write-once registers, one Paxos instance per key; every node is proposer, acceptor and learner",
     promise: "linearizable",
     workloads: &["once", "probe-once"],
     unsupported_faults: &["membership"],
@@ -127,7 +126,7 @@ const BASIC_PAXOS: System = System {
 
 const PAXOS: System = System {
     name: paxos::Paxos::NAME,
-    about: "Multi-Paxos: a linearizable key-value store with a stable leader, leases, snapshots, sessions, membership \
+    about: "Multi-Paxos: a linearizable key-value store with a stable leader, leases, snapshots, sessions and membership \
             changes",
     promise: "linearizable",
     workloads: REPLICATED,
@@ -152,9 +151,9 @@ const PAXOS: System = System {
 
 const ZAB: System = System {
     name: zab::Zab::NAME,
-    about: "ZAB, as in ZooKeeper: a linearizable key-value store; every server answers reads, after a sync or from its own \
-            state; observers",
-    promise: "linearizable; with reads=local sequentially consistent",
+    about: "ZAB, as in ZooKeeper: a linearizable key-value store with observers; every server serves reads, after a sync \
+            or locally",
+    promise: "linearizable; sequentially consistent with reads=local",
     workloads: REPLICATED,
     unsupported_faults: &["membership", "wipe"],
     leaderless: zab::Zab::LEADERLESS,
@@ -177,8 +176,8 @@ const ZAB: System = System {
 
 const NWR: System = System {
     name: nwr::Nwr::NAME,
-    about: "Quorum NWR: a store without a leader; W replicas store a write, R answer a read, any node coordinates",
-    promise: "regular with W + R > N, linearizable with reads=abd, convergence otherwise",
+    about: "Quorum NWR: a leaderless store; writes need W replicas, reads need R, and any node coordinates",
+    promise: "regular with W + R > N, linearizable with reads=abd, otherwise eventually consistent",
     workloads: &["register", "set", "delete", "probe"],
     unsupported_faults: &[],
     leaderless: nwr::Nwr::LEADERLESS,
@@ -200,30 +199,28 @@ const NWR: System = System {
 
 const TWO_PHASE: System = commit_system(
     Scheme::TwoPhase,
-    "two-phase commit: transactions over rows of several participants; presumed abort, cooperative termination; the first \
-     node coordinates",
-    "strictly serializable; blocks while the coordinator is away",
+    "two-phase commit with presumed abort and cooperative termination; the first node coordinates",
+    "strictly serializable; blocks while the coordinator is unavailable",
 );
 
 const THREE_PHASE: System = commit_system(
     Scheme::ThreePhase,
-    "three-phase commit: as 2pc, but whoever is left decides without the coordinator; with quorums, or as in the textbook",
-    "strictly serializable; with quorum=off only without partitions",
+    "three-phase commit: like 2pc, but participants can decide without the coordinator; quorum-based or textbook",
+    "strictly serializable; with quorum=off, only without partitions",
 );
 
 const TCC: System = commit_system(
     Scheme::Tcc,
-    "try, confirm, cancel: participants freeze what a transaction needs, then spend it or let it go; the first node \
-     coordinates",
-    "all or nothing in the end, and no account is overdrawn",
+    "try, confirm, cancel: participants reserve funds, then spend or release them; the first node coordinates",
+    "eventually atomic; no account is overdrawn",
 );
 
 const SAGA: System = System {
     workloads: &["commit", "transfers", "probe-add"],
     ..commit_system(
         Scheme::Saga,
-        "sagas: steps that take effect at once, and compensations in reverse order; the first node orchestrates",
-        "all or nothing in the end",
+        "sagas: steps take effect immediately and are compensated in reverse order; the first node orchestrates",
+        "eventually atomic",
     )
 };
 
@@ -231,9 +228,9 @@ const OUTBOX: System = System {
     workloads: &["orders", "transfers", "probe"],
     ..commit_system(
         Scheme::Outbox,
-        "the local message table: a local transaction leaves an event behind, which a relay publishes and a broker, the first \
-         node, delivers",
-        "all or nothing in the end, in the order in which it happened",
+        "transactional outbox: a local transaction writes an event, a relay publishes it, and a broker (the first node) \
+         delivers it",
+        "eventually atomic; events are applied in order",
     )
 };
 
@@ -241,9 +238,9 @@ const MQ: System = System {
     workloads: &["orders", "transfers", "probe"],
     ..commit_system(
         Scheme::Mq,
-        "transactional messages: the broker, the first node, has the message before the local transaction decides whether it \
-         counts, and asks if it hears no more",
-        "all or nothing in the end, in the order in which it happened",
+        "transactional messages: a broker (the first node) holds a half message until the local transaction decides, and \
+         checks back on a timeout",
+        "eventually atomic; events are applied in order",
     )
 };
 
@@ -281,7 +278,7 @@ pub fn settings_of(system: &str, given: &BTreeMap<String, String>) -> BTreeMap<S
         // Whoever gives it himself is told that there is no such setting.
         let named = settings.entry(commit::SCHEME.to_owned());
         named
-            .and_modify(|given| *given += ", which the name of the system says,")
+            .and_modify(|given| *given += " (the system's name sets the scheme)")
             .or_insert_with(|| system.to_owned());
     }
     settings
@@ -289,9 +286,8 @@ pub fn settings_of(system: &str, given: &BTreeMap<String, String>) -> BTreeMap<S
 
 const GOSSIP: System = System {
     name: gossip::Gossip::NAME,
-    about: "gossip: a store without leader and quorum; every node answers alone, and tells the others what it knows by \
-            rumours and anti-entropy",
-    promise: "convergence: what is acknowledged reaches all nodes",
+    about: "gossip: a leaderless store; every node responds locally and spreads updates by rumours and anti-entropy",
+    promise: "eventually consistent: acknowledged writes reach all nodes",
     workloads: &["view", "register", "delete", "probe"],
     unsupported_faults: &["wipe"],
     leaderless: gossip::Gossip::LEADERLESS,
@@ -316,8 +312,8 @@ const GOSSIP: System = System {
 
 const PBFT: System = System {
     name: pbft::Pbft::NAME,
-    about: "PBFT: a key-value store that tolerates nodes that lie; three phases, checkpoints, view changes, state transfer",
-    promise: "linearizable, with up to f traitors among 3f + 1 nodes",
+    about: "PBFT: a Byzantine fault-tolerant key-value store with checkpoints, view changes and state transfer",
+    promise: "linearizable with up to f Byzantine nodes out of 3f + 1",
     workloads: REPLICATED,
     unsupported_faults: &["membership", "wipe"],
     leaderless: pbft::Pbft::LEADERLESS,

@@ -84,7 +84,7 @@ impl FromStr for Lie {
             .find(|lie| lie.name() == name)
             .ok_or_else(|| {
                 format!(
-                    "there is no strategy {name:?}; there are: {}",
+                    "unknown strategy {name:?}; expected one of: {}",
                     Lie::ALL.map(Lie::name).join(", ")
                 )
             })

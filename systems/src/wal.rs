@@ -87,7 +87,7 @@ impl fmt::Display for CorruptRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "the record after position {} is damaged at byte {}",
+            "the record after position {} is corrupt at byte {}",
             self.after.0, self.offset
         )
     }

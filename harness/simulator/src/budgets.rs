@@ -43,9 +43,9 @@ impl Cost {
         match self {
             Cost::Messages => "messages per operation".to_owned(),
             Cost::Fsyncs => "fsyncs per operation".to_owned(),
-            Cost::Steps(name) => format!("steps `{name}` per operation"),
-            Cost::Leaderless => "ms without a leader after the heal".to_owned(),
-            Cost::Futile(name, _) => format!("steps `{name}` of which none had an effect"),
+            Cost::Steps(name) => format!("`{name}` steps per operation"),
+            Cost::Leaderless => "ms without a leader after healing".to_owned(),
+            Cost::Futile(name, _) => format!("`{name}` steps that had no effect"),
         }
     }
 }
@@ -112,7 +112,7 @@ impl Costs {
             if median > limit && worst <= limit {
                 let unit = cost.unit();
                 self.overspent.push(format!(
-                    "{median:.1} {unit} in the median of {RUNS_PER_MEDIAN} runs; the budget is {limit}"
+                    "{median:.1} {unit} (median of {RUNS_PER_MEDIAN} runs); the budget is {limit}"
                 ));
             }
         }

@@ -24,7 +24,7 @@ pub struct Difference {
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (one, other) = &self.descriptions;
-        writeln!(f, "the runs differ from event {} on", self.event)?;
+        writeln!(f, "the runs diverge at event {}", self.event)?;
         writeln!(f, "once:\n{}", one.join("\n"))?;
         write!(f, "and then:\n{}", other.join("\n"))
     }

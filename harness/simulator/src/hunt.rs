@@ -51,7 +51,7 @@ impl Campaign {
         let (repeated, found) = self.run_seed(summary.seed)?;
         if repeated != *summary {
             return Err(ConfigError(format!(
-                "the run of seed {} goes differently here; all machines need the same build of the program",
+                "seed {} gives a different run on this machine; all machines need the same build of the program",
                 summary.seed
             )));
         }
@@ -330,7 +330,7 @@ pub fn hunt_shard(
                         }
                     }
                     Err(problem) => {
-                        error = Some(ConfigError(format!("the run of seed {seed}: {}", problem.0)));
+                        error = Some(ConfigError(format!("seed {seed}: {}", problem.0)));
                     }
                 }
             }

@@ -268,12 +268,12 @@ fn play_schedules(matrix: &Matrix, mutant: Option<&str>) -> Result<Vec<ScheduleR
     for (name, text) in SCHEDULES {
         let schedule: Schedule = text
             .parse()
-            .map_err(|error| ConfigError(format!("the schedule {name}: {error}")))?;
+            .map_err(|error| ConfigError(format!("schedule {name}: {error}")))?;
         let about = mutant.is_none_or(|mutant| schedule.convicts.iter().any(|one| one == mutant));
         if schedule.system == matrix.base.system && about {
             let played = schedule
                 .play(mutant)
-                .map_err(|error| ConfigError(format!("the schedule {name}: {error}")))?;
+                .map_err(|error| ConfigError(format!("schedule {name}: {error}")))?;
             let broken = played.violations.iter();
             directed.push(ScheduleResult {
                 schedule: name.to_string(),
@@ -312,7 +312,7 @@ fn hunt(
         let seed = first_seed.wrapping_add(number);
         let setup = swarm
             .draw_setup(seed)
-            .map_err(|error| ConfigError(format!("the run of seed {seed}: {error}")))?;
+            .map_err(|error| ConfigError(format!("seed {seed}: {error}")))?;
         let outcome = run(&setup, &wanted)?;
         hunted.spent = HuntCost {
             runs: hunted.spent.runs + 1,

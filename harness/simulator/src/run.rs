@@ -157,15 +157,15 @@ impl fmt::Display for Violation {
                 let nodes = nodes.join(", ");
                 write!(
                     f,
-                    "{nodes} are a majority, healthy and connected, and did not serve within {limit_ms} ms"
+                    "the healthy, connected majority {nodes} did not become available within {limit_ms} ms"
                 )?;
                 for (node, why) in obstacles {
                     write!(f, "; {node}: {why}")?;
                 }
                 Ok(())
             }
-            Violation::Runaway => f.write_str("there were more events than any run needs"),
-            Violation::Stuck => f.write_str("nothing was planned any more, though the test was not over"),
+            Violation::Runaway => f.write_str("the run exceeded its event limit"),
+            Violation::Stuck => f.write_str("no events were left before the test had finished"),
         }
     }
 }
@@ -406,7 +406,7 @@ pub fn run_watched<R: Simulated>(
         finished.failures.retain(died);
         let voters: Vec<String> = voters.iter().map(Node::to_string).collect();
         finished.coverage.missing.push(format!(
-            "whether it recovers: {lost} lost its disk while the members became {}, none of whom can be spared",
+            "recovery: {lost} lost its disk while the members changed to {}, and a quorum needs all of them",
             voters.join(" and ")
         ));
     }

@@ -130,7 +130,7 @@ impl Script {
                 return Ok(());
             }
             Err(format!(
-                "{what} {} of the script names {node}, and there are nodes n1 to n{nodes}",
+                "{what} {} of the script names unknown node {node}; expected n1 to n{nodes}",
                 place + 1
             ))
         };

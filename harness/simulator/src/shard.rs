@@ -52,12 +52,10 @@ impl TryFrom<(u32, u32)> for Shard {
 
     fn try_from((number, count): (u32, u32)) -> Result<Self, String> {
         if !(1..=Self::MAX_COUNT).contains(&count) {
-            return Err(format!("a campaign has 1 to {} shards", Self::MAX_COUNT));
+            return Err(format!("the number of shards must be 1 to {}", Self::MAX_COUNT));
         }
         if !(1..=count).contains(&number) {
-            return Err(format!(
-                "there is no shard {number}: they are numbered from 1 to {count}"
-            ));
+            return Err(format!("invalid shard {number}; expected 1 to {count}"));
         }
         Ok(Shard { number, count })
     }

@@ -146,7 +146,7 @@ impl Swarm {
         let bears = (system.max_traitors)(nodes);
         if nemesis.has_traitors() && bears == 0 {
             return Err(ConfigError(format!(
-                "{} with {nodes} nodes promises nothing if one of them lies",
+                "{} with {nodes} nodes does not tolerate a Byzantine node",
                 setup.system
             )));
         }

@@ -109,6 +109,7 @@ pub fn too_few(signed: bool, generals: u16, traitors: usize) -> Option<String> {
     (usize::from(generals) < need).then(|| {
         let messages = if signed { "signed" } else { "oral" };
         let many = if traitors == 1 { "traitor" } else { "traitors" };
-        format!("{generals} generals cannot agree by {messages} messages with {traitors} {many} among them: it takes {need}")
+        format!("{generals} generals cannot reach agreement with {messages} messages and {traitors} {many}; at least \
+                 {need} are needed")
     })
 }

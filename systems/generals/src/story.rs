@@ -25,18 +25,18 @@ impl Counterexample {
                 .map(|(node, _)| *node),
         );
         match self.condition {
-            Condition::Agreement => format!("Loyal generals do not agree: {}.", describe_verdicts(outcome)),
+            Condition::Agreement => format!("Loyal generals disagree: {}.", describe_verdicts(outcome)),
             Condition::Obedience => format!(
-                "{} is loyal and orders to {}, and loyal generals do not follow: {}.",
+                "The loyal commander {} orders to {}, but loyal lieutenants disobey: {}.",
                 agreement.commander,
                 agreement.order,
                 describe_verdicts(outcome)
             ),
             Condition::Termination => {
-                format!("After the last round {waiting} still waits for a message that never comes.")
+                format!("After the last round, {waiting} still waits for a message that never arrives.")
             }
             Condition::Economy => format!(
-                "Loyal generals sent {} messages, which is not what the protocol has them send.",
+                "Loyal generals sent {} messages, which is not the number that the protocol specifies.",
                 outcome.messages
             ),
         }
@@ -56,7 +56,7 @@ impl Counterexample {
             "loyal"
         };
         let mut story = vec![format!(
-            "{commander} commands and is {loyal}; his order is to {order}. {} {}.",
+            "The commander {commander} is {loyal}; the order is to {order}. {} {}.",
             names(traitors.iter().copied()),
             if traitors.len() == 1 {
                 "is the traitor"
@@ -73,7 +73,7 @@ impl Counterexample {
         story.extend(shown.map(|(line, _)| line.clone()));
         let left_out = (lines.len() + 1).saturating_sub(story.len());
         if left_out > 0 {
-            story.push(format!("What else was said, {left_out} times, is left out here."));
+            story.push(format!("Lines omitted: {left_out}."));
         }
         story.push(self.sentence());
         story
@@ -125,14 +125,14 @@ fn describe_messages(told: &[ReportedMessage]) -> Vec<(String, bool)> {
             [commander] => format!(" that {commander}'s order was"),
             [commander, relays @ ..] => {
                 format!(
-                    " that {commander}'s order, as {} passed it on, was",
+                    " that {commander}'s order, as relayed by {}, was",
                     names(relays.iter().copied())
                 )
             }
         };
         let line = match order {
-            None if through.is_empty() => format!("{from} says nothing to {to}"),
-            None => format!("{from} does not tell {to} what {}'s order was", through[0]),
+            None if through.is_empty() => format!("{from} sends nothing to {to}"),
+            None => format!("{from} does not relay {}'s order to {to}", through[0]),
             Some(order) => format!("{from} tells {to}{whose} to {order}"),
         };
         // Two orders of a commander show for themselves which one is false.

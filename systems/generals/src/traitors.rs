@@ -63,40 +63,34 @@ use Strategy::*;
 impl Strategy {
     /// Every strategy with its name, what it does, and whether it works with oral and with signed messages.
     pub const ALL: [(Strategy, &'static str, &'static str, bool, bool); 20] = [
-        (Silent, "silent", "says nothing", true, true),
+        (Silent, "silent", "sends nothing", true, true),
         (
             SilentHalf,
             "silent-half",
-            "says nothing to half of the others",
+            "sends nothing to half of the others",
             true,
             true,
         ),
-        (Flip, "flip", "says the opposite of what it should", true, true),
+        (Flip, "flip", "sends the opposite order", true, true),
         (
             SplitParity,
             "split-parity",
-            "says attack to even nodes, retreat to odd ones",
+            "sends attack to even nodes, retreat to odd ones",
             true,
             true,
         ),
         (
             SplitHalf,
             "split-half",
-            "says attack to the first half, retreat to the second",
+            "sends attack to the first half, retreat to the second",
             true,
             true,
         ),
-        (
-            AlwaysAttack,
-            "always-attack",
-            "says attack whatever it was told",
-            true,
-            false,
-        ),
+        (AlwaysAttack, "always-attack", "always sends attack", true, false),
         (
             AlwaysRetreat,
             "always-retreat",
-            "says retreat whatever it was told",
+            "always sends retreat",
             true,
             false,
         ),
@@ -110,70 +104,70 @@ impl Strategy {
         (
             Collude,
             "collude",
-            "all traitors say the opposite of the order",
+            "all traitors send the opposite of the commander's order",
             true,
             true,
         ),
         (
             Random,
             "random",
-            "draws what it says to whom, or says nothing",
+            "sends each node a random order, or nothing",
             true,
             true,
         ),
         (
             RelayForgery,
             "relay-forgery",
-            "claims to pass on what another one should",
+            "claims to relay a value that another node should relay",
             true,
             false,
         ),
         (
             Contradict,
             "contradict",
-            "says both, in another order to each",
+            "sends both orders, in a different sequence to each node",
             true,
             true,
         ),
         (
             Late,
             "late",
-            "tells half of the others a round too late",
+            "sends to half of the others one round late",
             true,
             true,
         ),
         (
             Whisper,
             "whisper",
-            "shows a second order to one node in the first round",
+            "sends a second order to one node in the first round",
             false,
             true,
         ),
         (
             Withhold,
             "withhold",
-            "shows a second order to one node in the last round",
+            "sends a second order to one node in the last round",
             false,
             true,
         ),
         (
             AfterTheEnd,
             "after-the-end",
-            "shows a second order after the last round",
+            "sends a second order after the last round",
             false,
             true,
         ),
         (
             ChainPadding,
             "chain-padding",
-            "repeats its signature until there are enough",
+            "repeats its signature until the chain is long enough",
             false,
             true,
         ),
         (
             ForgedCommander,
             "forged-commander",
-            "signs for the commander",
+            "forges the commander's signature",
             false,
             true,
         ),
@@ -181,7 +175,7 @@ impl Strategy {
         (
             Replay,
             "replay",
-            "shows an order of an earlier agreement",
+            "replays an order from an earlier agreement",
             false,
             true,
         ),
@@ -217,7 +211,7 @@ impl FromStr for Strategy {
         found.map(|row| row.0).ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|row| row.1).collect();
             format!(
-                "no strategy of traitors is called {name:?}; there are: {}",
+                "unknown traitor strategy {name:?}; expected one of: {}",
                 names.join(", ")
             )
         })

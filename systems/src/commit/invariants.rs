@@ -107,7 +107,7 @@ impl TransactionHistory {
             self.executed.remove(place);
             if let Some(later) = self.executed.get(place) {
                 let what =
-                    format!("{node} took back its step of saga {tx} before {later}, whose step came later");
+                    format!("{node} compensated its step of saga {tx} before {later}, whose step came later");
                 return Err(Breach::new(REVERSE, node, what).about(tx));
             }
         }
@@ -132,7 +132,7 @@ impl TransactionHistory {
         match self.participants.iter().find(|node| !is_done(node)) {
             Some(missing) if done().next().is_some() => {
                 let what = format!(
-                    "transaction {tx} ended in effect at {} and not at {missing}",
+                    "transaction {tx} took effect at {} but not at {missing}",
                     list_nodes(done())
                 );
                 Err(Breach::new(WHOLE, *missing, what).about(tx))
@@ -212,8 +212,8 @@ impl TransactionHistories {
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
         let all = self.doubts.values().map(|doubted| doubted.held_ms).sum();
         Some(format!(
-            "Blocked for {}: {} had voted yes on transaction {tx} and could not know its outcome; rows of {} transactions were held \
-             like this, for {} in all.",
+            "Blocked for {}: {} had voted yes on transaction {tx} and could not learn its outcome; in total, {} \
+             transactions held locks while in doubt, for {}.",
             seconds(longest.held_ms),
             list_nodes(&longest.by),
             self.doubts.len(),
@@ -228,7 +228,7 @@ impl TransactionHistories {
         let silent = fact.participants.iter().find(|node| !fact.agreed.contains(node));
         match (fact.committed_by, silent) {
             (Some(coordinator), Some(silent)) => {
-                let what = format!("{coordinator} commits transaction {tx}, to which {silent} did not agree");
+                let what = format!("{coordinator} commits transaction {tx} without a yes vote from {silent}");
                 Err(Breach::new(UNANIMOUS, coordinator, what).about(tx))
             }
             _ => Ok(()),
@@ -275,7 +275,7 @@ impl invariants::Invariants<Commit> for TransactionHistories {
         };
         for (node, commit) in nodes {
             if let Some(tx) = unfinished(commit.state()) {
-                let what = format!("transaction {tx} is not over at {node}, though all is healed");
+                let what = format!("transaction {tx} is unfinished at {node} after all faults were healed");
                 return Err(Breach::new(KNOWN, *node, what).about(tx));
             }
         }

@@ -148,7 +148,7 @@ impl Replica for Commit {
         mutants::find(settings.scheme, cluster.mutant.as_deref())?;
         if (1..3).contains(&cluster.nodes.len()) {
             return Err(ConfigError(
-                "a coordinator and two participants are three nodes: there are fewer".to_owned(),
+                "at least three nodes are needed: a coordinator and two participants".to_owned(),
             ));
         }
         Ok(())

@@ -11,9 +11,9 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
         Trace::Recovered { in_doubt, unfinished } => {
             let open = [&in_doubt[..], unfinished].concat();
             let predicate = match open.len() {
-                0 => "comes up, with no unfinished transaction on its disk".to_owned(),
-                1..=4 => format!("comes up, with {} unfinished on its disk", list_nodes(&open)),
-                many => format!("comes up, with {many} unfinished transactions on its disk"),
+                0 => "starts with no unfinished transaction on its disk".to_owned(),
+                1..=4 => format!("starts with {} unfinished on its disk", list_nodes(&open)),
+                many => format!("starts with {many} unfinished transactions on its disk"),
             };
             return Some(Narration {
                 subject: None,
@@ -53,9 +53,9 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
         Trace::Aborted { tx } => (tx, format!("aborts {tx}")),
         Trace::Barred { tx } => (
             tx,
-            format!("has done nothing for {tx}, and will refuse it from now on"),
+            format!("has done nothing for {tx}, and will reject it from now on"),
         ),
-        Trace::InDoubt { tx } => (tx, format!("has heard no outcome of {tx}, and is in doubt")),
+        Trace::InDoubt { tx } => (tx, format!("has received no outcome for {tx}, and is in doubt")),
         Trace::Forgotten { tx } => (tx, format!("considers {tx} finished and forgets it")),
         Trace::VoteCounted { .. } | Trace::Resolved { .. } | Trace::Halted { .. } => return None,
     };
@@ -66,9 +66,9 @@ pub(super) fn narrate(trace: &Trace) -> Option<Narration> {
 fn explain_refusal(why: Refusal) -> &'static str {
     match why {
         Refusal::Overdrawn => "an account would be overdrawn",
-        Refusal::Invalid => "a row cannot be changed like this",
+        Refusal::Invalid => "the operation is invalid for a row",
         Refusal::Locked => "another transaction has locked a row",
-        Refusal::Over => "it is over",
+        Refusal::Over => "it has already finished",
     }
 }
 
@@ -76,7 +76,7 @@ fn explain_decision(because: DecisionReason) -> String {
     match because {
         DecisionReason::AllAgreed => String::new(),
         DecisionReason::Refused(node, why) => format!(": at {node} {}", explain_refusal(why)),
-        DecisionReason::Silence => " after a time-out".to_owned(),
+        DecisionReason::Silence => " after a timeout".to_owned(),
         DecisionReason::Restart => ", which was undecided when it restarted".to_owned(),
         DecisionReason::Others => ", as the participants did without it".to_owned(),
     }

@@ -41,33 +41,33 @@ settings! { "2pc":
     scheme: Scheme = setting!("scheme", "2pc",
         words("2pc" = Scheme::TwoPhase, "3pc" = Scheme::ThreePhase, "tcc" = Scheme::Tcc, "saga" = Scheme::Saga,
             "outbox" = Scheme::Outbox, "mq" = Scheme::Mq),
-        "How a transaction comes to one outcome.");
+        "The commit protocol.");
     presume_abort: bool = setting!("presume", "abort", words("abort" = true, "nothing" = false),
-        "What it means that the coordinator knows nothing of a transaction: that it was aborted, so that it writes down \
-         only what it commits; or nothing, so that it writes down everything and repeats also that it aborts.");
+        "What the coordinator presumes about a transaction that it has no record of: abort, so that it logs only commits; \
+         or nothing, so that it logs every transaction and also resends aborts.");
     termination: Termination = setting!("termination", "cooperative",
         words("cooperative" = Termination::Cooperative, "coordinator" = Termination::Coordinator,
             "wait" = Termination::Wait),
-        "Whom a participant asks that voted yes and has heard no more: everybody, the coordinator, or nobody, where the \
-         coordinator presumes nothing and repeats what it decided.");
+        "Which nodes an in-doubt participant asks for the outcome: all, only the coordinator, or none. With none, the \
+         coordinator must presume nothing and resends its decision.");
     doubt_timeout: Duration = setting!("doubt-timeout-ms", 100, parse_milliseconds(1, 60_000),
-        "How long a participant that voted yes waits to be told the outcome before it asks.");
+        "How long a participant that voted yes waits for the outcome before it asks.");
     vote_timeout: Duration = setting!("vote-timeout-ms", 200, parse_milliseconds(1, 60_000),
-        "How long the coordinator waits for participants to answer.");
+        "How long the coordinator waits for participants to respond.");
     retry: Duration = setting!("retry-ms", 40, parse_milliseconds(1, 60_000),
-        "Between two attempts to tell somebody, or to ask.");
+        "The interval between retries of a message.");
     attempts: u64 = setting!("attempts", 3, parse_number(1, 100),
-        "How often something is tried that others were in the way of, or to which somebody did not answer.");
+        "The maximum number of attempts in case of lock conflicts or timeouts.");
     silence_percent: u64 = setting!("silence-percent", 0, parse_number(0, 90),
-        "How many of a hundred requests participants leave unanswered, as if they were overloaded.");
+        "The percentage of requests that participants ignore, as if overloaded.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
-        "The whole state is written anew after so many records; 0 for never.");
+        "The number of log records between snapshots; 0 for no snapshots.");
     work: Duration = setting!("work-ms", 5, parse_milliseconds(0, 60_000),
-        "How long a local transaction takes at most.");
+        "The maximum duration of a local transaction.");
     quorum: bool = setting!("quorum", "on", words("on" = true, "off" = false),
-        "Whether a majority of the participants has to be ready to commit, so that partitions cannot contradict each \
-         other; or, as in the textbook, all that answer, the others being taken for crashed.");
+        "On: committing needs a majority of pre-committed participants, which is safe under partitions. Off: as in the \
+         textbook, the participants that respond decide, and the others are presumed crashed.");
 }
 
 /// Those that all schemes have.
@@ -144,7 +144,7 @@ impl Settings {
             Settings::read(given).map_err(|error| ConfigError(error.0.replacen("2pc", named, 1)))?;
         if settings.termination == Termination::Wait && settings.presume_abort {
             return Err(ConfigError(
-                "2pc: with termination=wait participants would never hear of an abort that is presumed: add presume=nothing"
+                "2pc: with termination=wait, participants would never learn of a presumed abort; add presume=nothing"
                     .to_owned(),
             ));
         }
@@ -174,8 +174,8 @@ mod tests {
                 ("termination=wait", "presume=nothing"),
                 ("presume=commit", "abort, nothing"),
                 ("silence-percent=100", "0 to 90"),
-                ("scheme=saga,presume=nothing", "saga has no setting `presume`"),
-                ("quorum=off", "2pc has no setting `quorum`"),
+                ("scheme=saga,presume=nothing", "unknown saga setting `presume`"),
+                ("quorum=off", "unknown 2pc setting `quorum`"),
             ],
         );
     }

@@ -31,13 +31,13 @@ use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
 use crate::skeleton::Unsynced;
 
-const MONOTONE: (&str, &str) = ("G-I1", "versions never fall");
+const MONOTONE: (&str, &str) = ("G-I1", "versions never decrease");
 const ONE_VALUE: (&str, &str) = ("G-I2", "a version has one value");
 const JOIN: (&str, &str) = ("G-I3", "a merge keeps the greater version");
 const MAJORITY: (&str, &str) = ("G-I4", "a majority declares a node dead");
 const REPORTS: (&str, &str) = ("G-I5", "reports come from suspicions");
 const INCARNATIONS: (&str, &str) = ("G-I6", "only its owner raises an incarnation");
-const RUMOURS: (&str, &str) = ("G-I7", "rumours keep to fan-out and counter");
+const RUMOURS: (&str, &str) = ("G-I7", "rumours respect fan-out and counter");
 const ANSWERED: (&str, &str) = ("G-I8", "exchanges are complete");
 const MEMBERS: (&str, &str) = ("G-I9", "members come from MEETs");
 const NOTHING_LOST: (&str, &str) = ("C-CONV", "nothing is lost, and nothing comes back");
@@ -81,12 +81,12 @@ impl Judge<Trace> for TraceJudge {
                 if before > Some(*admission) {
                     return broken(
                         MEMBERS,
-                        format!("it had forgotten {peer}, and took an older record of it"),
+                        format!("it had forgotten {peer}, but accepted an older record of it"),
                     );
                 }
             }
             Trace::Ignored { key, tag, held } if held < tag => {
-                return broken(JOIN, format!("it was sent {} of {key}, and kept {}", tag, held));
+                return broken(JOIN, format!("it received {} of {key}, but kept {}", tag, held));
             }
             Trace::Spread { messages } if *messages > self.settings.fanout as u64 => {
                 return broken(RUMOURS, format!("it sent {messages} messages in one round"));
@@ -94,7 +94,7 @@ impl Judge<Trace> for TraceJudge {
             Trace::Reported { suspects, named } if named < suspects => {
                 return broken(
                     DETECTION,
-                    format!("it suspects {suspects} members, and reported {named}"),
+                    format!("it suspects {suspects} members, but reported {named}"),
                 );
             }
             Trace::Failed {
@@ -102,7 +102,7 @@ impl Judge<Trace> for TraceJudge {
             } if told + 2 < *members => {
                 return broken(
                     DETECTION,
-                    format!("it declared {peer} dead, and told {told} of {members} members"),
+                    format!("it declared {peer} dead, but notified only {told} of {members} members"),
                 );
             }
             Trace::Forgot { key, .. } => {
@@ -120,13 +120,13 @@ impl Judge<Trace> for TraceJudge {
                 let held = self.held.entry(node).or_default();
                 let before = held.insert(Arc::clone(key), *tag);
                 if let Some(before) = before.filter(|before| before >= tag) {
-                    let what = format!("it held {} of {key}, and holds {} now", before, tag);
+                    let what = format!("it had {} of {key}, but now has {}", before, tag);
                     return broken(MONOTONE, what);
                 }
                 let version = (Arc::clone(key), *tag);
                 let known = *self.values.entry(version.clone()).or_insert(*value);
                 if known != *value {
-                    let what = format!("{} of {key} has another value than elsewhere", tag);
+                    let what = format!("{} of {key} has a different value on another node", tag);
                     return broken(ONE_VALUE, what);
                 }
                 if from.is_none() {
@@ -136,12 +136,14 @@ impl Judge<Trace> for TraceJudge {
                 }
             }
             Trace::Asked { peer, wanted, sent } if sent < wanted => {
-                let what = format!("{peer} wanted {wanted} keys that are newer here, and was sent {sent}");
+                let what = format!("{peer} requested {wanted} keys that are newer here, but was sent {sent}");
                 return broken(ANSWERED, what);
             }
             Trace::Cooled { key, knew, .. } if *knew < self.settings.enough => {
                 let enough = self.settings.enough;
-                let what = format!("it tells of {key} no more, which {knew} others knew, and not {enough}");
+                let what = format!(
+                    "it stopped spreading {key} after {knew} peers already knew it, instead of {enough}"
+                );
                 return broken(RUMOURS, what);
             }
             Trace::Failed {
@@ -151,7 +153,7 @@ impl Judge<Trace> for TraceJudge {
                 members,
                 ..
             } if !suspected || (reporters.len() as u64) <= members / 2 => {
-                let hears = if *suspected { "does not hear" } else { "hears" };
+                let hears = if *suspected { "cannot reach" } else { "hears" };
                 let what = format!(
                     "it declared {peer} dead, which it {hears}, with {} of {members} members",
                     reporters.len()
@@ -172,7 +174,7 @@ impl Judge<Trace> for TraceJudge {
         match invented.min() {
             None => Ok(()),
             Some((key, tag)) => {
-                let what = format!("nobody gave out {} of {key}", tag);
+                let what = format!("no node issued {} of {key}", tag);
                 Err(Breach::new(ONE_VALUE, tag.node, what))
             }
         }
@@ -264,7 +266,7 @@ impl Invariants {
             } if !replica.roster.is_member(*from) => {
                 return broken(
                     MEMBERS,
-                    format!("it took {key} from {from}, which is not a member"),
+                    format!("it accepted {key} from {from}, which is not a member"),
                 );
             }
             Trace::Listed { peer, admission } if *peer == node => {
@@ -281,7 +283,7 @@ impl Invariants {
                     .map(|(_, tag)| *tag)
                     .eq(replica.entries().map(|(_, entry)| entry.tag))
                 {
-                    return broken(ANSWERED, "its digest differs from what it holds".to_owned());
+                    return broken(ANSWERED, "its digest does not match its entries".to_owned());
                 }
             }
             Trace::Suspected { peer } | Trace::Believed { peer } => drop(self.doubted.insert((node, *peer))),
@@ -294,7 +296,7 @@ impl Invariants {
                 if let Some(known) = self.learned.get(&node).filter(|known| *known >= incarnation) {
                     return broken(
                         INCARNATIONS,
-                        format!("it took incarnation {incarnation}; others know {known}"),
+                        format!("it chose incarnation {incarnation}, but other nodes already know {known}"),
                     );
                 }
                 raise(&mut self.incarnations, node, *incarnation);
@@ -325,10 +327,10 @@ fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), Breach> {
         let (name, what) = if mine.admissions != theirs.admissions {
             (
                 CONVERGENCE,
-                format!("its members' list differs from that of {next}"),
+                format!("its membership list differs from that of {next}"),
             )
         } else if let Some((failed, _)) = failed {
-            (DETECTION, format!("it takes {failed} for dead, which runs"))
+            (DETECTION, format!("it considers the running node {failed} dead"))
         } else if mine.owner != theirs.owner {
             let (mine, theirs) = (mine.owner.node, theirs.owner.node);
             (
@@ -417,9 +419,9 @@ impl invariants::Invariants<Gossip> for Invariants {
                 }
                 let held = held.map_or("nothing".to_owned(), |tag| tag.to_string());
                 let what = if *removes {
-                    format!("{key} was removed by {}, and it holds {held}", tag)
+                    format!("{key} was deleted by {}, but it has {held}", tag)
                 } else {
-                    format!("{} of {key} was written, and it holds {held}", tag)
+                    format!("{} of {key} was written, but it has {held}", tag)
                 };
                 return Err(Breach::new(NOTHING_LOST, *node, what));
             }
@@ -438,7 +440,7 @@ impl invariants::Invariants<Gossip> for Invariants {
                     let held = there
                         .entry(key)
                         .map_or("nothing".to_owned(), |entry| entry.tag.to_string());
-                    let what = format!("it holds {held} of {key}, and another node {}", entry.tag);
+                    let what = format!("it has {held} of {key}, but another node has {}", entry.tag);
                     return Err(Breach::new(CONVERGENCE, *at, what));
                 }
             }

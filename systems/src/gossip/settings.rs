@@ -37,38 +37,41 @@ pub enum Detector {
 
 settings! { "gossip":
     rumours: bool = setting!("rumours", "on", words("on" = true, "off" = false),
-        "Tell others at once what is new.");
+        "Spread updates immediately by rumour mongering.");
     round: Duration = setting!("round-ms", 50, parse_milliseconds(1, 3_600_000),
-        "Between two rounds in which a node tells its rumours.");
-    fanout: usize = setting!("fanout", 3, parse_number(1, 64), "How many others a node tells its rumours in a round.");
+        "The interval between rumour rounds.");
+    fanout: usize = setting!("fanout", 3, parse_number(1, 64), "The number of peers that a node sends its rumours to in \
+        each round.");
     prefers_untold: bool = setting!("peers", "untold", words("untold" = true, "uniform" = false),
-        "Whom a node tells its rumours: random members that have not had their turn, or any random members.");
+        "How a node selects peers for rumours: at random among members that have not had their turn, or among all members.");
     enough: u32 = setting!("enough", 2, parse_number(1, 64),
-        "How many others have to know a rumour already for a node to stop telling it.");
+        "A node stops spreading a rumour after this many peers already knew it.");
     exchange: Exchange = setting!("exchange", "push-pull",
         words("push" = Exchange::Push, "pull" = Exchange::Pull, "push-pull" = Exchange::PushPull, "off" = Exchange::Off),
-        "How nodes compare what they hold: one sends it, one asks for what is newer, or both.");
+        "The anti-entropy mode: send entries (push), request newer ones (pull), or both.");
     anti_entropy: Duration = setting!("anti-entropy-ms", 500, parse_milliseconds(1, 3_600_000),
-        "Between two comparisons of a node with others.");
-    partners: usize = setting!("partners", 1, parse_number(1, 64), "With how many others a node compares at a time.");
-    batch: usize = setting!("batch", 1000, parse_number(1, 1_000_000), "The most keys in a message; more take several messages.");
+        "The interval between a node's anti-entropy rounds.");
+    partners: usize = setting!("partners", 1, parse_number(1, 64), "The number of peers in each anti-entropy round.");
+    batch: usize = setting!("batch", 1000, parse_number(1, 1_000_000), "The maximum number of keys per message; more are \
+        split over several messages.");
     retention: Duration = setting!("retention-ms", 864_000_000, parse_milliseconds(1, 864_000_000_000),
-        "How long a removed key is remembered. A node that is cut off for longer brings it back.");
+        "How long a tombstone is kept. A node that is partitioned for longer can bring the deleted value back.");
     bit_flips_ppm: u32 = setting!("bit-flips-ppm", 0, parse_number(0, 20_000),
-        "Entries in a million that arrive with a flipped bit: a faulty network card, which checksums must catch.");
+        "Entries per million that arrive with a flipped bit, as from a faulty network card. Checksums must detect them.");
     detector: Detector = setting!("detector", "majority", words("majority" = Detector::Majority, "swim" = Detector::Swim),
-        "How failed members are found: by the reports of a majority, as in Redis Cluster, or by SWIM.");
+        "The failure detector: majority reports, as in Redis Cluster, or SWIM.");
     ping_all: bool = setting!("ping-all", "off", words("on" = true, "off" = false),
-        "With detector=majority, ping every member twice a time-out and report on a tenth of them, as Redis does.");
-    section: usize = setting!("section", 3, parse_number(2, 64), "Random members that each ping and its answer report on.");
+        "With detector=majority, ping every member twice per timeout and report on a tenth of them, as Redis does.");
+    section: usize = setting!("section", 3, parse_number(2, 64), "The number of random members that each ping and pong \
+        reports on.");
     indirect_probes: usize = setting!("indirect-probes", 3, parse_number(0, 64),
-        "With detector=swim, how many members are asked to probe one that does not answer.");
+        "With detector=swim, the number of members asked to probe an unresponsive one.");
     ping: Duration = setting!("ping-ms", 100, parse_milliseconds(1, 3_600_000),
-        "Between two rounds in which a node asks others whether they are there.");
+        "The interval between rounds of pings or probes.");
     node_timeout: Duration = setting!("node-timeout-ms", 1000, parse_milliseconds(1, 3_600_000),
-        "How long a node may be silent until it is suspected; with detector=swim, how long it has to refute a suspicion.");
+        "How long a node may be silent before it is suspected; with detector=swim, how long it has to refute a suspicion.");
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
-        "A snapshot after so many records; 0 for never.");
+        "The number of log records between snapshots; 0 for no snapshots.");
 }
 
 impl Settings {

@@ -132,14 +132,12 @@ impl Replica for Nwr {
         mutants::find(cluster.mutant.as_deref())?;
         let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
         if let Some(stranger) = cluster.members.iter().find(|member| !nodes.contains(member)) {
-            return Err(ConfigError(format!(
-                "the member {stranger} is not one of the nodes"
-            )));
+            return Err(ConfigError(format!("member {stranger} is not one of the nodes")));
         }
         let members: BTreeSet<NodeId> = cluster.members.iter().copied().collect();
         if members.len() < settings.n {
             return Err(ConfigError(format!(
-                "nwr: n={} replicas of each key need as many nodes; there are {}",
+                "nwr: n={} replicas per key need at least as many nodes, but there are {}",
                 settings.n,
                 members.len()
             )));
@@ -156,8 +154,8 @@ impl Replica for Nwr {
     }
 
     fn obstacle(&self) -> Option<String> {
-        let lost = "it lost its disk, and no view has brought it everything yet";
-        let unknown = "it does not answer until the others know its disk";
+        let lost = "it lost its disk, and no ring change has restored its data yet";
+        let unknown = "it does not respond until its disk is registered with the other nodes";
         let amnesiac = self.registration.amnesiac;
         (!self.identity.ready).then(|| if amnesiac { lost } else { unknown }.to_owned())
     }

@@ -28,38 +28,39 @@ pub enum ReadMode {
 }
 
 settings! { "nwr":
-    n: usize = setting!("n", 3, parse_number(1, 64, "at most the nodes"), "Replicas of each key.");
-    w: usize = quorum("w", "How many replicas have to store a write.");
-    r: usize = quorum("r", "How many replicas have to answer a read.");
+    n: usize = setting!("n", 3, parse_number(1, 64, "at most the number of nodes"), "The number of replicas of each key.");
+    w: usize = quorum("w", "The number of replicas that must store a write.");
+    r: usize = quorum("r", "The number of replicas that must respond to a read.");
     versions: Versioning = setting!("versions", "counter",
         words("counter" = Versioning::Counter, "clock" = Versioning::Clock, "vector" = Versioning::Vector),
-        "What orders versions: a counter above those of a read quorum; the coordinator's wall clock; or nothing but \
-         version vectors, with concurrent versions side by side (for the workload set).");
+        "How versions are ordered: by a counter above those of a read quorum, by the coordinator's wall clock, or by \
+         version vectors, which keep concurrent versions as siblings (for the set workload).");
     reads: ReadMode = setting!("reads", "regular", words("regular" = ReadMode::Regular, "abd" = ReadMode::Abd),
-        "Return what was found, or store it at a write quorum first, which makes a register atomic.");
+        "Whether a read returns its result directly, or first writes it back to a write quorum, which makes registers atomic.");
     sloppy: bool = setting!("sloppy", "off", words("on" = true, "off" = false),
-        "Stand-ins outside the key's replicas count: available, and quorums need not meet.");
+        "Count fallback nodes outside the key's replicas. This improves availability, but quorums may not intersect.");
     read_repair: bool = setting!("read-repair", "on", words("on" = true, "off" = false),
-        "Bring replicas that a reader finds behind up to date.");
+        "Update the stale replicas that a read finds.");
     handoff: bool = setting!("handoff", "on", words("on" = true, "off" = false),
-        "Keep what a silent replica missed, durably, until it has it.");
+        "Keep the writes that an unresponsive replica missed as durable hints until it has them.");
     hint_after: Duration = setting!("hint-after-ms", 100, parse_milliseconds(1, 60_000),
-        "How long a replica may be silent until something is kept for it.");
+        "How long a replica may be unresponsive before a hint is stored for it.");
     anti_entropy: Duration = setting!("anti-entropy-ms", 1000, parse_milliseconds(0, 3_600_000),
-        "Between two comparisons with another node by Merkle trees; 0 for never.");
+        "The interval between Merkle-tree comparisons with another node; 0 for none.");
     retry: Duration = setting!("retry-ms", 40, parse_milliseconds(1, 60_000),
-        "Between two attempts at a replica that does not answer.");
+        "The interval between retries to an unresponsive replica.");
     request_timeout: Duration = setting!("request-timeout-ms", 900, parse_milliseconds(1, 3_600_000),
         "How long a request waits for its quorum.");
     gc_grace: Duration = setting!("gc-grace-ms", 864_000_000, parse_milliseconds(1, 2_592_000_000),
-        "How long a removed key is remembered once all its replicas know it; for ever where versions are no \
-         counters, or quorums sloppy.");
-    virtual_nodes: u16 = setting!("virtual-nodes", 32, parse_number(1, 1024), "Tokens of each node on the ring.");
-    token_bits: u32 = setting!("token-bits", 64, parse_number(4, 64), "Bits of a token; few make tokens collide.");
+        "How long a tombstone is kept after all replicas have it. Tombstones are kept forever with sloppy quorums, or if \
+         versions are not counters.");
+    virtual_nodes: u16 = setting!("virtual-nodes", 32, parse_number(1, 1024), "The number of tokens per node on the ring.");
+    token_bits: u32 = setting!("token-bits", 64, parse_number(4, 64),
+        "The number of bits in a token; small values cause collisions.");
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
-        "A snapshot after so many records; 0 for never.");
+        "The number of log records between snapshots; 0 for no snapshots.");
     register_disks: bool = setting!("identity", "register", words("register" = true, "trust" = false),
-        "Whether an empty disk must be known to the other nodes as the first, or is trusted.");
+        "Whether an empty disk must be registered with the other nodes before use, or is trusted.");
 }
 
 const fn quorum(name: &'static str, help: &'static str) -> TypedSetting<usize> {
@@ -88,7 +89,9 @@ impl Settings {
         let settings = Settings::read(given)?;
         for (name, quorum) in [("w", settings.w), ("r", settings.r)] {
             if quorum > settings.n {
-                return Err(ConfigError(format!("nwr: {name}={quorum} should be 1 to n")));
+                return Err(ConfigError(format!(
+                    "nwr: {name}={quorum} is out of range; expected 1 to n"
+                )));
             }
         }
         Ok(settings)

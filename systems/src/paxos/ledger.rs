@@ -13,11 +13,11 @@ pub(crate) const VALIDITY: (&str, &str) = ("P-I2", "validity");
 /// P-I3: a ballot has one value (Voting, `OneValuePerBallot`).
 pub(crate) const ONE_VALUE: (&str, &str) = ("P-I3", "one value per ballot");
 /// P-I4: what an acceptor promised and accepted does not go back (Paxos Made Simple §2.2, §2.5).
-pub(crate) const ACCEPTORS: (&str, &str) = ("P-I4", "acceptors keep their word");
+pub(crate) const ACCEPTORS: (&str, &str) = ("P-I4", "acceptors keep their promises");
 /// P-I5: a value is proposed only where a quorum shows that no other can have been chosen (Voting, `ShowsSafeAt`).
 pub(crate) const SAFE: (&str, &str) = ("P-I5", "only safe values are proposed");
 /// P-I6: "a process never learns that a value has been chosen unless it actually has been" (Paxos Made Simple §2.1).
-pub(crate) const LEARNED: (&str, &str) = ("P-I6", "learned is chosen");
+pub(crate) const LEARNED: (&str, &str) = ("P-I6", "only chosen values are learned");
 
 /// A broken invariant, and what was seen.
 pub(crate) type Broken = ((&'static str, &'static str), String);
@@ -96,11 +96,11 @@ impl<K: Ord + Clone + Display> Ledger<K> {
             Some(chosen) if chosen == value => Ok(()),
             Some(_) => Err((
                 LEARNED,
-                format!("it learned another value for {key} than the chosen one"),
+                format!("it learned a value for {key} that differs from the chosen one"),
             )),
             None => Err((
                 LEARNED,
-                format!("it learned a value for {key} where none is chosen"),
+                format!("it learned a value for {key} although none is chosen"),
             )),
         }
     }

@@ -22,14 +22,10 @@ use crate::replica::{Cluster, ConfigError, NodeId};
 fn members_are_nodes(system: &str, cluster: &Cluster) -> Result<(), ConfigError> {
     let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
     if cluster.members.is_empty() {
-        return Err(ConfigError(format!(
-            "{system} needs at least one member to begin with"
-        )));
+        return Err(ConfigError(format!("{system} needs at least one initial member")));
     }
     match cluster.members.iter().find(|member| !nodes.contains(member)) {
-        Some(stranger) => Err(ConfigError(format!(
-            "the member {stranger} is not one of the nodes"
-        ))),
+        Some(stranger) => Err(ConfigError(format!("member {stranger} is not one of the nodes"))),
         None => Ok(()),
     }
 }

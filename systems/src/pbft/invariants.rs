@@ -120,7 +120,7 @@ impl TraceJudge {
                 let (first, known) = *self.history_mut(seq).executed.get_or_insert((node, digest));
                 if known != digest {
                     let what = format!(
-                        "it executed digest {digest:?} at seq {seq}, and {first} executed digest {known:?}"
+                        "it executed digest {digest:?} at seq {seq}, but {first} executed digest {known:?}"
                     );
                     return Err((AGREEMENT, what));
                 }

@@ -3,9 +3,9 @@
 use crate::skeleton::marks::marks;
 
 marks! {
-    SecondRefused = "second-proposal-refused": "a backup refuses a second proposal for a sequence number in one view",
-    ForgedRequestRefused = "forged-request-refused": "a backup refuses a request whose MAC is wrong",
-    LieOutvoted = "lie-outvoted": "a client gets f + 1 equal replies after a different one",
+    SecondRefused = "second-proposal-refused": "a backup rejects a second proposal for a sequence number in one view",
+    ForgedRequestRefused = "forged-request-refused": "a backup rejects a request with an invalid MAC",
+    LieOutvoted = "lie-outvoted": "a client gets f + 1 matching replies after a different one",
     Joined = "joined-view-change": "a replica leaves its view because f + 1 others have",
     ViewUnproven = "new-view-unproven": "a backup cannot verify a new view's certificate",
     ViewUndecided = "new-view-undecided": "a quorum of view-change messages is not enough for a decision",

@@ -142,7 +142,7 @@ impl Replica for Pbft {
         mutants::find(cluster.mutant.as_deref())?;
         if cluster.members.len() < cluster.nodes.len() {
             return Err(ConfigError(
-                "the members of pbft do not change: all nodes have to be members".to_owned(),
+                "pbft has no membership changes, so all nodes must be members".to_owned(),
             ));
         }
         Ok(())
@@ -199,7 +199,7 @@ impl Replica for Pbft {
     fn obstacle(&self) -> Option<String> {
         let (view, next) = (self.view, self.executed + 1);
         if !self.hears_quorum() {
-            Some(format!("it hears fewer than {} nodes", self.quorum))
+            Some(format!("it can reach fewer than {} nodes", self.quorum))
         } else if !self.active {
             Some(format!("it waits for view {view} to begin"))
         } else {

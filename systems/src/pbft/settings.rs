@@ -12,15 +12,15 @@ pub(super) const WINDOW_CHECKPOINTS: u64 = 3;
 
 settings! { "pbft":
     heartbeat: Duration = setting!("heartbeat-ms", 50, parse_milliseconds(1, 60_000),
-        "How often nodes report their progress to each other, and lost messages are sent again.");
+        "The interval at which nodes report their progress and retransmit lost messages.");
     view_timeout: Duration = setting!("view-timeout-ms", 500,
         parse_milliseconds(4, 600_000, "at least four times heartbeat-ms"),
-        "How long a request may wait before the primary is replaced; doubled after every f + 1 view changes in a row.");
-    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The most requests that are decided at once.");
+        "How long a request may wait before the primary is replaced. Doubles after every f + 1 consecutive view changes.");
+    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The maximum number of requests in a batch.");
     checkpoint_every: Seq = setting!("snapshot-every", 32, parse_number(1, 1_000_000),
-        "After so many batches replicas take a checkpoint, and discard the log once a quorum has the same one.");
+        "The number of batches between checkpoints. The log is discarded once a quorum has the same checkpoint.");
     chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
-        "The bytes of one piece of a state that is sent to another node.");
+        "The size of a state transfer chunk, in bytes.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
 }
@@ -34,8 +34,8 @@ impl Settings {
         let settings = Settings::read(given)?;
         if settings.view_timeout < 4 * settings.heartbeat {
             return Err(ConfigError(format!(
-                "view-timeout-ms={} is less than four times heartbeat-ms={}: a primary would be replaced before a lost \
-                 message is sent again; raise the one or lower the other",
+                "view-timeout-ms={} is less than four times heartbeat-ms={}, so a primary would be replaced before a lost \
+                 message is retransmitted; raise the timeout or shorten the heartbeat interval",
                 settings.view_timeout.as_millis(),
                 settings.heartbeat.as_millis()
             )));

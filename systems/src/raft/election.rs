@@ -120,7 +120,7 @@ impl Raft {
                 None => silent.push(node.to_string()),
             }
         }
-        let told = [("refused by", refused), ("no answer from", silent)];
+        let told = [("rejected by", refused), ("no response from", silent)];
         let told = told.into_iter().filter(|(_, nodes)| !nodes.is_empty());
         let told: Vec<String> = told
             .map(|(word, nodes)| format!("{word} {}", nodes.join(", ")))

@@ -173,12 +173,10 @@ impl Replica for Raft {
         mutants::find(cluster.mutant.as_deref())?;
         let nodes: BTreeSet<NodeId> = cluster.nodes.iter().copied().collect();
         if cluster.members.is_empty() {
-            return Err(ConfigError("raft needs at least one member to begin with".into()));
+            return Err(ConfigError("raft needs at least one initial member".into()));
         }
         match cluster.members.iter().find(|member| !nodes.contains(member)) {
-            Some(stranger) => Err(ConfigError(format!(
-                "the member {stranger} is not one of the nodes"
-            ))),
+            Some(stranger) => Err(ConfigError(format!("member {stranger} is not one of the nodes"))),
             None => Ok(()),
         }
     }
@@ -199,10 +197,10 @@ impl Replica for Raft {
         match &self.state {
             State::PreCandidate(tally) | State::Candidate(tally) => Some(self.lacks_votes(tally)),
             State::Follower if !self.configs.latest().is_voter(self.me) => {
-                Some("it is no voter, and hears no leader".to_owned())
+                Some("it is not a voter and has not heard from a leader".to_owned())
             }
             State::Follower if self.leader.is_none() && !self.has_a_vote() => {
-                Some("it has no vote until the others know its disk".to_owned())
+                Some("it cannot vote until its disk is registered with the other nodes".to_owned())
             }
             _ => None,
         }

@@ -28,35 +28,35 @@ settings! { "raft":
     heartbeat: Duration = shared::HEARTBEAT;
     election_timeout: Duration = setting!("election-timeout-ms", 300,
         parse_milliseconds(2, 600_000, "at least twice heartbeat-ms"),
-        "The shortest election timeout; each is drawn anew between this and twice this.");
+        "The minimum election timeout. Each timeout is chosen at random between this and twice this.");
     prevote: bool = setting!("prevote", "on", words("on" = true, "off" = false),
-        "Ask whether an election could be won before disturbing anybody, and refuse to depose a live leader.");
+        "Run a PreVote round before each election, and reject candidates while the leader is alive.");
     check_quorum: bool = setting!("check-quorum", "on", words("on" = true, "off" = false),
-        "A leader steps down when no majority answers.");
+        "A leader steps down when no majority responds.");
     reads: ReadMode = setting!("reads", "readindex",
         words("readindex" = ReadMode::ReadIndex, "lease" = ReadMode::Lease),
-        "How reads are confirmed: by a round of heartbeats, or by a lease that trusts the clocks' rates.");
+        "How reads are confirmed: by a round of heartbeats, or by a lease, which assumes bounded clock drift.");
     lease_drift_ppm: u32 = shared::LEASE_DRIFT_PPM;
     max_entries_per_append: usize = setting!("max-entries-per-append", 64, parse_number(1, 100_000),
-        "The most entries that one append carries.");
+        "The maximum number of entries in one append.");
     max_inflight: usize = setting!("max-inflight", 8, parse_number(1, 1024),
-        "The most unanswered appends on the way to one follower.");
+        "The maximum number of unacknowledged appends per follower.");
     snapshot_every: u64 = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
-        "A snapshot after so many applied entries; 0 for never.");
+        "The number of applied entries between snapshots; 0 for no snapshots.");
     snapshot_keep: u64 = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
-        "How many entries before a snapshot stay in the log for followers that lag a little.");
+        "The number of entries before a snapshot that are kept for slightly lagging followers.");
     chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
-        "The bytes of one chunk of a snapshot.");
+        "The size of a snapshot chunk, in bytes.");
     membership: MembershipMode = setting!("membership", "joint",
         words("joint" = MembershipMode::Joint, "single" = MembershipMode::Single),
-        "How the voters change: through a joint configuration, or one node at a time in one step.");
+        "How the voters change: by joint consensus, or by single-server changes.");
     catch_up_lag: u64 = setting!("catch-up-lag", 16, parse_number(0, 1_000_000),
-        "How many entries a learner may lack when it becomes a voter.");
+        "The number of entries by which a learner may lag when it is promoted to voter.");
     catch_up_timeout: Duration = shared::CATCH_UP_TIMEOUT;
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
     apply_delay: Duration = setting!("apply-delay-us", 0, parse_microseconds(0, 10_000_000),
-        "How long every batch of committed entries waits to be applied: a slow state machine.");
+        "The delay before each batch of committed entries is applied, to model a slow state machine.");
     register_disks: bool = shared::IDENTITY;
 }
 
@@ -69,15 +69,15 @@ impl Settings {
         let settings = Settings::read(given)?;
         if settings.election_timeout < 2 * settings.heartbeat {
             return Err(ConfigError(format!(
-                "election-timeout-ms={} is less than twice heartbeat-ms={}: followers would campaign against a \
-                 live leader; raise the one or lower the other",
+                "election-timeout-ms={} is less than twice heartbeat-ms={}, so followers would campaign against a live \
+                 leader; raise the timeout or shorten the heartbeat interval",
                 settings.election_timeout.as_millis(),
                 settings.heartbeat.as_millis()
             )));
         }
         if settings.reads == ReadMode::Lease && !settings.prevote {
             return Err(ConfigError(
-                "reads=lease needs prevote=on: a lease holds because voters refuse to depose a live leader"
+                "reads=lease needs prevote=on: a lease is safe only if voters reject candidates while the leader is alive"
                     .into(),
             ));
         }

@@ -132,7 +132,7 @@ pub(crate) fn find<S: Copy>(
     match all.find(|mutant| short(mutant.info.name) == short(name)) {
         Some(mutant) => Ok(Some(mutant.swap)),
         None => Err(ConfigError(format!(
-            "{system} has no mutant `{}`; `perjury list mutants` names them all",
+            "unknown {system} mutant `{}`; see `perjury list mutants`",
             short(name)
         ))),
     }
@@ -192,7 +192,7 @@ macro_rules! mutants {
         pub const MUTANTS: &[$crate::replica::MutantInfo] =
             &$crate::skeleton::rules::infos::<Swap, { $crate::skeleton::rules::count(FILES) }>(FILES);
 
-        #[doc = concat!("A planted bug by its name, with or without `", $system, "/`; none for the correct build.")]
+        #[doc = concat!("Looks up a mutant by name, with or without `", $system, "/`; returns `None` if no name is given.")]
         ///
         /// # Errors
         /// If there is no such bug.

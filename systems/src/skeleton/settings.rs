@@ -111,19 +111,19 @@ pub(crate) mod shared {
         "heartbeat-ms",
         50,
         parse_milliseconds(1, 60_000),
-        "Between two heartbeats of a leader."
+        "The interval between a leader's heartbeats."
     );
     pub(crate) const LEASE_DRIFT_PPM: TypedSetting<u32> = setting!(
         "lease-drift-ppm",
         100_000,
         parse_number(0, 900_000),
-        "By how much a clock's rate may be off for leases to be safe, in parts per million."
+        "The maximum clock drift at which leases are safe, in parts per million."
     );
     pub(crate) const CATCH_UP_TIMEOUT: TypedSetting<Duration> = setting!(
         "catch-up-timeout-ms",
         5000,
         parse_milliseconds(1, 3_600_000),
-        "How long a learner may take to catch up before its promotion is given up."
+        "How long a learner may take to catch up before its promotion is abandoned."
     );
     pub(crate) const REQUEST_TIMEOUT: TypedSetting<Duration> = setting!(
         "request-timeout-ms",
@@ -135,7 +135,7 @@ pub(crate) mod shared {
         "session-capacity",
         10_000,
         parse_number(1, 10_000_000),
-        "For how many clients the last answer is kept."
+        "The number of clients whose last response is cached."
     );
     pub(crate) const IDENTITY: TypedSetting<bool> = setting!(
         "identity",
@@ -158,7 +158,7 @@ pub(crate) fn refuse_unknown(
     match given.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(()),
         Some(unknown) => Err(ConfigError(format!(
-            "{system} has no setting `{unknown}`; it has {}",
+            "unknown {system} setting `{unknown}`; expected one of: {}",
             known.join(", ")
         ))),
     }
@@ -177,7 +177,7 @@ pub(crate) fn read<T>(
     let text = given.get(setting.name).map_or(setting.default, String::as_str);
     (typed.read)(text).ok_or_else(|| {
         ConfigError(format!(
-            "{system}: {}={text} should be {}",
+            "{system}: invalid setting {}={text}; expected {}",
             setting.name, setting.values
         ))
     })

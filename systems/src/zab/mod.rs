@@ -118,13 +118,11 @@ impl Replica for Zab {
             .iter()
             .find(|member| !cluster.nodes.contains(member))
         {
-            return Err(ConfigError(format!(
-                "the member {stranger} is not one of the nodes"
-            )));
+            return Err(ConfigError(format!("member {stranger} is not one of the nodes")));
         }
         if voters(cluster, &settings).is_empty() {
             return Err(ConfigError(format!(
-                "zab needs at least one member that votes: there are {} members, and observers={}",
+                "zab needs at least one voting member, but there are {} members and observers={}",
                 cluster.members.len(),
                 settings.observers
             )));
@@ -138,15 +136,12 @@ impl Replica for Zab {
 
     fn obstacle(&self) -> Option<String> {
         match &self.state {
-            State::Looking(_) => Some(format!(
-                "it votes for {} to lead, and no quorum does",
-                self.vote.leader
-            )),
+            State::Looking(_) => Some(format!("it votes for {}, but no quorum agrees", self.vote.leader)),
             State::Following(following) if following.step != LearnerStage::Serving => {
-                Some(format!("it waits for what {} has to tell it", following.leader))
+                Some(format!("it waits for a message from {}", following.leader))
             }
             State::Leading(leading) if leading.phase != Phase::Broadcast => {
-                Some("it was elected, and no quorum follows it".to_owned())
+                Some("it was elected, but no quorum follows it".to_owned())
             }
             _ => None,
         }

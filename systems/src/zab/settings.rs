@@ -25,40 +25,40 @@ pub enum ReadMode {
 }
 
 settings! { "zab":
-    tick: Duration = setting!("tick-ms", 50, parse_milliseconds(1, 60_000), "Between two heartbeats of a leader.");
+    tick: Duration = setting!("tick-ms", 50, parse_milliseconds(1, 60_000), "The interval between a leader's heartbeats.");
     sync_limit: Duration = setting!("sync-limit-ms", 300, parse_milliseconds(2, 600_000, "at least twice tick-ms"),
-        "A leader without a quorum, and a follower without its leader, give up after so long.");
+        "The timeout after which a leader without a quorum steps down, and a follower leaves a silent leader.");
     init_limit: Duration = setting!("init-limit-ms", 1000, parse_milliseconds(2, 600_000),
-        "How long a new leader may take until a quorum has adopted its history.");
+        "How long a new leader may take to get its history adopted by a quorum.");
     finalize_wait: Duration = setting!("finalize-wait-ms", 20, parse_milliseconds(1, 60_000),
-        "How long a node waits for a better vote when a quorum agrees.");
+        "How long a node waits for a better vote after a quorum agrees.");
     notify: Duration = setting!("notify-ms", 50, parse_milliseconds(1, 60_000),
-        "How long a node that looks for a leader waits before it votes again; twice as long each time.");
+        "How long a looking node waits before it resends its vote. Doubles each time.");
     notify_longest: Duration = setting!("notify-longest-ms", 800, parse_milliseconds(1, 600_000, "at least notify-ms"),
-        "The longest such wait.");
+        "The maximum wait before a looking node resends its vote.");
     election: ElectionMethod = setting!("election", "fast", words("fast" = ElectionMethod::Fast, "oracle" = ElectionMethod::Oracle),
-        "Who says whom to elect: fast leader election, or chance, on which safety must not depend.");
-    observers: usize = setting!("observers", 0, parse_number(0, 1000, "fewer than there are members"),
-        "How many of the members, the last ones, receive the log without a vote. Nodes that are no members do, too.");
+        "The election method: fast leader election, or a random oracle, on which safety must not depend.");
+    observers: usize = setting!("observers", 0, parse_number(0, 1000, "fewer than the number of members"),
+        "The number of members, counted from the last, that receive the log without voting. Non-members are observers too.");
     counter_limit: u32 = setting!("counter-limit", 4_294_967_295, parse_number(1, 4_294_967_295),
-        "The last transaction of an epoch: the next one needs another epoch.");
+        "The highest transaction counter in an epoch; after it a new epoch is needed.");
     reads: ReadMode = setting!("reads", "sync", words("sync" = ReadMode::Sync, "local" = ReadMode::Local),
-        "What a read promises: linearizable, after a sync that a quorum confirms, or sequentially consistent, from \
-         the server's own state. A request may ask for the one or the other.");
+        "The consistency of reads: linearizable (after a sync that a quorum confirms) or sequential (from local state). A \
+         request can override this.");
     read_only: bool = setting!("read-only", "off", words("on" = true, "off" = false),
-        "With reads=local, a server that has lost its quorum goes on answering reads, as in ZooKeeper's read-only mode.");
+        "With reads=local, a server that has lost its quorum keeps serving reads, as in ZooKeeper's read-only mode.");
     snapshot_every: usize = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
-        "A snapshot after so many applied transactions; 0 for never.");
+        "The number of applied transactions between snapshots; 0 for no snapshots.");
     snapshot_keep: usize = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
-        "How many transactions before a snapshot stay in the log for learners that lag a little.");
+        "The number of transactions before a snapshot that are kept for slightly lagging learners.");
     piece: usize = setting!("piece-keys", 1000, parse_number(1, 1_000_000),
-        "How many keys at a time are written to a snapshot, or sent to a learner.");
+        "The number of keys in each chunk of a snapshot or state transfer.");
     snapshot_pause: Duration = setting!("snapshot-pause-us", 1000, parse_microseconds(1, 10_000_000),
-        "Between two pieces of a snapshot that is written, during which the state goes on changing.");
+        "The interval between the chunks of a snapshot, during which the state keeps changing.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
     apply_delay: Duration = setting!("apply-delay-us", 0, parse_microseconds(0, 10_000_000),
-        "How long every batch of committed transactions waits to be applied: a slow state machine.");
+        "The delay before each batch of committed transactions is applied, to model a slow state machine.");
 }
 
 impl Settings {
@@ -70,8 +70,8 @@ impl Settings {
         let settings = Settings::read(given)?;
         if settings.sync_limit < 2 * settings.tick {
             return Err(ConfigError(format!(
-                "sync-limit-ms={} is less than twice tick-ms={}: a follower would leave a live leader; raise the one \
-                 or lower the other",
+                "sync-limit-ms={} is less than twice tick-ms={}, so a follower would leave a live leader; raise the limit \
+                 or shorten the tick",
                 settings.sync_limit.as_millis(),
                 settings.tick.as_millis()
             )));

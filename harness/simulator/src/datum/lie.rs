@@ -54,7 +54,7 @@ impl<'a> MessageDifference<'a> {
 
 impl fmt::Display for MessageDifference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "lied to {} in {}", self.receiver, spell_out(self.kind))?;
+        write!(f, "sent {} a falsified {}", self.receiver, spell_out(self.kind))?;
         if !self.unchanged.is_empty() {
             write!(f, " ({})", list_fields(&self.unchanged))?;
         }

@@ -187,7 +187,7 @@ mod tests {
                 said,
                 instead_of
             }),
-            "lied to n2 in vote reply (term 3): granted true instead of granted false"
+            "sent n2 a falsified vote reply (term 3): granted true instead of granted false"
         );
     }
 }

@@ -178,7 +178,9 @@ impl<R: Simulated> DirectedCluster<R> {
                 if !self.leads(*node) {
                     let last = self.story.len().saturating_sub(12);
                     let told = self.story[last..].join("\n  ");
-                    return Err(format!("{node} does not lead; before that:\n  {told}"));
+                    return Err(format!(
+                        "{node} is not the leader; the preceding steps were:\n  {told}"
+                    ));
                 }
             }
             Directive::Serve(nodes) => {
@@ -474,7 +476,7 @@ impl<R: Simulated> DirectedCluster<R> {
     fn send_request(&mut self, node: NodeId, request: Request, call: Option<Call>) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.narrate(node, format!("is asked: {:?}", request.command));
+        self.narrate(node, format!("receives a request: {:?}", request.command));
         let process = self.requests;
         if let Some(call) = &call {
             self.record(process, node, EventKind::Invoke, call, call.value.clone(), None);

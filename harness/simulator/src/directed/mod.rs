@@ -145,7 +145,7 @@ pub fn find_bundled(name: &str) -> Result<Schedule, ScheduleError> {
         None => {
             let names: Vec<&str> = SCHEDULES.iter().map(|(name, _)| *name).collect();
             Err(ScheduleError(format!(
-                "there is no schedule {name:?}; there are: {}",
+                "unknown schedule {name:?}; expected one of: {}",
                 names.join(", ")
             )))
         }

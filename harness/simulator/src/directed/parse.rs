@@ -83,7 +83,7 @@ impl FromStr for Schedule {
                 _ if parse_header(&mut schedule, verb, rest).map_err(wrong)? => {}
                 _ => {
                     if schedule.nodes == 0 {
-                        return Err(wrong("say `nodes N` before the first step".to_owned()));
+                        return Err(wrong("`nodes N` must come before the first step".to_owned()));
                     }
                     let step = step(verb, rest, schedule.nodes).map_err(wrong)?;
                     let place = open
@@ -97,7 +97,7 @@ impl FromStr for Schedule {
             return Err(ScheduleError(format!("line {line}: `repeat` without an `end`")));
         }
         if schedule.steps.is_empty() {
-            return Err(ScheduleError("there is no step in it".to_owned()));
+            return Err(ScheduleError("the schedule has no steps".to_owned()));
         }
         Ok(schedule)
     }
@@ -110,14 +110,14 @@ fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bo
         ("nodes", [count]) => {
             schedule.nodes = parse_number(count)?;
             if !(1..=MAX_NODES).contains(&schedule.nodes) {
-                return Err(format!("a schedule has 1 to {MAX_NODES} nodes"));
+                return Err(format!("a schedule must have 1 to {MAX_NODES} nodes"));
             }
             schedule.members = schedule.nodes;
         }
         ("members", [count]) => {
             schedule.members = parse_number(count)?;
             if !(1..=schedule.nodes).contains(&schedule.members) {
-                return Err("members are some of the nodes; say `nodes N` first".to_owned());
+                return Err("`members` must follow `nodes N` and must not exceed N".to_owned());
             }
         }
         ("set", [setting]) => {
@@ -134,7 +134,7 @@ fn parse_header(schedule: &mut Schedule, verb: &str, rest: &[&str]) -> Result<bo
 
 fn parse_number<T: FromStr>(word: &str) -> Result<T, String> {
     word.parse()
-        .map_err(|_| format!("{word:?} is not a number, or too large a one"))
+        .map_err(|_| format!("{word:?} is not a number, or is too large"))
 }
 
 fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Directive, String> {
@@ -143,7 +143,7 @@ fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Directive, String> {
             .and_then(|digits| digits.parse().ok())
             .filter(|id| (1..=nodes).contains(id))
             .map(NodeId)
-            .ok_or_else(|| format!("{word:?} is no node; they are n1 to n{nodes}"))
+            .ok_or_else(|| format!("unknown node {word:?}; expected n1 to n{nodes}"))
     };
     let some = |words: &[&str]| words.iter().map(|word| node(word)).collect::<Result<Vec<_>, _>>();
     Ok(match (verb, rest) {
@@ -175,7 +175,7 @@ fn step(verb: &str, rest: &[&str], nodes: u16) -> Result<Directive, String> {
             majority.extend(some(others)?);
             Directive::Serve(majority)
         }
-        _ => return Err(format!("no step reads `{verb} {}`; {STEPS}", rest.join(" "))),
+        _ => return Err(format!("invalid step `{verb} {}`; {STEPS}", rest.join(" "))),
     })
 }
 
@@ -191,16 +191,16 @@ mod tests {
     #[test]
     fn a_wrong_line_is_named_with_what_would_be_right() {
         for (text, problem) in [
-            ("", "there is no step in it"),
-            ("elect n1 n2", "line 1: say `nodes N` before the first step"),
-            ("nodes 99", "line 1: a schedule has 1 to 15 nodes"),
+            ("", "the schedule has no steps"),
+            ("elect n1 n2", "line 1: `nodes N` must come before the first step"),
+            ("nodes 99", "line 1: a schedule must have 1 to 15 nodes"),
             (
                 "nodes 3\n\nelect n4",
-                "line 3: \"n4\" is no node; they are n1 to n3",
+                "line 3: unknown node \"n4\"; expected n1 to n3",
             ),
             (
                 "nodes 3\nwrite n1 x y",
-                "line 2: \"y\" is not a number, or too large a one",
+                "line 2: \"y\" is not a number, or is too large",
             ),
             ("nodes 3\nset prevote", "line 2: \"prevote\" is not NAME=VALUE"),
             ("nodes 3\nrepeat 2\nlose", "line 2: `repeat` without an `end`"),
@@ -213,7 +213,7 @@ mod tests {
         assert!(
             error
                 .0
-                .starts_with("line 2: no step reads `dance n1`; steps are `timer N NAME`")
+                .starts_with("line 2: invalid step `dance n1`; steps are `timer N NAME`")
         );
     }
 }

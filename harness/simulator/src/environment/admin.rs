@@ -124,7 +124,7 @@ impl<R: Replica> Environment<R> {
             None if joins => {
                 let left = active.left.len();
                 self.active.remove(&fault);
-                let evidence = format!("{} out of the cluster", plural(left as u64, "node"));
+                let evidence = format!("{} removed from the cluster", plural(left as u64, "node"));
                 self.report_healed(
                     fault,
                     Ok(FaultEffect {

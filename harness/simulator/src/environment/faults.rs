@@ -240,7 +240,7 @@ impl<R: Replica> Environment<R> {
                 }
                 FaultEffect::new(
                     active.hits > 0,
-                    format!("{waited} events waited for frozen processes"),
+                    format!("{waited} events waited for paused processes"),
                 )
             }
             ResolvedFault::Clock { nodes, bend } => {
@@ -253,7 +253,7 @@ impl<R: Replica> Environment<R> {
                     ClockFault::Drift { .. } => "drifted",
                     ClockFault::Strobe { .. } => "flipped",
                 };
-                FaultEffect::new(steps > 0, format!("{steps} steps by clocks that had {how}"))
+                FaultEffect::new(steps > 0, format!("{steps} steps ran with clocks that had {how}"))
             }
             ResolvedFault::Disk { nodes, defect } => return self.mend_disks(id, nodes, defect),
             ResolvedFault::Kill { .. } => {
@@ -357,7 +357,7 @@ pub(super) fn plural(number: u64, one: &str) -> String {
 fn disk_effect(hits: u64, defect: DiskFault) -> FaultEffect {
     let evidence = match defect {
         DiskFault::Slow { .. } => format!("{} took longer", plural(hits, "fsync")),
-        DiskFault::Full => format!("{} stopped for want of space on disk", plural(hits, "node")),
+        DiskFault::Full => format!("{} stopped because the disk was full", plural(hits, "node")),
         DiskFault::FlippedBit => format!("a bit flipped in {}", plural(hits, "log")),
     };
     FaultEffect::new(hits > 0, evidence)

@@ -98,13 +98,13 @@ impl Bounds {
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.nodes == 0 || self.nodes > MOST_NODES {
             return Err(ConfigError(format!(
-                "{} nodes cannot be explored; from 1 to {MOST_NODES} can",
+                "cannot explore {} nodes; expected 1 to {MOST_NODES}",
                 self.nodes
             )));
         }
         if self.operations.len() > MOST_OPERATIONS {
             return Err(ConfigError(format!(
-                "{} operations cannot be explored; at most {MOST_OPERATIONS} can",
+                "cannot explore {} operations; the maximum is {MOST_OPERATIONS}",
                 self.operations.len()
             )));
         }
@@ -117,7 +117,7 @@ impl Bounds {
         ] {
             if value > MAX_BOUND {
                 return Err(ConfigError(format!(
-                    "{value} {name} cannot be explored; at most {MAX_BOUND} can"
+                    "cannot explore {value} {name}; the maximum is {MAX_BOUND}"
                 )));
             }
         }
@@ -204,7 +204,7 @@ mod tests {
             ..Bounds::default()
         };
         let ConfigError(text) = many.validate().expect_err("too many");
-        assert!(text.contains("at most 7"), "{text}");
+        assert!(text.contains("the maximum is 7"), "{text}");
         assert_eq!(Bounds::default().validate(), Ok(()));
     }
 }

@@ -181,7 +181,7 @@ pub fn explore(
     match &*exploration.system {
         Raft::NAME => walk::<Raft>(exploration, watch),
         other => Err(ConfigError(format!(
-            "{other} cannot be explored: nothing says which of its states are the same; `raft` can"
+            "cannot explore {other}: only `raft` supports state comparison"
         ))),
     }
 }
@@ -203,7 +203,7 @@ fn walk<R: Explored>(
     <R as perjury_systems::Replica>::validate(&cluster)?;
     if R::FIFO {
         return Err(ConfigError(format!(
-            "{} needs links that keep the order of messages, and an exploration has none",
+            "cannot explore {}: it needs FIFO links, which the explorer does not model",
             R::NAME
         )));
     }
@@ -252,7 +252,7 @@ fn build_violation<R: Explored>(search: &mut StateSearch<R>, last: u32) -> Resul
         }
         None => {
             return Err(Asymmetric(
-                "the last step breaks nothing when it is walked again".into(),
+                "the violation did not recur when the last step was replayed".into(),
             ));
         }
     };

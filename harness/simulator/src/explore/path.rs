@@ -24,7 +24,7 @@ fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) 
             let sent = &tables.messages[message as usize];
             let from = node_id(usize::from(sent.from));
             let again = if step.redeliver {
-                ", and will once more"
+                ", and a duplicate stays in flight"
             } else {
                 ""
             };
@@ -46,9 +46,9 @@ fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) 
             let lost = match kept {
                 0 => "nothing",
                 1 => "one write",
-                _ => "some writes",
+                _ => "more than one write",
             };
-            format!("{me} crashes and starts again; of what was not durable, {lost} survives")
+            format!("{me} crashes and restarts; of its unsynced writes, {lost} survives")
         }
     };
     let stepped = tables.recompute_step(step.outcome);
@@ -64,8 +64,8 @@ fn describe_transition<R: Explored>(search: &StateSearch<R>, step: &Transition) 
     let answers = stepped.answers.iter().map(|(id, response)| {
         let operation = tables.clients.operation_of(*id) + 1;
         match &response.result {
-            Ok(reply) => format!("answers client {operation}: {}", in_words(&reply.value)),
-            Err(failure) => format!("answers client {operation}: {}", in_words(failure)),
+            Ok(reply) => format!("responds to client {operation}: {}", in_words(&reply.value)),
+            Err(failure) => format!("responds to client {operation}: {}", in_words(failure)),
         }
     });
     for line in traces.chain(answers).chain(sends) {

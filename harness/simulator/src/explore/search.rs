@@ -127,7 +127,7 @@ impl<R: Explored> StateSearch<R> {
             Ok(first) => self.canonical_state(&first),
             Err(_) => {
                 return Err(Asymmetric(
-                    "a node breaks an invariant when it first starts".into(),
+                    "a node violates an invariant at its first start".into(),
                 ));
             }
         };
@@ -383,7 +383,7 @@ impl<R: Explored> StateSearch<R> {
         way.reverse();
         let mut state = self
             .initial_state()?
-            .map_err(|_| Asymmetric("a node breaks an invariant when it first starts".into()))?;
+            .map_err(|_| Asymmetric("a node violates an invariant at its first start".into()))?;
         let mut path = Vec::new();
         let mut found = Vec::new();
         for number in &way[1..] {
@@ -393,13 +393,13 @@ impl<R: Explored> StateSearch<R> {
                 .iter()
                 .copied()
                 .find(|step| self.canonical_state(&step.next) == wanted);
-            let step = step.ok_or_else(|| Asymmetric("a path cannot be walked again".into()))?;
+            let step = step.ok_or_else(|| Asymmetric("a path cannot be replayed".into()))?;
             state = step.next;
             path.push(step);
         }
         self.steps_from(&state, &mut found)?;
         let broken = found.iter().find(|step| step.broken.is_some());
-        path.push(*broken.ok_or_else(|| Asymmetric("the last step cannot be walked again".into()))?);
+        path.push(*broken.ok_or_else(|| Asymmetric("the last step cannot be replayed".into()))?);
         Ok(path)
     }
 }
@@ -417,7 +417,7 @@ fn is_sorted_by(symmetry: &Symmetry, permutation: usize, orbits: &[u32]) -> bool
 impl From<Asymmetric> for ConfigError {
     fn from(Asymmetric(what): Asymmetric) -> Self {
         ConfigError(format!(
-            "the system does not treat its nodes alike ({what}): explore it without symmetry"
+            "the system's nodes are not symmetric ({what}); explore it without symmetry reduction"
         ))
     }
 }

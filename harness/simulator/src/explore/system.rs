@@ -108,10 +108,14 @@ const STILL: &[(&str, &str, &str)] = &[
     (
         "prevote",
         "off",
-        "PreVote depends on when a leader was heard last",
+        "PreVote depends on the time since the last message from a leader",
     ),
-    ("reads", "readindex", "leases depend on how much time has passed"),
-    ("apply-delay-us", "0", "a slow state machine is a matter of time"),
+    ("reads", "readindex", "leases depend on elapsed time"),
+    (
+        "apply-delay-us",
+        "0",
+        "a slow state machine depends on elapsed time",
+    ),
 ];
 
 /// Raft's settings that make states few; others may be given.
@@ -132,7 +136,7 @@ impl Explored for Raft {
                 .or_insert_with(|| (*value).to_owned());
             if given != value {
                 return Err(ConfigError(format!(
-                    "{name}={given} cannot be explored, since time stands still there and {reason}; leave it at {value}"
+                    "cannot explore {name}={given}: the explorer does not model time, and {reason}; leave it at {value}"
                 )));
             }
         }

@@ -298,7 +298,7 @@ impl<R: Explored> TransitionTables<R> {
         };
         let answered = answers(&steps[0]);
         if steps.iter().any(|step| answers(step) != answered) {
-            return Err(Asymmetric("nodes answer the same request differently".into()));
+            return Err(Asymmetric("nodes respond differently to the same request".into()));
         }
         let refused =
             matches!(answered[..], [ClientEvent::Answered(_, ClientResult::Refused)]) && !seen.is_empty();
@@ -535,7 +535,7 @@ impl<R: Explored> TransitionTables<R> {
     /// A timer's name, in words.
     pub(super) fn timer_name(&self, what: NodeEvent) -> String {
         match self.to_input(what) {
-            MachineInput::Timer(timer) => format!("the {timer:?} timer runs out").replace("Timer::", ""),
+            MachineInput::Timer(timer) => format!("the {timer:?} timer fires").replace("Timer::", ""),
             _ => String::new(),
         }
     }

@@ -200,7 +200,7 @@ fn select_transaction(lines: &[TranscriptLine], transaction: &str) -> BTreeSet<u
     places.into_iter().collect()
 }
 
-/// `left out: 299 requested, 22 voted`.
+/// `omitted: 299 requested, 22 voted`.
 fn count_omitted(lines: &[TranscriptLine], kept: &BTreeSet<usize>) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let omitted = (0..lines.len()).filter(|place| !kept.contains(place));
@@ -216,7 +216,7 @@ fn count_omitted(lines: &[TranscriptLine], kept: &BTreeSet<usize>) -> Option<Str
         .iter()
         .map(|(kind, count)| format!("{count} {}", spell_out(kind)))
         .collect();
-    (!parts.is_empty()).then(|| format!("left out: {}", parts.join(", ")))
+    (!parts.is_empty()).then(|| format!("omitted: {}", parts.join(", ")))
 }
 
 /// The faults and phases that the runner reported, in order.

@@ -141,7 +141,7 @@ pub(crate) fn budgets(system: &str) -> &'static [Budget] {
 pub(crate) fn unknown_system(system: &str) -> ConfigError {
     let names: Vec<&str> = SYSTEMS.iter().map(|system| system.name).collect();
     ConfigError(format!(
-        "no system called {system:?} can be simulated; there are: {}",
+        "cannot simulate system {system:?}; expected one of: {}",
         names.join(", ")
     ))
 }

@@ -134,8 +134,8 @@ impl<R: Replica, A> World<R, A> {
         let machine = self.machine(node);
         match &machine.driver {
             Some(driver) => driver.obstacle(),
-            None if machine.disk.is_rotten() => Some("it did not start: its log is damaged".to_owned()),
-            None => Some("it did not start: its process does not run".to_owned()),
+            None if machine.disk.is_rotten() => Some("it did not start: its log is corrupt".to_owned()),
+            None => Some("it did not start: its process is not running".to_owned()),
         }
     }
 
@@ -300,7 +300,7 @@ impl<R: Replica, A> World<R, A> {
 
     fn corrupt_record(&mut self, place: usize) -> bool {
         if let Some(turn_log) = &mut self.taps.turn_log {
-            turn_log.obstacle = Some("a record of a log rots");
+            turn_log.obstacle = Some("a log record is corrupted");
         }
         let machine = &mut self.machines[place];
         machine.disk.corrupt_record(&mut machine.rng)

@@ -57,8 +57,10 @@ impl FromStr for Scheduler {
             Some(("pct", changes)) => changes
                 .parse()
                 .map(Scheduler::Pct)
-                .map_err(|_| format!("{changes:?} is not a number of changes of priority")),
-            _ => Err(format!("{name:?} is none of timed, random, pct and pct:CHANGES")),
+                .map_err(|_| format!("{changes:?} is not a number of priority changes")),
+            _ => Err(format!(
+                "unknown scheduler {name:?}; expected one of: timed, random, pct, pct:CHANGES"
+            )),
         }
     }
 }

@@ -39,7 +39,7 @@ impl<R: Replica, A> World<R, A> {
         if self.play.as_ref().is_some_and(|play| !play.permits_timer(place)) {
             return EventResult::Nothing;
         }
-        self.describe(place, Topic::Work, |_| "a timer runs out".to_owned());
+        self.describe(place, Topic::Work, |_| "a timer fires".to_owned());
         if let Some(play) = &mut self.play {
             play.on_fired(place);
         }
@@ -121,7 +121,7 @@ impl<R: Replica, A> World<R, A> {
         machine.next_request += 1;
         machine.waiting.insert(id.0, ticket);
         self.describe(place, Topic::Work, |_| {
-            format!("is asked: {}", in_words(&request.command))
+            format!("receives a request: {}", in_words(&request.command))
         });
         if self.taps.turn_log.is_some() {
             let request = request.clone();

@@ -98,26 +98,26 @@ impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whose = match self.node {
             Some(node) => node.to_string(),
-            None => "whichever node".to_owned(),
+            None => "any node".to_owned(),
         };
         let does = match &self.on {
             TriggerOn::Append => "writes to its log".to_owned(),
             TriggerOn::Snapshot => "writes a snapshot".to_owned(),
             TriggerOn::Send => "sends a message".to_owned(),
             TriggerOn::Message(name) => format!("sends a `{name}`"),
-            TriggerOn::Reply => "answers a client".to_owned(),
+            TriggerOn::Reply => "responds to a client".to_owned(),
             TriggerOn::Step(name) => format!("does `{name}`"),
         };
         let strike = match self.strike {
-            TriggeredFault::KillBefore => "kill it before that is done",
+            TriggeredFault::KillBefore => "kill it just before",
             TriggeredFault::KillAfter => "kill it right after",
-            TriggeredFault::Rot => "kill it right after and damage its log",
-            TriggeredFault::Wipe => "kill it right after and empty its disk",
-            TriggeredFault::FailSync => "let its next fsync fail",
-            TriggeredFault::FillDisk => "let its disk be full",
-            TriggeredFault::Pause => "freeze it right after",
-            TriggeredFault::CutOff => "cut it off before that is done",
-            TriggeredFault::CutOffLeader => "cut off whoever leads",
+            TriggeredFault::Rot => "kill it right after and corrupt its log",
+            TriggeredFault::Wipe => "kill it right after and wipe its disk",
+            TriggeredFault::FailSync => "fail its next fsync",
+            TriggeredFault::FillDisk => "fill its disk",
+            TriggeredFault::Pause => "pause it right after",
+            TriggeredFault::CutOff => "isolate it just before",
+            TriggeredFault::CutOffLeader => "isolate the leader",
         };
         let beside: Vec<String> = self.beside.iter().map(Node::to_string).collect();
         let beside = match self.strike {
@@ -128,7 +128,7 @@ impl fmt::Display for Trigger {
         };
         write!(
             f,
-            "from {} ms on, when {whose} {does} (time {}): {strike}{beside}, for {} ms",
+            "after {} ms, when {whose} {does} (occurrence {}): {strike}{beside}, for {} ms",
             self.after_ms,
             self.skip + 1,
             self.heal_ms
@@ -279,7 +279,10 @@ impl<R: Replica, A> World<R, A> {
         };
         self.triggers.armed[struck].struck_node = Some(node);
         self.describe(usize::from(node.0) - 1, Topic::Fault, |world| {
-            format!("is struck: {}", world.triggers.armed[struck].trigger)
+            format!(
+                "is hit by a triggered fault: {}",
+                world.triggers.armed[struck].trigger
+            )
         });
         self.notes.push(WorldNotice::Struck {
             trigger: struck,

@@ -128,7 +128,7 @@ fn what_clients_can_see_is_found_in_their_history_alone() {
     assert_eq!(violation.property, "linearizability");
     let last = violation.steps.last().expect("steps");
     assert!(
-        last.contains("client 2 asks") && last.contains("answers client 2"),
+        last.contains("client 2 asks") && last.contains("responds to client 2"),
         "{last}"
     );
 }
@@ -139,7 +139,7 @@ fn a_path_is_told_from_the_first_step_to_the_one_that_breaks_something() {
     exploration.mutant = Some("double-vote".to_owned());
     let violation = walk(&exploration).violation.expect("it is found");
     assert!(
-        violation.steps[0].contains("the Election timer runs out"),
+        violation.steps[0].contains("the Election timer fires"),
         "{:#?}",
         violation.steps
     );
@@ -190,15 +190,15 @@ fn what_cannot_be_explored_is_refused_with_the_reason() {
         }
     };
     for (told, reason) in [
-        (refused(&set("prevote", "on")), "time stands still"),
-        (refused(&set("reads", "lease")), "time stands still"),
-        (refused(&set("heartbeat", "1")), "no setting"),
+        (refused(&set("prevote", "on")), "does not model time"),
+        (refused(&set("reads", "lease")), "does not model time"),
+        (refused(&set("heartbeat", "1")), "unknown raft setting"),
         (refused(&|one| one.system = "zab".to_owned()), "raft"),
         (
             refused(&|one| one.mutant = Some("no-such-bug".to_owned())),
             "no-such-bug",
         ),
-        (refused(&|one| one.bounds.nodes = 6), "from 1 to 5"),
+        (refused(&|one| one.bounds.nodes = 6), "expected 1 to 5"),
     ] {
         assert!(told.contains(reason), "{told:?} does not say {reason:?}");
     }

@@ -56,7 +56,7 @@ fn a_cluster_that_never_serves_has_failed() {
 fn time_without_a_leader_and_futile_repairs_exceed_their_budgets() {
     for (bug, cost) in [
         ("raft/election-backoff-never-resets", "without a leader"),
-        ("nwr/repair-sends-stale-answer", "none had an effect"),
+        ("nwr/repair-sends-stale-answer", "had no effect"),
     ] {
         let mut campaign = campaigns::campaign_against(bug, 120);
         campaign.keep_going = true;

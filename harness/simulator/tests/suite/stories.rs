@@ -13,7 +13,7 @@ const STORIES: [(&str, &[&str]); 10] = [
     ),
     (
         "raft/vote-never-counts",
-        &["never served", "until the others know its disk"],
+        &["never served", "until its disk is registered"],
     ),
     ("raft/read-local-at-any-node", &["R-I11"]),
     ("paxos/execute-past-holes", &["P-I"]),
@@ -22,7 +22,7 @@ const STORIES: [(&str, &[&str]); 10] = [
         "nwr/ring-owner-passed-over",
         &["H-I1", "these members place it on"],
     ),
-    ("nwr/wish-ignored", &["was content with 1 replicas"]),
+    ("nwr/wish-ignored", &["required only 1 replicas"]),
 ];
 
 #[test]

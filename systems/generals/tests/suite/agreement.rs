@@ -144,11 +144,11 @@ fn a_story_is_short_and_ends_with_what_went_wrong() {
     assert_eq!(
         told,
         [
-            "n1 commands and is loyal; his order is to attack. n2 is the traitor.",
+            "The commander n1 is loyal; the order is to attack. n2 is the traitor.",
             "Round 1: n1 tells n2 and n3 to attack.",
             "Round 2: n2 tells n3 that n1's order was to retreat, which is a lie.",
             "Round 2: n3 tells n2 that n1's order was to attack.",
-            "n1 is loyal and orders to attack, and loyal generals do not follow: n3 retreats.",
+            "The loyal commander n1 orders to attack, but loyal lieutenants disobey: n3 retreats.",
         ]
     );
 }

@@ -131,7 +131,7 @@ impl Convergence {
                                 describe_version(newest_tag(cell)),
                                 describe_version(newest_tag(&held)),
                             );
-                            let what = format!("it holds {mine} of {key}, and {other} holds {theirs}");
+                            let what = format!("it has {mine} of {key}, but {other} has {theirs}");
                             return Err(Breach::new(NAME, *node, what));
                         }
                     }
@@ -152,7 +152,7 @@ impl Convergence {
                 forgotten < Some(&kept.tag) && siblings.lacks_version(&kept.key, &held, kept.tag);
             if replica.replicas(&kept.key).contains(&kept.replica) && is_missing {
                 let what = format!(
-                    "{keeper} kept {} of {} for it, and it holds {}",
+                    "{keeper} kept {} of {} as a hint for it, but it has {}",
                     kept.tag,
                     kept.key,
                     describe_version(newest_tag(&held))

@@ -10,7 +10,7 @@ use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::Unsynced;
 
-pub(super) const NAME: (&str, &str) = ("Q-I3", "what is acknowledged is durable");
+pub(super) const NAME: (&str, &str) = ("Q-I3", "acknowledged writes are durable");
 
 /// The durable versions of each node.
 #[derive(Clone, Debug, Default)]

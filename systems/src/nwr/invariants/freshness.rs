@@ -53,7 +53,7 @@ impl Freshness {
             let asked = if *kind == OperationKind::Read { r } else { w };
             if usize::from(*need) < asked {
                 return Err(format!(
-                    "an operation on {key} was content with {need} replicas where {asked} had to answer"
+                    "an operation on {key} required only {need} replicas instead of {asked}"
                 ));
             }
         }
@@ -93,7 +93,7 @@ impl Freshness {
                         "was given"
                     };
                     return Err(format!(
-                        "an operation on {key} {did} {}, though {} was done before it began",
+                        "an operation on {key} {did} {}, although {} completed before it began",
                         tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
                         floor
                     ));

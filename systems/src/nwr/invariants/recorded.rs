@@ -13,11 +13,11 @@ use crate::api::Tag;
 use crate::invariants::{Breach, Judge};
 use crate::replica::{Cluster, NodeId};
 
-pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "versions of a replica never fall");
+pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "a replica's versions never decrease");
 const FUNCTION: (&str, &str) = ("Q-I2", "a version has one value");
 pub(super) const QUORUM: (&str, &str) = ("Q-I4", "quorums");
-const PLACEMENT: (&str, &str) = ("H-I1", "the same members place a key alike");
-const OWN_VIEW: (&str, &str) = ("H-I8", "requests of the own view only");
+const PLACEMENT: (&str, &str) = ("H-I1", "the same members give the same placement");
+const OWN_VIEW: (&str, &str) = ("H-I8", "only requests of the current view");
 const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 
 /// The steps that nodes recorded so far.
@@ -116,7 +116,7 @@ impl RecordedSteps {
         let held = self.held.entry(node).or_default();
         match held.insert(Arc::clone(key), newest) {
             Some(before) if before > newest => {
-                let what = format!("its version of {key} fell from {} to {}", before, newest);
+                let what = format!("its version of {key} decreased from {} to {}", before, newest);
                 Err(Breach::new(MONOTONE, node, what))
             }
             _ => Ok(()),
@@ -185,7 +185,7 @@ impl RecordedSteps {
             let among = counted.iter().filter(|node| sloppy || set.contains(node)).count();
             if among < usize::from(*need) {
                 return Err(format!(
-                    "an operation on {key} was done with {among} of {} where {need} are needed",
+                    "an operation on {key} completed with {among} of {}, but {need} are needed",
                     names(set)
                 ));
             }
@@ -196,7 +196,7 @@ impl RecordedSteps {
         let newest = answers.iter().filter_map(|(_, tag)| *tag).max();
         if newest != *tag {
             return Err(format!(
-                "a read of {key} returned {}, and the newest answer was {}",
+                "a read of {key} returned {}, but the newest response was {}",
                 tag.map_or("nothing".to_owned(), |tag| tag.to_string()),
                 newest.map_or("nothing".to_owned(), |tag| tag.to_string())
             ));

@@ -98,7 +98,7 @@ impl Restarts {
             let held = nwr.stored_cell(key);
             if let Some(tag) = tags.iter().find(|tag| siblings.lacks_version(key, &held, **tag)) {
                 return Err(format!(
-                    "{when} its version of {key} had fallen from {} to {}",
+                    "{when}, its version of {key} had decreased from {} to {}",
                     tag,
                     newest_tag(&held).map_or("nothing".to_owned(), |tag| tag.to_string())
                 ));

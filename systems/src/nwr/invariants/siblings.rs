@@ -88,7 +88,7 @@ impl Siblings {
                     let held = self.held.get(replica).and_then(|keys| keys.get(key));
                     if held.is_some_and(|held| !self.descends_from(key, held, *tag)) {
                         return Err(format!(
-                            "{} of {key} is done, and {replica}, which counts for it, neither holds it nor what knew of it",
+                            "{} of {key} completed, but {replica}, which was counted for it, has neither it nor a successor",
                             tag
                         ));
                     }
@@ -121,7 +121,10 @@ impl Siblings {
                         && !self.descends_from(key, &now, *tag)
                 });
                 if let Some(lost) = lost {
-                    let what = format!("{} of {key} was acknowledged, and went without a trace", lost);
+                    let what = format!(
+                        "{} of {key} was acknowledged, then dropped without a successor",
+                        lost
+                    );
                     return Err(what);
                 }
             }

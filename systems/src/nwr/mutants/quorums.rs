@@ -13,32 +13,32 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         test: "register" under "kill" at "store",
         finding: "an acknowledged write that was not durable (Q-I3), a stale read",
         mistake: AckGate(|| AckGate::AtOnce);
-    Q07 core Medium "duplicate-replica-counted": "counts a replica again for each answer that it repeats",
+    Q07 core Medium "duplicate-replica-counted": "counts duplicate responses from a replica",
         source: "Paxos acceptors counted twice (P08)",
         test: "register" under "packets,pause",
         finding: "fewer than W or R distinct replicas (Q-I4, E2)",
         mistake: CountsAgain(|_| true);
-    Q08 core Medium "errors-count-as-replies": "counts refusals and silence as answers that found nothing",
+    Q08 core Medium "errors-count-as-replies": "counts errors and timeouts as \"not found\" responses",
         source: "riak_kv #679: a local error treated as not found",
         test: "register" under "partition,kill",
-        finding: "fewer than R replicas answered (E2), a stale read",
+        finding: "fewer than R replicas responded (E2), a stale read",
         mistake: CountsAsAnswer(|_| true);
-    Q13 core Easy "sloppy-counts-hints": "counts a stand-in outside the key's replicas in a strict quorum",
+    Q13 core Easy "sloppy-counts-hints": "counts a fallback node in a strict quorum",
         source: "Dynamo §4.6; Riak (Jepsen)",
         test: "register" under "partition" with "w=3", "r=1", "hint-after-ms=20",
         finding: "fewer than W of the key's replicas (E2), a stale read",
         mistake: CountsStandIn(|_| true);
-    Q16 core Easy "partial-write-reported-fail": "says that a write which too few replicas stored did not happen",
+    Q16 core Easy "partial-write-reported-fail": "reports a write that missed its quorum as definitely failed",
         source: "Scylla 4.2 (Jepsen): aborted reads",
         test: "register" under "partition" at "store",
-        finding: "a value is read whose write failed (G1)",
+        finding: "a failed write is read (G1)",
         mistake: ShortOfQuorum(|_| PartialWriteAnswer::Refused);
-    Q17 more Easy "partial-write-reported-ok": "says that a write which too few replicas stored is done",
+    Q17 more Easy "partial-write-reported-ok": "reports a write that missed its quorum as successful",
         source: "MongoDB 2.4 (Jepsen)",
         test: "register" under "partition" at "store",
         finding: "fewer than W replicas (E2), a stale read",
         mistake: ShortOfQuorum(|_| PartialWriteAnswer::Done);
-    Q29 more Easy "quorum-sum-geq": "takes W + R = N for enough",
+    Q29 more Easy "quorum-sum-geq": "treats W + R = N as a strict quorum",
         source: "Gifford §2: more than N",
         test: "register" under "none" with "w=1",
         finding: "a stale read (G2)",
@@ -48,7 +48,7 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         test: "register" under "membership" at "view",
         finding: "a stale read after a change of the ring (Q-I4)",
         mistake: ReadsFromNew(|changing| changing);
-    Q25 core Medium "mixed-epoch-quorum": "adds up replicas of the old and of the new ring",
+    Q25 core Medium "mixed-epoch-quorum": "counts replicas of the old and the new ring in one quorum",
         source: "Scylla #5251",
         test: "register" under "membership,partition" at "view",
         finding: "fewer than W replicas of one ring (E2)",
@@ -63,25 +63,25 @@ crate::skeleton::rules::planted_bugs! { "nwr":
         test: "register" under "membership,partition" at "view",
         finding: "a request of another epoch was served (H-I8)",
         mistake: AcceptsEpoch(|_, _| true);
-    H16 more Easy "ring-remove-drops-data": "a member that takes over keys of one that leaves does not fetch them",
+    H16 more Easy "ring-remove-drops-data": "does not fetch the keys that it takes over from a leaving member",
         source: "Dynamo §4.9",
         test: "register" under "membership,partition" at "view"
             with "anti-entropy-ms=0", "read-repair=off", "handoff=off",
         finding: "a stale read after a change of the ring (H-I7)",
         mistake: MustPull(|joins| joins);
-    Q42 more Medium "wish-ignored": "asks as many replicas as usual, however many the client wishes",
+    Q42 more Medium "wish-ignored": "ignores the quorum size that the client requests",
         source: "Riak: r and w of a request",
         test: "register" under "partition",
-        finding: "fewer replicas answered than were asked for (Q-I4), a stale read",
+        finding: "fewer replicas responded than the client requested (Q-I4), a stale read",
         mistake: Needed(|_, usual| usual);
-    Q43 more Medium "wish-lowers-only": "takes the client's wish only where it is for fewer replicas",
+    Q43 more Medium "wish-lowers-only": "honours the client's quorum size only if it is smaller than the default",
         source: "Riak: r and w of a request",
         test: "register" under "partition",
-        finding: "fewer replicas answered than were asked for (Q-I4), a stale read",
+        finding: "fewer replicas responded than the client requested (Q-I4), a stale read",
         mistake: Needed(|wished, usual| wished.map_or(usual, |wished| wished.min(usual)));
-    Q44 more Hard "renewed-again": "lets a view that it asked for long ago empty it, though it answers",
-        source: "a request that is carried out twice",
+    Q44 more Hard "renewed-again": "lets a view that it requested long ago clear its data after it has recovered",
+        source: "a request that is executed twice",
         test: "register" under "packets" at "wipe",
-        finding: "acknowledged writes are gone from a replica (Q-I1), a stale read",
+        finding: "a replica loses acknowledged writes (Q-I1), a stale read",
         mistake: IsRenewed(|named, _| named);
 }

@@ -4,42 +4,42 @@ use super::super::rules::versions::CausalOrder;
 use super::super::types::Clock;
 
 crate::skeleton::rules::planted_bugs! { "nwr":
-    Q03 core Easy "first-reply-wins": "returns the first of the answers, whichever is the newest",
+    Q03 core Easy "first-reply-wins": "returns the first response instead of the newest",
         source: "Gifford §2",
         test: "register" under "packets",
-        finding: "an older version than an answer had (E4), a stale read",
+        finding: "a read returns an older version than a response had (E4), a stale read",
         mistake: Selects(|_, _| 0);
-    Q04 more Easy "newest-by-arrival": "takes the last answer to arrive for the newest",
+    Q04 more Easy "newest-by-arrival": "treats the last response to arrive as the newest",
         source: "Gifford §2",
         test: "register" under "packets",
-        finding: "an older version than an answer had (E4), a stale read",
+        finding: "a read returns an older version than a response had (E4), a stale read",
         mistake: Selects(|_, answers| answers - 1);
-    Q09 core Easy "replica-overwrites-newer": "a replica stores what it is told, though it holds something newer",
+    Q09 core Easy "replica-overwrites-newer": "a replica overwrites a newer version with an older one",
         source: "Gifford §2",
         test: "register" under "packets",
-        finding: "a replica's version fell (Q-I1)",
+        finding: "a replica's version decreases (Q-I1)",
         mistake: Applies(|_, _| true);
     Q11 core Easy "tag-without-node-id": "orders versions by their counter alone, and equal ones by arrival",
         source: "Cassandra (Jepsen): equal timestamps",
         test: "register" under "none",
-        finding: "replicas that hold different values of one version (Q-I1)",
+        finding: "replicas have different values for one version (Q-I1)",
         mistake: Applies(|new, held| new.counter >= held.counter);
     Q10 core Easy "local-clock-tags": "takes the counter of a version from its own wall clock",
         source: "Cassandra (Jepsen), The trouble with timestamps",
         test: "register" under "clock",
         finding: "a later write with an older version (G3), a lost write",
         mistake: Counter(|_, wall_us| wall_us);
-    Q12 more Easy "tag-counter-volatile": "counts versions in memory instead of asking a quorum first",
+    Q12 more Easy "tag-counter-volatile": "numbers versions from a local counter instead of querying a quorum first",
         source: "ABD with several writers",
         test: "register" under "kill",
         finding: "a later write with an older version (G3)",
         mistake: AsksBeforeWriting(|| false);
-    Q21 core Easy "vv-actor-reused": "goes on under the same actor after it forgot how far that one had counted",
+    Q21 core Easy "vv-actor-reused": "reuses its version-vector actor after losing that actor's counter",
         source: "riak_kv #679, #1094",
         test: "set" under "kill" with "versions=vector", "reads=abd",
         finding: "an acknowledged element is lost (Q-I6)",
         mistake: ActorLife(|_| 0);
-    Q22 core Easy "sibling-dropped": "keeps the newer of two concurrent versions only",
+    Q22 core Easy "sibling-dropped": "keeps only the newer of two concurrent versions",
         source: "Riak (Jepsen): last write wins",
         test: "set" under "none" with "versions=vector", "reads=abd",
         finding: "an acknowledged element is lost (Q-I6)",

@@ -137,14 +137,17 @@ impl Invariants {
                 {
                     let promised = acceptor.promised;
                     let what =
-                        format!("it accepted in {ballot} for {key}, and goes by its promise of {promised}");
+                        format!("it accepted in {ballot} for {key}, but its promise is still {promised}");
                     return Err((ACCEPTORS, what));
                 }
                 Ok(())
             }
             Trace::Proposed { key, ballot, value } => {
                 if !self.requested.get(key).is_some_and(|some| some.contains(value)) {
-                    return Err((VALIDITY, format!("it proposes for {key} what no client wants")));
+                    return Err((
+                        VALIDITY,
+                        format!("it proposes a value for {key} that no client requested"),
+                    ));
                 }
                 self.ledger.check_proposed(key, *ballot, *value)?;
                 let words = self.durable.get(key).into_iter().flatten();
@@ -219,7 +222,7 @@ impl Invariants {
                 .map_or(Ballot::NONE, |(ballot, _)| *ballot);
             if known.promised < word.promised || voted < word.voted {
                 let what = format!(
-                    "it had promised {} for {key} and voted in {}, and came back with {} and {voted}",
+                    "it had promised {} for {key} and voted in {}, but restarted with {} and {voted}",
                     word.promised, word.voted, known.promised
                 );
                 return Err((ACCEPTORS, what));
@@ -263,7 +266,7 @@ impl Judge<Trace> for TraceJudge {
             Trace::Learned { key, value } => {
                 let (earlier, known) = *self.learned.entry(key.clone()).or_insert((node, *value));
                 if known != *value {
-                    let what = format!("it learned another value for {key} than {earlier}");
+                    let what = format!("it learned a different value for {key} than {earlier}");
                     return Err(Breach::new(AGREEMENT, node, what));
                 }
             }
@@ -275,7 +278,7 @@ impl Judge<Trace> for TraceJudge {
     fn finish(&mut self) -> Result<(), Breach> {
         for (key, (node, value)) in &self.learned {
             if !self.requested.contains(&(key.clone(), *value)) {
-                let what = format!("it learned for {key} what no client wanted");
+                let what = format!("it learned a value for {key} that no client requested");
                 return Err(Breach::new(VALIDITY, *node, what));
             }
             let ballots = self.voters.get(&(key.clone(), *value));

@@ -10,10 +10,10 @@ settings! { "basic-paxos":
     ballot_timeout: Duration = setting!("ballot-timeout-ms", 100, parse_milliseconds(1, 60_000),
         "How long a ballot may take before its proposer tries another.");
     backoff: Duration = setting!("backoff-ms", 10, parse_milliseconds(1, 60_000),
-        "The shortest wait before another ballot; the longest doubles with every ballot in vain.");
+        "The minimum backoff before another ballot; the maximum doubles with each failed ballot.");
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     snapshot_every: u64 = setting!("snapshot-every", 20_000, parse_number(0, 1_000_000_000),
-        "The whole state is written anew after so many records; 0 for never.");
+        "The number of log records between snapshots; 0 for no snapshots.");
     register_disks: bool = shared::IDENTITY;
 }
 

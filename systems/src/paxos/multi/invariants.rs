@@ -32,7 +32,7 @@ const ONCE: (&str, &str) = ("P-I10", "at most once");
 const READS: (&str, &str) = ("P-I11", "linearizable reads");
 
 /// P-I12: the members are changed from those in force, one change after the other (PMMC §4.4).
-const MEMBERS: (&str, &str) = ("P-I12", "one change of the members at a time");
+const MEMBERS: (&str, &str) = ("P-I12", "one membership change at a time");
 
 /// The replicas' executions, by their traces.
 #[derive(Clone, Debug, Default)]
@@ -244,14 +244,14 @@ impl Invariants {
             }
             Trace::Reported { trimmed, .. } if *trimmed < paxos.trimmed() => {
                 let what = format!(
-                    "it says nothing of the slots up to {}, which it has trimmed",
+                    "it does not report that it has trimmed the slots up to {}",
                     paxos.trimmed()
                 );
                 Err((TRIMMING, what))
             }
             Trace::SnapshotTaken { last, trimmed, .. } if trimmed > last => Err((
                 TRIMMING,
-                format!("it trimmed up to {trimmed}, and its snapshot ends at {last}"),
+                format!("it trimmed up to {trimmed}, but its snapshot ends at {last}"),
             )),
             Trace::Proposed {
                 slot,
@@ -260,7 +260,10 @@ impl Invariants {
                 noop,
             } => {
                 if !noop && !self.requested.contains(value) {
-                    return Err((VALIDITY, format!("it proposes in slot {slot} what nobody wants")));
+                    return Err((
+                        VALIDITY,
+                        format!("it proposes a value in slot {slot} that no client requested"),
+                    ));
                 }
                 self.ledger.check_proposed(slot, *ballot, *value)?;
                 let promises = self.promises();
@@ -278,7 +281,7 @@ impl Invariants {
                 if pending < effective {
                     if *slot < pending {
                         let what = format!(
-                            "slot {slot} changes the members; others are to be in force from {pending} on"
+                            "slot {slot} changes the members while another change is pending for slot {pending}"
                         );
                         return Err((MEMBERS, what));
                     }
@@ -346,12 +349,12 @@ impl Invariants {
         {
             return Err((
                 LEASE,
-                format!("it reads by its lease of {lease}, and {other} leads in {ballot}"),
+                format!("it reads under its lease of {lease} while {other} leads in {ballot}"),
             ));
         }
         let floor = self.floors.remove(&(node, id)).unwrap_or(0);
         if slot < floor {
-            let what = format!("a read was served at {slot}; {floor} was acknowledged before it came");
+            let what = format!("a read was served at {slot}, but {floor} was acknowledged before it began");
             return Err((READS, what));
         }
         Ok(())
@@ -367,7 +370,7 @@ impl Invariants {
         self.current.insert(node, word.clone());
         if paxos.promised() < word.promised {
             let what = format!(
-                "it had promised {}, and came back with {}",
+                "it had promised {}, but restarted with {}",
                 word.promised,
                 paxos.promised()
             );
@@ -379,7 +382,7 @@ impl Invariants {
                 .get(slot)
                 .map_or(Ballot::NONE, |vote| vote.ballot);
             if known < *ballot {
-                let what = format!("it had voted in {ballot} for slot {slot}, and came back with {known}");
+                let what = format!("it had voted in {ballot} for slot {slot}, but restarted with {known}");
                 return Err((ACCEPTORS, what));
             }
         }

@@ -136,7 +136,10 @@ impl Replica for Paxos {
                 let acceptors = self.acceptors().into_keys();
                 let silent = acceptors.filter(|node| !candidate.reports.from.contains(node));
                 let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
-                Some(format!("it cannot lead: no promise from {}", silent.join(", ")))
+                Some(format!(
+                    "it cannot become leader: no promise from {}",
+                    silent.join(", ")
+                ))
             }
             _ => None,
         }

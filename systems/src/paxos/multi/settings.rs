@@ -31,24 +31,24 @@ settings! { "paxos":
     heartbeat: Duration = shared::HEARTBEAT;
     election_timeout: Duration = setting!("election-timeout-ms", 300,
         parse_milliseconds(2, 600_000, "at least twice heartbeat-ms"),
-        "The shortest election timeout, and the length of a lease; each timeout is drawn between this and twice this.");
+        "The minimum election timeout, and the length of a lease. Each timeout is chosen at random between this and twice this.");
     reads: ReadMode = setting!("reads", "quorum",
         words("quorum" = ReadMode::Quorum, "slot" = ReadMode::Slot, "lease" = ReadMode::Lease,
             "replicas" = ReadMode::Replicas),
-        "How reads are served: the leader asks a quorum; a read takes a slot; the leader has a lease; every replica \
-         has a lease, and writes wait for all that do.");
+        "How reads are served: confirmed by a quorum, ordered in a slot, under the leader's lease, or under a lease of \
+         each replica (writes then wait for all lease holders).");
     lease_drift_ppm: u32 = shared::LEASE_DRIFT_PPM;
     alpha: Slot = setting!("alpha", 64, parse_number(1, 10_000),
-        "How many slots may be open at a time, and how many after its own a configuration takes effect.");
-    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The most decrees that one Accept carries.");
+        "The maximum number of open slots, which is also the number of slots after which a configuration takes effect.");
+    max_batch: usize = setting!("max-batch", 64, parse_number(1, 10_000), "The maximum number of decrees in one Accept.");
     snapshot_every: u64 = setting!("snapshot-every", 10_000, parse_number(0, 1_000_000_000),
-        "A snapshot after so many executed slots; 0 for never.");
+        "The number of executed slots between snapshots; 0 for no snapshots.");
     snapshot_keep: u64 = setting!("snapshot-keep", 1000, parse_number(0, 1_000_000_000),
-        "How many slots before a snapshot are kept for nodes that lag a little.");
+        "The number of slots before a snapshot that are kept for slightly lagging nodes.");
     chunk_bytes: usize = setting!("chunk-bytes", 65_536, parse_number(1, 16_777_216),
-        "The bytes of one piece of a snapshot.");
+        "The size of a snapshot chunk, in bytes.");
     catch_up_lag: u64 = setting!("catch-up-lag", 16, parse_number(0, 1_000_000),
-        "How many slots a learner may lack when it becomes an acceptor.");
+        "The number of slots by which a learner may lag when it becomes an acceptor.");
     catch_up_timeout: Duration = shared::CATCH_UP_TIMEOUT;
     request_timeout: Duration = shared::REQUEST_TIMEOUT;
     session_capacity: usize = shared::SESSION_CAPACITY;
@@ -70,8 +70,8 @@ impl Settings {
         let settings = Settings::read(given)?;
         if settings.election_timeout < 2 * settings.heartbeat {
             return Err(ConfigError(format!(
-                "election-timeout-ms={} is less than twice heartbeat-ms={}: others would try to lead beside a live \
-                 leader; raise the one or lower the other",
+                "election-timeout-ms={} is less than twice heartbeat-ms={}, so nodes would start ballots against a live \
+                 leader; raise the timeout or shorten the heartbeat interval",
                 settings.election_timeout.as_millis(),
                 settings.heartbeat.as_millis()
             )));

@@ -2,13 +2,13 @@
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B27 more Easy "checkpoint-minority":
-        "takes a checkpoint for stable when f + 1 replicas hold it",
+        "treats a checkpoint as stable when f + 1 replicas hold it",
         source: "Castro and Liskov 2002, §4.4",
         test: "register" under "traitors,partition" with "snapshot-every=4",
         finding: "a stable checkpoint that no quorum holds (B-I7)",
         mistake: StableQuorum(|_, faulty| faulty + 1);
     B31 more Easy "catches-up-from-f":
-        "believes f replicas about a checkpoint or a committed batch",
+        "trusts f replicas about a checkpoint or a committed batch",
         source: "Castro and Liskov 2002, §4.4",
         test: "register" under "traitors,partition",
         finding: "different batches executed (B-I2), different states (B-I3)",

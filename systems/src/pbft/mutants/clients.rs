@@ -2,7 +2,7 @@
 
 crate::skeleton::rules::planted_bugs! { "pbft":
     B26 more Easy "client-accepts-one-reply":
-        "believes the first reply instead of waiting for f + 1 equal ones",
+        "accepts the first reply instead of waiting for f + 1 matching ones",
         source: "Castro and Liskov 2002, §4.2",
         test: "register" under "traitors",
         finding: "linearizability",
@@ -14,7 +14,7 @@ crate::skeleton::rules::planted_bugs! { "pbft":
         finding: "linearizability",
         mistake: AcceptsRequests(|_| true);
     B30 more Easy "executed-twice":
-        "executes a request again that a new primary proposes again",
+        "executes a request again when a new primary re-proposes it",
         source: "Castro and Liskov 2002, §4.3",
         test: "counter" under "traitors,partition" at "view",
         finding: "a request executed twice (B-I4)",

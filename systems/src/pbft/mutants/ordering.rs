@@ -11,10 +11,10 @@ crate::skeleton::rules::planted_bugs! { "pbft":
         "executes a batch after 2f commits instead of 2f + 1",
         source: "Castro and Liskov 2002, §4.3",
         test: "register" under "traitors,partition" at "execute",
-        finding: "a batch executed that no quorum prepared (B-I6)",
+        finding: "an executed batch that no quorum prepared (B-I6)",
         mistake: CommitQuorum(|quorum| quorum - 1);
     B28 more Medium "prepared-with-2f":
-        "takes a batch for prepared when 2f replicas have accepted it instead of 2f + 1",
+        "treats a batch as prepared after 2f replicas accepted it instead of 2f + 1",
         source: "Castro and Liskov 2002, §4.3",
         test: "register" under "traitors,partition",
         finding: "two batches prepared for one sequence number and view (B-I1)",

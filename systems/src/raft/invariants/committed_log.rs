@@ -159,14 +159,14 @@ impl CommittedLog {
         let Position { term, index } = at;
         match self.get(index) {
             None => Err(format!(
-                "{what} the entry at {index} of term {term}, which nobody has committed"
+                "{what} the entry at {index} of term {term}, which is not committed"
             )),
             Some(known) if known.term != term => Err(format!(
-                "{what} the entry at {index} of term {term}; committed is the one of term {}",
+                "{what} the entry at {index} of term {term}, but the committed entry has term {}",
                 known.term
             )),
             Some(known) if digest.is_some_and(|digest| digest != known.digest) => Err(format!(
-                "{what} another payload at {index} than the committed one of term {term}"
+                "{what} a payload at {index} that differs from the committed one of term {term}"
             )),
             Some(_) => Ok(()),
         }

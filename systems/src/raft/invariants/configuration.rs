@@ -81,13 +81,13 @@ impl Configuration {
             return match log.entry(index).and_then(|entry| entry.config()) {
                 Some(found) if found == config => Ok(()),
                 _ => Err(format!(
-                    "the configuration in force is of {index}, and the log has none there"
+                    "the active configuration has index {index}, but the log has no configuration there"
                 )),
             };
         }
         match self.committed.range(..=base).next_back() {
             Some((place, known)) if *known != *config => Err(format!(
-                "the configuration in force, as of {base}, is not the one that was committed at {place}"
+                "the active configuration as of {base} is not the one that was committed at {place}"
             )),
             _ => Ok(()),
         }
@@ -101,7 +101,7 @@ fn newest_is_in_force(step: &NodeStep<'_>, first: Index, last: Index) -> Result<
         .find(|index| log.entry(*index).is_some_and(|e| e.config().is_some()));
     match newest {
         Some(index) if step.raft.configs().latest_index() < index => Err(format!(
-            "the configuration at {index} was appended and is not in force"
+            "the configuration at {index} was appended but is not active"
         )),
         _ => Ok(()),
     }

@@ -107,7 +107,7 @@ fn held_by_majority(
         .map(|node| node.to_string())
         .collect();
     Err(format!(
-        "the entry at {index} of term {} is {word}, and durable only at [{}]",
+        "the entry at {index} of term {} is {word}, but durable only at [{}]",
         committed.term,
         holders.join(", ")
     ))

@@ -22,7 +22,7 @@ impl ElectionSafety {
                 if !config.is_voter(step.node)
                     && !step.raft.configs().iter().any(|(_, c)| c.is_voter(step.node))
                 {
-                    return Err(format!("it leads term {term} and is not a voter"));
+                    return Err(format!("it leads term {term} but is not a voter"));
                 }
             }
         }

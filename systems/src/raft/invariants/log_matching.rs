@@ -56,7 +56,7 @@ impl LogMatching {
             let before = log.term_at(index - 1);
             let at = entry.at;
             if at.index != index {
-                return Err(format!("the entry at {index} says that it is at {}", at.index));
+                return Err(format!("the entry at {index} claims index {}", at.index));
             }
             let (known, known_before) = self.entries.entry(at).or_insert((digest, before));
             if *known != digest {

@@ -27,18 +27,16 @@ impl Monotone {
         let raft = step.raft;
         let (commit, applied) = (raft.commit(), raft.machine().applied());
         if applied > commit {
-            return Err(format!(
-                "it applied {applied} and knows only {commit} to be committed"
-            ));
+            return Err(format!("it applied {applied}, but its commit index is {commit}"));
         }
         let last = raft.log().last().index;
         if commit > last {
             return Err(format!(
-                "it knows {commit} to be committed, and its log ends at {last}"
+                "its commit index is {commit}, but its log ends at {last}"
             ));
         }
         if let Some(before) = step.before.filter(|before| before.running) {
-            let fell = |name, was, is| Err(format!("its {name} index fell from {was} to {is}"));
+            let fell = |name, was, is| Err(format!("its {name} index decreased from {was} to {is}"));
             if commit < before.commit {
                 return fell("commit", before.commit, commit);
             }
@@ -53,7 +51,7 @@ impl Monotone {
         let durable = raft.log().durable();
         if commit > durable {
             return Err(format!(
-                "as leader it committed {commit}, and only {durable} is durable at itself"
+                "as leader it committed {commit}, but its own log is durable only up to {durable}"
             ));
         }
         let (term, matched) = self.matched.get_or_insert_with(step.node, Default::default);
@@ -77,7 +75,7 @@ impl Monotone {
                 // What is known of a follower is known of its disk.
                 if let Some(now) = now.filter(|now| now.matched < *was && now.disk == *disk) {
                     let is = now.matched;
-                    return Err(format!("its match index of {node} fell from {was} to {is}"));
+                    return Err(format!("its match index for {node} decreased from {was} to {is}"));
                 }
             }
             matched.clear();

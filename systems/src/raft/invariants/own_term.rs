@@ -16,7 +16,7 @@ pub(super) fn check(traces: &[Trace]) -> Result<(), String> {
             && entry_term != term
         {
             return Err(format!(
-                "as leader of term {term} it committed {index}, an entry of term {entry_term}, by counting"
+                "as leader of term {term} it committed {index}, an entry of term {entry_term}, by counting replicas"
             ));
         }
     }

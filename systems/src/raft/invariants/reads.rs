@@ -40,7 +40,7 @@ impl Reads {
                     let floor = self.floors.remove(&(step.node, *id)).unwrap_or(0);
                     if *index < floor {
                         return Err(format!(
-                            "a read was served at {index}; {floor} was acknowledged before it came"
+                            "a read was served at {index}, but {floor} was acknowledged before it began"
                         ));
                     }
                 }

@@ -86,11 +86,14 @@ impl TraceJudge {
         let node = status.node;
         let earlier = self.terms.insert(node, status.term).unwrap_or(0);
         if status.term < earlier {
-            let what = format!("its term fell from {earlier} to {}", status.term);
+            let what = format!("its term decreased from {earlier} to {}", status.term);
             return Err(Breach::new(votes::NAME, node, what));
         }
         if status.applied > status.committed {
-            let what = format!("it applied {} of {} committed", status.applied, status.committed);
+            let what = format!(
+                "it applied {}, but its commit index is {}",
+                status.applied, status.committed
+            );
             return Err(Breach::new(super::monotone::NAME, node, what));
         }
         Ok(())
@@ -105,10 +108,10 @@ impl TraceJudge {
         match self.cast.after(voter, term, candidate) {
             None => Ok(()),
             Some(None) => Err(format!(
-                "{voter} forgot its vote for {candidate} in term {term}, which had counted"
+                "{voter} forgot its vote for {candidate} in term {term}, which had been counted"
             )),
             Some(Some(other)) => Err(format!(
-                "{voter} voted for {other} in term {term} after its vote for {candidate}, which counted"
+                "{voter} voted for {other} in term {term} after its vote for {candidate} had been counted"
             )),
         }
     }

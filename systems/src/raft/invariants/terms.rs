@@ -26,7 +26,7 @@ impl Terms {
             _ => None,
         });
         made_up.map_or(Ok(()), |term| {
-            Err(format!("it took on term {term}, in which nobody has campaigned"))
+            Err(format!("it adopted term {term}, in which no node has campaigned"))
         })
     }
 }
@@ -44,7 +44,7 @@ mod tests {
         let ahead = terms.check(&[Trace::TermChanged { term: 2 }]);
         assert_eq!(
             ahead,
-            Err("it took on term 2, in which nobody has campaigned".to_owned())
+            Err("it adopted term 2, in which no node has campaigned".to_owned())
         );
     }
 }

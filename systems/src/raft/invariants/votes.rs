@@ -53,7 +53,7 @@ impl Votes {
         }
         let earlier = self.terms.get_or_insert_with(node, || term);
         if term < *earlier {
-            return Err(format!("its term fell from {earlier} to {term}"));
+            return Err(format!("its term decreased from {earlier} to {term}"));
         }
         *earlier = term;
         if step.durable >= step.raft.hard_state_at() {

@@ -9,17 +9,17 @@ crate::skeleton::rules::planted_bugs! { "raft":
         test: "set" under "kill,disk-crash" at "acknowledge",
         finding: "a commit without a durable majority (R-I6); acknowledged elements are lost",
         mistake: AppendAckGate(|| Gate::Open);
-    R45 core Medium "leader-counts-unsynced-self": "as leader counts its own entries before they are durable",
+    R45 core Medium "leader-counts-unsynced-self": "as leader, counts its own entries before they are durable",
         source: "etcd #14370; thesis §10.2.1",
         test: "set" under "kill,disk-crash,partition-one" at "acknowledge",
         finding: "a commit beyond the leader's durable log (R-I8, R-I6); acknowledged elements are lost",
         mistake: LeaderHolds(|_, last| last);
-    R46 more Hard "hardstate-fsync-skipped": "lets a vote leave before it is durable",
+    R46 more Hard "hardstate-fsync-skipped": "sends a vote before it is durable",
         source: "raft-rs #372; paper figure 2",
         test: "append" under "kill,disk-crash,partition-flapping" at "vote" with "prevote=off",
-        finding: "a vote counted twice (R-I7), two leaders of one term (R-I1)",
+        finding: "a vote counted twice (R-I7), two leaders in one term (R-I1)",
         mistake: VoteGate(|| Gate::Open);
-    R47 core Hard "truncate-front-to-back": "removes a conflicting suffix entry by entry, the oldest first",
+    R47 core Hard "truncate-front-to-back": "truncates a conflicting suffix entry by entry, oldest first",
         source: "braft #119",
         test: "append" under "partition-minority,kill,disk-crash" at "truncate" with "prevote=off",
         finding: "a hole in the log on recovery (R-I3): the node refuses to start",
@@ -30,17 +30,17 @@ crate::skeleton::rules::planted_bugs! { "raft":
         finding: "a hole in the log on recovery (R-I3); acknowledged elements are lost",
         mistake: ReleaseAfter(|_| Lsn(0));
     R49 core Medium "corruption-treated-as-end-of-log":
-        "ends a log that is damaged in the middle there, and goes on as a voter",
+        "truncates its log at a corrupt record and continues as a voter",
         source: "Jepsen: NATS 2.12.1; NuRaft #185; Protocol-Aware Recovery, FAST 2018",
         test: "set" under "disk-flipped-bit,partition" at "rot",
         finding: "acknowledged elements are lost (R-I6)",
         mistake: MayStartFromDamagedLog(|| true);
-    R91 more Medium "restart-brings-back-removed-entries": "after a restart has entries again that it had removed from its log",
+    R91 more Medium "restart-brings-back-removed-entries": "restores truncated entries when it restarts",
         source: "paper figure 2, AppendEntries 3",
         test: "append" under "partition-leader,kill" at "truncate",
-        finding: "an entry behind another one than in other logs (R-I3)",
+        finding: "logs disagree on the predecessor of an entry (R-I3)",
         mistake: ReplaysRemovals(|| false);
-    R92 more Medium "torn-record-taken": "takes the last record of its log without looking at the checksum",
+    R92 more Medium "torn-record-taken": "does not verify the checksum of its last log record",
         source: "Pillai et al., All file systems are not created equal, OSDI 2014",
         test: "append" under "kill" at "append",
         finding: "one entry with two payloads (R-I3)",

@@ -1,39 +1,39 @@
 //! Mutants of reads.
 
 crate::skeleton::rules::planted_bugs! { "raft":
-    R63 core Easy "read-local-at-leader": "as leader answers reads without asking anybody",
+    R63 core Easy "read-local-at-leader": "as leader, serves reads without confirming its leadership",
         source: "etcd #741; Hoverbear/raft-rs #107",
         test: "register" under "partition-leader" with "check-quorum=off",
         finding: "a stale read (R-I11)",
         mistake: MayReadLocally(|leader| leader);
-    R64 core Easy "read-local-at-any-node": "answers reads from whatever it has applied",
+    R64 core Easy "read-local-at-any-node": "serves reads from its local state on any node",
         source: "paper §8",
         test: "register" under "none",
         finding: "a stale read (R-I11)",
         mistake: MayReadLocally(|_| true);
     R65 core Easy "readindex-before-term-commit":
-        "takes its commit index as a read index before an entry of its term is committed",
+        "uses its commit index as the read index before an entry of its term is committed",
         source: "etcd #12680; raft-rs #1634; RedisRaft #18",
         test: "register" under "partition-leader,kill" at "lead",
         finding: "a stale read (R-I11)",
         mistake: MayTakeReadIndex(|_| true);
-    R66 core Medium "readindex-reuses-old-acks": "lets an answer to an earlier heartbeat confirm a read",
+    R66 core Medium "readindex-reuses-old-acks": "lets a response to an earlier heartbeat confirm a read",
         source: "etcd-io/raft #397",
         test: "register" under "partition-minority,packets" at "read" with "check-quorum=off",
         finding: "a stale read (R-I11)",
         mistake: ConfirmedRound(|_, latest| latest);
-    R68 core Medium "readindex-no-apply-wait": "answers a read before its read index is applied",
+    R68 core Medium "readindex-no-apply-wait": "serves a read before its read index is applied",
         source: "thesis §6.4; TiKV #9208",
         test: "register" under "none" with "apply-delay-us=20000",
         finding: "a stale read (R-I11)",
         mistake: MayAnswerRead(|_, _| true);
-    R69 core Medium "lease-ignores-drift": "takes the whole election timeout for its lease",
+    R69 core Medium "lease-ignores-drift": "uses the full election timeout as its lease",
         source: "TiKV #964 and #1127; YugabyteDB #16",
         test: "register" under "none" at "lease"
             with "reads=lease", "lease-drift-ppm=300000", "check-quorum=off", "election-timeout-ms=1000", "heartbeat-ms=100",
         finding: "a stale read (R-I11)",
         mistake: LeaseLength(|election_timeout, _| election_timeout);
-    R70 more Medium "lease-from-reply-time": "counts its lease from when an answer came",
+    R70 more Medium "lease-from-reply-time": "starts its lease when a response arrives, not when the heartbeat was sent",
         source: "thesis §6.4.1",
         test: "register" under "packets,partition-leader" at "lease" with "reads=lease", "check-quorum=off",
         finding: "a stale read (R-I11)",
@@ -43,7 +43,7 @@ crate::skeleton::rules::planted_bugs! { "raft":
         test: "register" under "pause" at "read" with "reads=lease",
         finding: "a stale read (R-I11)",
         mistake: LeaseElapsed(|_, by_ticks| by_ticks);
-    R72 more Medium "lease-survives-transfer": "keeps its lease after telling another node to campaign",
+    R72 more Medium "lease-survives-transfer": "keeps its lease during a leadership transfer",
         source: "thesis §6.4.1; CockroachDB #133764",
         test: "register" under "membership,partition-leader" at "lease" with "reads=lease", "check-quorum=off",
         finding: "a stale read (R-I11)",

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 crate::skeleton::rules::planted_bugs! { "raft":
-    R73 core Easy "no-dedup": "applies a request again that is sent again",
+    R73 core Easy "no-dedup": "applies a retried request again",
         source: "RedisRaft #52 and #13",
         test: "counter" under "partition-leader,kill",
         finding: "a request takes effect twice (R-I13); increments are applied twice",
         mistake: WasApplied(|_, _| false);
-    R75 more Medium "session-expiry-by-local-clock": "forgets sessions by each node's own clock",
+    R75 more Medium "session-expiry-by-local-clock": "expires sessions by each node's local clock",
         source: "thesis §6.3",
         test: "counter" under "clock,pause",
         finding: "different states (R-I12); increments are applied twice",
         mistake: ExpiresSessions(|idle| idle > Duration::from_millis(700));
-    R76 core Easy "nondeterministic-apply": "now and then, by its own chance, puts an element before the last one",
+    R76 core Easy "nondeterministic-apply": "sometimes inserts an element before the last one, by a node-local random choice",
         source: "common knowledge; paper §2",
         test: "append" under "none",
         finding: "different states (R-I12); lists that disagree",

@@ -79,9 +79,7 @@ impl CommittedLog {
 
     pub(super) fn check_proposal(&mut self, node: NodeId, zxid: Zxid, digest: u64) -> Result<(), String> {
         if zxid.counter == 0 {
-            return Err(format!(
-                "it proposed {zxid}, which is no transaction's identifier"
-            ));
+            return Err(format!("it proposed {zxid}, which is not a valid transaction ID"));
         }
         match self.proposed.insert(zxid, (node, digest)) {
             Some((earlier, _)) => Err(format!("{earlier} and {node} both proposed {zxid}")),
@@ -146,7 +144,7 @@ impl CommittedLog {
                 && *proposed != digest
             {
                 return Err(format!(
-                    "it committed another transaction as {zxid} than was proposed"
+                    "it committed a transaction as {zxid} that differs from the proposed one"
                 ));
             }
             self.txns.push(CommittedTxn { zxid, digest, epoch });
@@ -163,9 +161,9 @@ impl CommittedLog {
 
     fn relied_on(&self, zxid: Zxid, digest: u64) -> Result<(), String> {
         match self.index_of(zxid).map(|place| self.txns[place]) {
-            None => Err(format!("it relied on {zxid}, which nobody has committed")),
+            None => Err(format!("it relied on {zxid}, which is not committed")),
             Some(known) if known.digest != digest => Err(format!(
-                "it relied on another transaction as {zxid} than is committed"
+                "it relied on a transaction {zxid} that differs from the committed one"
             )),
             Some(_) => Ok(()),
         }

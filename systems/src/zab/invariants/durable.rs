@@ -81,7 +81,7 @@ fn held_by_quorum(step: &NodeStep<'_>, committed: &CommittedTxn, word: &str) -> 
     let holders = voters.iter().filter(|node| holds(node));
     let holders: Vec<String> = holders.map(ToString::to_string).collect();
     Err(format!(
-        "{zxid} is {word}, and durable only at [{}]",
+        "{zxid} is {word}, but durable only at [{}]",
         holders.join(", ")
     ))
 }

@@ -98,12 +98,12 @@ fn check_quorum(agree: &BTreeSet<NodeId>, voters: &[NodeId], confirmed: bool) ->
     let count = agree.iter().filter(|node| voters.contains(node)).count();
     if count <= voters.len() / 2 {
         return Err(format!(
-            "it looks no further with {count} of {} votes",
+            "it ended the election with {count} of {} votes",
             voters.len()
         ));
     }
     if !confirmed {
-        return Err("it joins a leader that has not said that it leads".to_owned());
+        return Err("it joined a leader that has not confirmed its leadership".to_owned());
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::zab::types::{Epoch, Epochs, Trace, Zxid};
 
 pub(super) const NAME: (&str, &str) = ("Z-I6", "epochs");
 pub(super) const ADOPTION: (&str, &str) = ("Z-I7", "adopted history");
-const ESTABLISHED: (&str, &str) = ("Z-I1", "one leader an epoch");
+const ESTABLISHED: (&str, &str) = ("Z-I1", "one leader per epoch");
 
 /// The checks that need only the node's own past.
 pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
@@ -22,20 +22,20 @@ pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
     let last = step.zab.log().last().epoch;
     if accepted < current || accepted < last {
         return Err(format!(
-            "it has agreed to epoch {accepted}, adopted {current}, and has a transaction of epoch {last}"
+            "it has accepted epoch {accepted}, adopted {current}, and has a transaction of epoch {last}"
         ));
     }
     // In the middle of a synchronisation its log is ahead of the epoch that it has adopted.
     if step.zab.is_in_broadcast() && current < last {
         return Err(format!(
-            "it follows broadcasts of epoch {last} and has adopted epoch {current}"
+            "it follows broadcasts of epoch {last} but has adopted epoch {current}"
         ));
     }
     if let Some(before) = step.earlier()
         && (accepted < before.epochs.accepted || current < before.epochs.current)
     {
         return Err(format!(
-            "its epochs fell from {:?} to {:?}",
+            "its epochs decreased from {:?} to {:?}",
             before.epochs,
             step.zab.epochs()
         ));
@@ -73,8 +73,9 @@ impl EpochLeaders {
             },
             Trace::EpochAckCounted { epoch, from } => match self.counted.insert((*epoch, *from), node) {
                 Some(earlier) if earlier != node => {
-                    let what =
-                        format!("{from}'s agreement to epoch {epoch} counted for {earlier} and for {node}");
+                    let what = format!(
+                        "{from}'s acceptance of epoch {epoch} was counted by both {earlier} and {node}"
+                    );
                     Err(Breach::new(NAME, node, what))
                 }
                 _ => Ok(()),
@@ -117,7 +118,7 @@ impl EpochLeaders {
         }
         if view.durable_epochs.current < epoch {
             return Err(format!(
-                "{from} acknowledged the history of epoch {epoch}, and has adopted epoch {} durably",
+                "{from} acknowledged the history of epoch {epoch}, but its durable epoch is {}",
                 view.durable_epochs.current
             ));
         }
@@ -127,7 +128,7 @@ impl EpochLeaders {
         };
         if !holds {
             return Err(format!(
-                "{from} acknowledged the history of epoch {epoch} without {last}, durably"
+                "{from} acknowledged the history of epoch {epoch} before {last} was durable"
             ));
         }
         Ok(())

@@ -53,7 +53,7 @@ impl Judge<Trace> for TraceJudge {
                 if *epoch >= earlier {
                     return Ok(());
                 }
-                let what = format!("it agreed to epoch {epoch} after epoch {earlier}");
+                let what = format!("it accepted epoch {epoch} after epoch {earlier}");
                 Err(breach(epochs::NAME)(what))
             }
             _ => Ok(()),

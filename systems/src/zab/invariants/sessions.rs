@@ -49,7 +49,7 @@ impl SessionOrder {
                 self.open.remove(&(node, *id));
                 match zxid {
                     Some(zxid) if zxid > applied => {
-                        Err(format!("it answered {zxid} and had applied {applied}"))
+                        Err(format!("it acknowledged {zxid} but had applied only {applied}"))
                     }
                     _ => Ok(()),
                 }
@@ -133,7 +133,7 @@ impl Barriers {
                         && *applied < committed
                     {
                         return Err(format!(
-                            "a read was answered as of {applied}, and {committed} was committed when it was asked for"
+                            "a read was served as of {applied}, but {committed} was committed before it began"
                         ));
                     }
                 }

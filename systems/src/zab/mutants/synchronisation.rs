@@ -6,7 +6,7 @@ use crate::skeleton::rules::Gate;
 
 crate::skeleton::rules::planted_bugs! { "zab":
     Z16 more Medium "current-epoch-set-at-uptodate":
-        "adopts the epoch when it is told to serve, after it has acknowledged the history",
+        "adopts the epoch at UPTODATE, after it has acknowledged the history",
         source: "ZOOKEEPER-1282",
         test: "register" under "kill,partition" at "sync",
         finding: "an acknowledgement without the epoch (Z-I7)",
@@ -14,67 +14,67 @@ crate::skeleton::rules::planted_bugs! { "zab":
     Z17 core Hard "current-epoch-before-history": "adopts the epoch before it has the epoch's history",
         source: "ZOOKEEPER-4643",
         test: "set" under "kill,partition" at "sync" with "snapshot-every=0",
-        finding: "an epoch without what was committed (Z-I5), a commit that is gone (Z-I4); lost elements",
+        finding: "an epoch lacks committed transactions (Z-I5), a commit is lost (Z-I4); lost elements",
         mistake: AdoptsAt(|moment| moment == SyncPoint::Begun);
     Z19 core Hard "newleader-ack-before-persist": "acknowledges the history before it is durable",
         source: "ZOOKEEPER-3911; ZOOKEEPER-4646; ZOOKEEPER-3023; ZOOKEEPER-4785",
         test: "set" under "kill,disk-crash" at "sync",
         finding: "an acknowledgement without the history (Z-I7); lost elements",
         mistake: NewLeaderGate(|| Gate::Open);
-    Z20 core Medium "newleader-sent-too-early": "sends NEWLEADER before the history that it is about",
+    Z20 core Medium "newleader-sent-too-early": "sends NEWLEADER before the history",
         source: "ZOOKEEPER-3104",
         test: "set" under "kill,partition" at "sync",
         finding: "an acknowledgement without the history (Z-I7)",
         mistake: NewLeaderPlace(|| NewLeaderTiming::BeforeHistory);
     Z21 core Medium "memory-db-retained-across-election":
-        "counts its state as loaded up to the end of its log when it loses its leader",
+        "treats its whole log as applied when it loses its leader",
         source: "ZOOKEEPER-2845",
         test: "set" under "partition-leader,partition" at "lead",
         finding: "transactions that are never applied (Z-I10); lost elements",
         mistake: Loaded(|_, last| last);
-    Z22 core Medium "diff-without-trunc": "does not have a learner drop what is not in the leader's log",
+    Z22 core Medium "diff-without-trunc": "does not truncate a learner's transactions that are missing from the leader's log",
         source: "ZOOKEEPER-1154",
         test: "register" under "partition-leader" at "truncate",
-        finding: "other transactions than are committed (Z-I2, Z-I8)",
+        finding: "a node's transactions differ from the committed ones (Z-I2, Z-I8)",
         mistake: HowTo(|behind| match how(behind) {
             SyncMode::Trunc(_) => SyncMode::Diff,
             right => right,
         });
-    Z23 core Medium "trunc-one-too-many": "drops the last transaction to be kept, too",
+    Z23 core Medium "trunc-one-too-many": "truncates one transaction too many",
         source: "ZOOKEEPER-1156",
         test: "set" under "partition-leader" at "truncate",
-        finding: "a gap in a log (Z-I8), a commit that is gone (Z-I4)",
+        finding: "a gap in a log (Z-I8), a commit is lost (Z-I4)",
         mistake: Kept(|_, before| before);
     Z25 more Medium "trunc-crosses-epoch":
-        "has a learner drop what comes after a transaction of another epoch than its last one",
+        "sends TRUNC across an epoch boundary",
         source: "LearnerHandler.queueCommittedProposals",
         test: "register" under "partition-leader,partition-flapping" at "lead",
-        finding: "other transactions than are committed (Z-I2, Z-I8)",
+        finding: "a node's transactions differ from the committed ones (Z-I2, Z-I8)",
         mistake: HowTo(|behind| match (how(behind), behind.common) {
             (SyncMode::Snap, Some(common)) if common >= behind.their_base => SyncMode::Trunc(common),
             (right, _) => right,
         });
     Z26 core Medium "partial-snap-then-diff":
-        "keeps the part of a leader's state that has come when the rest does not",
+        "keeps a partial state transfer",
         source: "ZOOKEEPER-3642; ZOOKEEPER-2872; ZOOKEEPER-5094",
         test: "set" under "partition-flapping,kill" at "snapshot"
             with "snapshot-every=5", "snapshot-keep=0", "piece-keys=1",
-        finding: "a state that is no replay (Z-I10); lost elements",
+        finding: "the state differs from a replay of the log (Z-I10); lost elements",
         mistake: HalfAStateStays(|half| half);
     Z28 core Hard "committedlog-hole":
-        "does not pass on to later learners what it got while it was synchronised itself",
+        "omits the transactions that it received during synchronisation when it synchronises others",
         source: "ZOOKEEPER-4925",
         test: "set" under "kill,partition" at "sync" with "snapshot-every=0",
         finding: "a gap in a log (Z-I8); lost elements",
         mistake: IsListed(|during_sync| !during_sync);
     Z29 core Medium "sync-applies-outstanding-as-committed":
-        "commits everything that it has when it is told to serve",
+        "commits its whole log at UPTODATE",
         source: "ZOOKEEPER-4394; ZOOKEEPER-962",
         test: "register" under "kill,partition" at "lead",
-        finding: "a commit that no quorum has made (Z-I2)",
+        finding: "a commit without a quorum (Z-I2)",
         mistake: CommittedAfterSync(|_, last| last);
     Z30 core Easy "learner-misses-window-commits":
-        "sends a learner nothing of what is proposed until it is told to serve",
+        "sends a learner no proposals before UPTODATE",
         source: "ZOOKEEPER-1551",
         test: "register" under "kill,partition-one",
         finding: "a gap in a log (Z-I8)",

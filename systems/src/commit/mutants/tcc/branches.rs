@@ -1,45 +1,45 @@
 //! Mutants of the phases of a branch.
 
 crate::skeleton::rules::planted_bugs! { "tcc":
-    T31 core Easy "empty-cancel-releases": "lets go of money that it never froze, when it is told to cancel",
+    T31 core Easy "empty-cancel-releases": "on cancel, releases money that it never reserved",
         source: "Seata, empty rollback",
         test: "transfers" under "packets" with "silence-percent=10",
-        finding: "money from nowhere (conservation)",
+        finding: "money is created (conservation)",
         mistake: TakesBackWhatItNeverDid(|told_what| told_what);
-    T32 core Medium "try-after-cancel": "freezes money for a transaction that it was told to cancel before",
+    T32 core Medium "try-after-cancel": "reserves money for a transaction that was already cancelled",
         source: "Seata #3997, suspension",
         test: "transfers" under "packets" at "late" with "vote-timeout-ms=10",
-        finding: "a transaction is never over (C-I4)",
+        finding: "a transaction never finishes (C-I4)",
         mistake: Bars(|| false);
-    T33 core Easy "confirm-not-idempotent": "confirms again what it is told again to confirm",
+    T33 core Easy "confirm-not-idempotent": "repeats a confirm when the request is duplicated",
         source: "Seata, idempotence",
         test: "transfers" under "packets" at "tell",
-        finding: "money from nowhere (conservation)",
+        finding: "money is created (conservation)",
         mistake: DoesAgain(|commit| commit);
-    T34 more Easy "cancel-not-idempotent": "cancels again what it is told again to cancel",
+    T34 more Easy "cancel-not-idempotent": "repeats a cancel when the request is duplicated",
         source: "Seata, idempotence",
         test: "transfers" under "packets" at "tell",
-        finding: "money from nowhere (conservation)",
+        finding: "money is created (conservation)",
         mistake: DoesAgain(|commit| !commit);
-    T35 core Easy "confirm-with-missing-try": "confirms once everybody has answered, whatever they answered",
+    T35 core Easy "confirm-with-missing-try": "confirms once all participants have responded, even if some refused",
         source: "the rule of TCC: all tries, or no confirmation",
         test: "transfers" under "none",
-        finding: "money is lost or from nowhere (conservation)",
+        finding: "money is lost or created (conservation)",
         mistake: Verdict(|yes, no, participants| (yes + no == participants).then_some(yes > 0));
-    T36 core Easy "try-checks-without-freezing": "looks whether there is enough money, and freezes none",
+    T36 core Easy "try-checks-without-freezing": "checks the balance but reserves no money",
         source: "Helland 2007, tentative operations; Seata",
         test: "transfers" under "none",
         finding: "an account is overdrawn (no overdraft)",
         mistake: Freezes(|| false);
     T37 core Medium "fence-not-atomic-with-business":
-        "writes down in two records what becomes of the money, and that it is done",
+        "writes the balance change and the completion marker in separate records",
         source: "Seata #6374, #3997",
         test: "transfers" under "kill,disk-crash" at "settle",
-        finding: "money from nowhere (conservation)",
+        finding: "money is created (conservation)",
         mistake: FenceIsAtomic(|| false);
-    T38 more Easy "phase2-not-retried": "tells only once whether to confirm or to cancel",
+    T38 more Easy "phase2-not-retried": "never retries a confirm or cancel",
         source: "Seata #3558",
         test: "transfers" under "kill,packets" at "tell",
-        finding: "money is lost or from nowhere (conservation)",
+        finding: "money is lost or created (conservation)",
         mistake: TellsAgain(|| false);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 crate::skeleton::rules::planted_bugs! { "basic-paxos":
-    P05 core Medium "prepare-sets-accepted": "takes what a Prepare wishes as accepted",
+    P05 core Medium "prepare-sets-accepted": "accepts the value carried in a Prepare",
         source: "lecture notes on Paxos, where Prepare carries a value",
         test: "once" under "packets" at "accept",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
@@ -13,32 +13,32 @@ crate::skeleton::rules::planted_bugs! { "basic-paxos":
         test: "once" under "packets" at "accept",
         finding: "a vote below a promise (P-I4)",
         mistake: MayAccept(|_, _| true);
-    P07 core Hard "accept-does-not-raise-promise": "leaves its promise as it was when it accepts",
+    P07 core Hard "accept-does-not-raise-promise": "does not raise its promise when it accepts",
         source: "The bug in Paxos Made Simple; CASSANDRA-17162",
         test: "once" under "packets" at "accept",
         finding: "a vote above the promise, and below it later (P-I4)",
         mistake: PromisedByAccepting(|promised, _| promised);
-    P08 core Medium "promise-not-durable": "does not write down what it promises",
+    P08 core Medium "promise-not-durable": "does not persist its promises",
         source: "Paxos Made Simple §2.5",
         test: "once" under "kill,disk-crash" at "promise",
         finding: "a promise is forgotten (P-I4)",
         mistake: PromiseIsWritten(|| false);
-    P09 core Medium "accepted-not-durable": "does not write down what it accepts",
+    P09 core Medium "accepted-not-durable": "does not persist its votes",
         source: "Paxos Made Simple §2.5; Scylla #6149",
         test: "once" under "kill,disk-crash" at "accept",
         finding: "a vote is forgotten (P-I4)",
         mistake: VoteIsWritten(|| false);
-    P13 more Easy "promise-omits-accepted": "leaves out of a promise what it has accepted",
+    P13 more Easy "promise-omits-accepted": "omits its accepted value from a promise",
         source: "Paxos Made Simple §2.2, phase 1b",
         test: "once" under "packets" at "accept",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
         mistake: ReportsVote(|_| false);
-    P18 more Easy "accept-strictly-greater": "accepts only above what it promised",
+    P18 more Easy "accept-strictly-greater": "accepts only in ballots strictly above its promise",
         source: "lecture notes on Paxos",
         test: "once" under "none",
         finding: "nothing is ever chosen",
         mistake: MayAccept(|ballot, promised| ballot > promised);
-    P21 core Hard "state-expires": "forgets what it promised and accepted after a while in which nobody asked",
+    P21 core Hard "state-expires": "forgets its promise and vote after an idle period",
         source: "Scylla #6149",
         test: "once" under "pause,partition" at "accept" with "request-timeout-ms=2000",
         finding: "a promise or a vote is forgotten (P-I4)",

@@ -4,7 +4,7 @@ use crate::paxos::Ballot;
 use crate::replica::NodeId;
 
 crate::skeleton::rules::planted_bugs! { "basic-paxos":
-    P01 core Easy "own-value-always": "proposes what its own client wants, whatever acceptors report",
+    P01 core Easy "own-value-always": "proposes its own client's value regardless of the reported votes",
         source: "Paxos Made Simple §2.2, P2c",
         test: "once" under "packets" at "accept",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
@@ -23,7 +23,7 @@ crate::skeleton::rules::planted_bugs! { "basic-paxos":
             let voted = voted.filter_map(|(place, ballot)| Some((ballot.as_ref()?, place)));
             voted.min().map(|(_, place)| place)
         });
-    P10 core Easy "ballot-not-unique": "numbers its ballots without its own name",
+    P10 core Easy "ballot-not-unique": "omits its node ID from its ballot numbers",
         source: "Paxos Made Simple §2.5; lecture notes on Paxos",
         test: "once" under "packets",
         finding: "a ballot has two values (P-I3)",
@@ -31,7 +31,7 @@ crate::skeleton::rules::planted_bugs! { "basic-paxos":
             round,
             node: NodeId(0),
         });
-    P11 core Medium "ballot-reused-after-restart": "counts its ballots from one again after a restart",
+    P11 core Medium "ballot-reused-after-restart": "resets its ballot counter after a restart",
         source: "Paxos Made Simple §2.5; phxpaxos #145",
         test: "once" under "kill,packets" at "propose",
         finding: "a ballot has two values (P-I3)",
@@ -41,30 +41,30 @@ crate::skeleton::rules::planted_bugs! { "basic-paxos":
         test: "once" under "packets" at "accept",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
         mistake: CountsPromise(|_, _| true);
-    P14 core Easy "phase1-minority": "is content with the promises of half of the acceptors, rounded down",
+    P14 core Easy "phase1-minority": "proceeds with promises from half of the acceptors, rounded down",
         source: "Paxos Made Simple §2.2",
         test: "once" under "partition" at "accept",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
         mistake: PhaseOneNeeds(|_, acceptors| acceptors / 2);
-    P17 core Easy "half-quorum-even": "takes half of an even number of acceptors for a majority",
+    P17 core Easy "half-quorum-even": "treats half of an even number of acceptors as a majority",
         source: "Paxos Made Simple §2.2",
         test: "once" under "partition-halves" at "even",
         finding: "an unsafe proposal (P-I5), two values are chosen (P-I1)",
         mistake: Majority(|acceptors| acceptors.div_ceil(2));
-    P20 core Medium "read-without-propose": "answers a read with the vote that it found, without proposing it",
+    P20 core Medium "read-without-propose": "returns the vote that a read found without proposing it",
         source: "CASSANDRA-12126; Scylla #6299",
         test: "once" under "partition,packets" at "accept",
         finding: "a read that a later one contradicts",
         mistake: ReadProposes(|_| false);
-    P22 more Easy "nack-counts-as-promise": "counts every answer to a Prepare as a promise",
+    P22 more Easy "nack-counts-as-promise": "counts every response to a Prepare as a promise",
         source: "Paxos Made Simple §2.2",
         test: "once" under "packets",
         finding: "an unsafe proposal (P-I5)",
         mistake: RefusalPromises(|| true);
     P23 more Medium "partial-accept-reported-fail":
-        "says that a write failed when it gives up, though acceptors were asked to accept it",
+        "reports an abandoned write as definitely failed although it sent Accepts",
         source: "RedisRaft #23; Jepsen: Scylla 4.2-rc3",
         test: "once" under "partition,packets" at "accept" with "request-timeout-ms=100",
-        finding: "a write that failed is read",
+        finding: "a failed write is read",
         mistake: MayBeChosen(|_| false);
 }
