@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 
-/// A value of the store. In JSON it is itself: `null`, `7`, `"x"`, `[1, 2]`.
+/// A value in the store. Its JSON form is untagged: `null`, `7`, `"x"`, `[1, 2]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Value {
     /// The key is absent.
@@ -14,9 +14,9 @@ pub enum Value {
     Nil,
     /// An integer.
     Int(i64),
-    /// A text.
+    /// A string.
     Text(Arc<str>),
-    /// A list: shared by all copies, since it is copied far more often than it is changed.
+    /// A list. Clones share it, because it is cloned far more often than it is changed.
     List(Arc<Vec<Value>>),
 }
 
@@ -26,7 +26,7 @@ impl From<Vec<Value>> for Value {
     }
 }
 
-/// One part of a transaction.
+/// One micro-operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum MicroOp {
@@ -45,7 +45,7 @@ pub enum MicroOp {
 }
 
 impl MicroOp {
-    /// Reads `["append", key, value]` and its like. A read may have `null` in the place of what it will see, as in histories.
+    /// Parses an array such as `["append", key, value]`. As in histories, a read may have `null` in place of its result.
     pub fn from_value(part: &Value) -> Option<Self> {
         let Value::List(words) = part else { return None };
         let [Value::Text(name), Value::Text(key), rest @ ..] = &words[..] else {
@@ -62,7 +62,7 @@ impl MicroOp {
         }
     }
 
-    /// The key that it is about.
+    /// The key that it accesses.
     pub fn key(&self) -> &Arc<str> {
         match self {
             MicroOp::Read { key }
@@ -81,22 +81,22 @@ pub enum Command {
     Read { key: Arc<str> },
     /// Replace a key's value.
     Write { key: Arc<str>, value: Value },
-    /// Replace a key's value if it is what the client expects.
+    /// Replace a key's value if it equals the expected one.
     Cas {
         key: Arc<str>,
         /// The expected value; `Nil` for an absent key.
         expected: Value,
         new: Value,
     },
-    /// Remove a key.
+    /// Delete a key.
     Delete { key: Arc<str> },
-    /// Do several things at once, or none.
+    /// Execute several micro-operations atomically.
     Txn(Vec<MicroOp>),
     /// Change the members. Not part of the replicated store.
     Reconfigure(Reconfigure),
-    /// Hand leadership to another node.
+    /// Transfer leadership to another node.
     Transfer {
-        /// To whom; none lets the leader choose.
+        /// The target, or `None` to let the leader choose.
         to: Option<NodeId>,
     },
 }
@@ -112,16 +112,16 @@ impl Command {
     }
 }
 
-/// A change of the members.
+/// A membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reconfigure {
-    /// Add a node: it catches up without a vote first, then becomes a voter. The answer comes when it votes.
+    /// Add a node. It catches up as a learner, then becomes a voter. The response is sent when it is a voter.
     Join(NodeId),
     /// Add a node that never votes.
     Learn(NodeId),
     /// Remove a node.
     Leave(NodeId),
-    /// Put one node in another's place, in one change: the new one catches up first.
+    /// Replace one node with another in a single change. The new node catches up first.
     Replace {
         /// The node that leaves.
         leaves: NodeId,
@@ -133,25 +133,25 @@ pub enum Reconfigure {
 /// A client's session: a request that is retried under the same client and sequence is applied once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
-    /// The client, unique.
+    /// The unique client ID.
     pub client: u64,
-    /// Counts the client's requests from 1; one is open at a time.
+    /// The request's number, from 1. A client has one open request at a time.
     pub sequence: u64,
 }
 
 /// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// The client's session; none for a request that may be applied twice if it is sent twice.
+    /// The client's session. Without one, a request that is sent twice may be applied twice.
     pub session: Option<Session>,
     /// The command.
     pub command: Command,
-    /// How it wants it, where the system leaves a choice.
+    /// Per-request options.
     pub wish: RequestOptions,
 }
 
 impl Request {
-    /// A request that leaves every choice to the cluster.
+    /// A request with default options.
     pub fn new(session: Option<Session>, command: Command) -> Self {
         Request {
             session,
@@ -161,40 +161,40 @@ impl Request {
     }
 }
 
-/// A client's options for one request, where the system leaves a choice; it is the cluster's choice otherwise.
+/// Options that override the cluster's settings for one request, in systems that support them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestOptions {
-    /// How many replicas have to store a write.
+    /// The number of replicas that must store a write.
     pub w: Option<u16>,
-    /// How many replicas have to answer a read.
+    /// The number of replicas that must respond to a read.
     pub r: Option<u16>,
-    /// The furthest [`Response::position`] that the client was told: nothing older may be read for it.
+    /// The highest [`Response::position`] that the client has received. A read must not return older state.
     pub seen: Option<u64>,
 }
 
 /// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
-    /// The node that answered.
+    /// The node that responded.
     pub node: NodeId,
-    /// Its term, ballot number or epoch; 0 where nobody leads others.
+    /// Its term, ballot number or epoch. 0 in leaderless systems.
     pub term: u64,
-    /// How far in the system's order the state was that it answered from; 0 where a client need not tell what it has seen.
+    /// The position, in the system's order, of the state that produced the response. 0 if clients need not track it.
     pub position: u64,
     /// The outcome.
     pub result: Result<Reply, Failure>,
-    /// Which replicas took part in a success, where the system asks several.
+    /// The replicas that took part in a successful operation, in quorum systems.
     pub quorum: Option<Box<Quorum>>,
 }
 
-/// A version of a key in a store without a leader: the greater one is the newer.
+/// A version of a key in a leaderless store. The greater one is newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Tag {
     /// The counter, or the time, that orders versions.
     pub counter: u64,
-    /// The node that gave it out: it breaks ties.
+    /// The node that issued it, which breaks ties.
     pub node: NodeId,
-    /// The life of that node in which it was given out: it keeps versions apart.
+    /// The incarnation of that node, which keeps versions unique across restarts.
     pub life: u32,
 }
 
@@ -207,51 +207,52 @@ impl std::fmt::Display for Tag {
 /// The replicas that took part in a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
-    /// The epoch of the ring under which it was carried out.
+    /// The ring epoch in which it was executed.
     pub epoch: u64,
     /// The key's replicas in that epoch.
     pub of: Vec<NodeId>,
-    /// Those that it had before, while the ring changes: then enough of both have to answer.
+    /// During a ring change: the key's previous replicas, of which a quorum is also needed.
     pub before: Vec<NodeId>,
-    /// How many replicas had to answer.
+    /// The number of replicas that had to respond.
     pub need: u16,
-    /// The version that was written, or that the value read has.
+    /// The version that was written or read.
     pub tag: Option<Tag>,
-    /// Those that answered and were counted, each with the version that it then had.
+    /// The replicas that responded and were counted, each with its version at that time.
     pub answers: Vec<(NodeId, Option<Tag>)>,
-    /// For a read that was written back: those that stored what it returned, before it returned.
+    /// For a read with write-back: the replicas that stored the result before it was returned.
     pub stored: Vec<NodeId>,
 }
 
-/// A success.
+/// The result of a successful request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reply {
-    /// Read: the value. Txn: a list with the value read, or `Nil`, for each part. Otherwise `Nil`.
+    /// For a read, the value. For a transaction, a list with one element per micro-operation: the value read, or `Nil`.
+    /// Otherwise `Nil`.
     pub value: Value,
     /// The position of the key's last change in the system's order; 0 for a key that was never written, or
     /// where the system has no such order.
     pub version: u64,
 }
 
-/// Why a request did not succeed. Each tells definite from indefinite.
+/// Why a request did not succeed. Each variant is either a definite failure or indeterminate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Failure {
-    /// Compared and differed: surely not applied.
+    /// Definitely not applied: the value differed from the expected one.
     Precondition {
-        /// The value that was there.
+        /// The actual value.
         observed: Value,
         version: u64,
     },
-    /// Surely not applied: this node does not lead, or there is no leader, or it is handing over.
+    /// Definitely not applied: this node is not the leader, there is no leader, or a leadership transfer is in progress.
     Unavailable {
-        /// The node that may lead.
+        /// The likely leader.
         leader: Option<NodeId>,
         reason: String,
     },
-    /// Surely not applied: the request makes no sense, such as appending to a text.
+    /// Definitely not applied: the request is invalid, such as an append to a string.
     Invalid { reason: String },
-    /// Gave up waiting, or lost the means to learn the outcome: it may or may not be applied, now or later.
+    /// Indeterminate: the node timed out or can no longer learn the outcome. The request may take effect now, later or never.
     Indefinite { reason: String },
 }
 

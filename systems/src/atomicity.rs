@@ -4,10 +4,10 @@
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::kv::{KvStore, Place};
 
-/// When the parts of a transaction take effect.
+/// When the micro-operations of a transaction take effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Atomicity {
-    /// All at one instant.
+    /// Atomically.
     #[default]
     AtOnce,
     /// The second half of the writes waits until the next command has been applied.
@@ -16,15 +16,15 @@ pub enum Atomicity {
     ReadsFirst,
     /// All reads come after all writes.
     ReadsLast,
-    /// Reads come from a copy of the state that is renewed now and then.
+    /// Reads come from a copy of the state that is refreshed only occasionally.
     OldReads,
     /// Every second read comes from that copy.
     HalfOldReads,
-    /// What is added to a number is added to what the copy has of it.
+    /// Additions start from the value in that copy.
     OldSums,
     /// Of several writes to a key only the last takes effect.
     LastWrites,
-    /// The writes take effect from the last to the first.
+    /// The writes take effect in reverse order.
     WritesBackwards,
 }
 

@@ -11,11 +11,11 @@ use rand_chacha::ChaCha8Rng;
 use crate::api::Response;
 use crate::replica::{Lsn, NodeId, Replica, RequestId};
 
-/// An output of a step, to be carried out in order.
+/// An output of a step. Outputs must be executed in order.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Output<R: Replica> {
-    /// Write this at the end of the log; report it by [`crate::driver::Driver::on_durable`] once it is fsynced.
+    /// Append this to the log, and call [`crate::driver::Driver::on_durable`] once it is fsynced.
     Write {
         lsn: Lsn,
         /// A record or a snapshot.
@@ -25,9 +25,9 @@ pub enum Output<R: Replica> {
     Release(Lsn),
     /// Send this now.
     Send { to: NodeId, message: R::Message },
-    /// Answer this now.
+    /// Send this response now.
     Reply { id: RequestId, response: Response },
-    /// Record this.
+    /// Record this trace.
     Trace(R::Trace),
 }
 
@@ -40,14 +40,14 @@ pub enum LogWrite<R: Replica> {
     Snapshot(Vec<u8>),
 }
 
-/// The context of a step, with its inputs and its collected outputs. One concrete type in every environment.
+/// The context of a step, with its inputs and its collected outputs. Every environment uses this same type.
 #[derive(Clone, Debug)]
 pub struct Context<R: Replica> {
-    /// This node's own monotonic clock, read once a step. Its zero is arbitrary and differs after a restart.
+    /// This node's monotonic clock, read once per step. Its zero is arbitrary and changes with a restart.
     pub now: Duration,
-    /// This node's own wall clock since the Unix epoch, read once a step. It can jump, also backwards.
+    /// This node's wall clock as time since the Unix epoch, read once per step. It can jump in either direction.
     pub wall: Duration,
-    /// This node's own random stream.
+    /// This node's random number generator.
     pub rng: ChaCha8Rng,
     /// What the step wants done and may be, in order; the driver takes it after every step.
     pub(crate) out: Vec<Output<R>>,
@@ -90,8 +90,8 @@ impl<R: Replica> Context<R> {
         self.write(LogWrite::Record(record))
     }
 
-    /// Writes a snapshot in the replica's own encoding and returns its position; once durable it replaces the one
-    /// before.
+    /// Writes a snapshot in the replica's own encoding and returns its position. Once durable, it replaces the previous
+    /// snapshot.
     pub fn snapshot(&mut self, bytes: Vec<u8>) -> Lsn {
         self.write(LogWrite::Snapshot(bytes))
     }
@@ -103,32 +103,32 @@ impl<R: Replica> Context<R> {
         lsn
     }
 
-    /// Lets go of the records below `before` once `after` is durable.
+    /// Allows the records below `before` to be deleted once `after` is durable.
     pub fn release(&mut self, before: Lsn, after: Lsn) {
         self.emit_when_durable(after, Output::Release(before));
     }
 
-    /// Sends a message that may leave once everything written so far is durable.
+    /// Sends a message once all earlier writes are durable.
     pub fn send(&mut self, to: NodeId, message: R::Message) {
         self.emit_when_durable(self.written, Output::Send { to, message });
     }
 
-    /// Sends a message that depends on nothing durable.
+    /// Sends a message immediately. It must not depend on any unsynced write.
     pub fn send_now(&mut self, to: NodeId, message: R::Message) {
         self.out.push(Output::Send { to, message });
     }
 
-    /// Answers a client once everything written so far is durable.
+    /// Responds to a client once all earlier writes are durable.
     pub fn reply(&mut self, id: RequestId, response: Response) {
         self.emit_when_durable(self.written, Output::Reply { id, response });
     }
 
-    /// Answers a client with what depends on nothing durable.
+    /// Responds to a client immediately. The response must not depend on any unsynced write.
     pub fn reply_now(&mut self, id: RequestId, response: Response) {
         self.out.push(Output::Reply { id, response });
     }
 
-    /// Starts a timer of this length, or starts it anew, on this node's own monotonic clock.
+    /// Starts or restarts a timer on this node's monotonic clock.
     pub fn arm(&mut self, timer: R::Timer, after: Duration) {
         // A timer of no length would fire for ever without time passing.
         let due = self.now + after.max(Duration::from_nanos(1));
@@ -139,14 +139,14 @@ impl<R: Replica> Context<R> {
         }
     }
 
-    /// Starts a timer unless it runs already: for one that looks after many deadlines.
+    /// Starts a timer unless it is already running. Useful when one timer serves many deadlines.
     pub fn ensure_armed(&mut self, timer: R::Timer, after: Duration) {
         if self.timers.iter().all(|(armed, _)| *armed != timer) {
             self.arm(timer, after);
         }
     }
 
-    /// Refuses to run: the replica gets no further events, and clients are told the reason.
+    /// Halts the replica. It receives no further events, and client requests fail with `reason`.
     pub fn halt(&mut self, reason: &str) {
         self.halted = Some(reason.into());
     }
@@ -158,7 +158,7 @@ impl<R: Replica> Context<R> {
         }
     }
 
-    /// Records something for logs, triggers, marks and invariants, never for the protocol.
+    /// Records a step for logs, triggers, marks and invariants. The protocol itself must not depend on it.
     pub fn trace(&mut self, trace: R::Trace) {
         self.out.push(Output::Trace(trace));
     }

@@ -11,7 +11,7 @@ pub fn digest(value: &impl Hash) -> u64 {
     scatter(hasher.finish())
 }
 
-/// Hashes what is in no order, such as the entries of a hash map: equal contents alike, whatever the order.
+/// Hashes a collection independently of its order, such as the entries of a hash map.
 pub fn hash_unordered<T: Hash>(things: impl Iterator<Item = T>, state: &mut impl Hasher) {
     let (mut count, mut one, mut other) = (0_u64, 0_u64, 0_u64);
     for thing in things {

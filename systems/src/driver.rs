@@ -12,7 +12,7 @@ use crate::context::{Context, Output};
 use crate::replica::{Cluster, Durable, Event, Lsn, NodeId, Replica};
 use crate::traitor::{FalseMessage, Liar};
 
-/// A node's monotonic and its wall clock, as they are now.
+/// The current readings of a node's monotonic clock and wall clock.
 pub type Clocks = (Duration, Duration);
 
 /// Drives one incarnation of one node.
@@ -25,7 +25,7 @@ pub struct Driver<R: Replica> {
 }
 
 impl<R: Replica> Driver<R> {
-    /// Starts a node from what was durable, by its own clocks; what it wants done at once is added to `out`.
+    /// Starts a node from its durable state, and appends its immediate outputs to `out`.
     pub fn recover(
         cluster: &Cluster,
         me: NodeId,
@@ -52,7 +52,7 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    /// From now on the replica draws from another stream.
+    /// Replaces the replica's random number generator.
     pub fn reseed(&mut self, rng: ChaCha8Rng) {
         self.context.rng = rng;
     }
@@ -62,7 +62,7 @@ impl<R: Replica> Driver<R> {
         &self.replica
     }
 
-    /// The obstacle that keeps a node from serving, as far as it is known.
+    /// The reason why the node is unavailable, if known.
     pub fn obstacle(&self) -> Option<String> {
         match &self.context.halted {
             Some(reason) => Some(format!("it did not start: {reason}")),
@@ -70,7 +70,7 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    /// Takes the oldest of a traitor's recent lies.
+    /// Removes and returns the oldest of a Byzantine node's recent falsified messages.
     pub fn take_lie(&mut self) -> Option<FalseMessage<R::Message>> {
         self.liar.as_mut()?.log.pop_front()
     }
@@ -80,22 +80,22 @@ impl<R: Replica> Driver<R> {
         self.context.durable()
     }
 
-    /// How many sends and replies wait for the disk.
+    /// The number of messages and responses that are waiting for an fsync.
     pub fn count_gated(&self) -> usize {
         self.context.gated().len()
     }
 
-    /// The outputs that wait for the disk, each with its position, in order.
+    /// The outputs that are waiting for an fsync, in order, each with the position that it waits for.
     pub fn gated_outputs(&self) -> impl Iterator<Item = &(Lsn, Output<R>)> {
         self.context.gated().iter()
     }
 
-    /// The timers that run, in no particular order.
+    /// The running timers, in no particular order.
     pub fn armed_timers(&self) -> impl Iterator<Item = R::Timer> {
         self.context.timers().iter().map(|(timer, _)| *timer)
     }
 
-    /// Hands the replica a message or a request; what it wants done at once is added to `out`.
+    /// Passes a message or a request to the replica, and appends its immediate outputs to `out`.
     pub fn step(&mut self, event: Event<R>, clocks: Clocks, out: &mut Vec<Output<R>>) {
         if let (Some(reason), Event::Request { id, .. }) = (&self.context.halted, &event) {
             let (status, reason) = (
@@ -114,14 +114,14 @@ impl<R: Replica> Driver<R> {
         self.with_context(clocks, out, |replica, context| replica.step(event, context));
     }
 
-    /// Tells the replica that its connection with another node broke, and that there is a new one.
+    /// Notifies the replica that its connection to `peer` broke and was replaced.
     pub fn on_disconnected(&mut self, peer: NodeId, clocks: Clocks, out: &mut Vec<Output<R>>) {
         self.with_context(clocks, out, |replica, context| {
             replica.on_disconnected(peer, context)
         });
     }
 
-    /// Everything up to `lsn` is on disk: what waited for it leaves, then the replica is told.
+    /// Reports that the log is durable up to `lsn`. Releases the outputs that waited for this, then notifies the replica.
     pub fn on_durable(&mut self, lsn: Lsn, clocks: Clocks, out: &mut Vec<Output<R>>) {
         self.with_context(clocks, out, |replica, context| {
             if context.on_synced(lsn) {
@@ -130,17 +130,17 @@ impl<R: Replica> Driver<R> {
         });
     }
 
-    /// When the next timer runs out, on the node's own monotonic clock.
+    /// When the next timer is due, on the node's monotonic clock.
     pub fn next_timer(&self) -> Option<Duration> {
         self.context.timers().iter().map(|(_, due)| *due).min()
     }
 
-    /// When the first one runs out of the timers that were armed since this was last asked.
+    /// The earliest deadline among the timers that were armed since the last call.
     pub fn newly_armed(&mut self) -> Option<Duration> {
         self.context.newly_armed()
     }
 
-    /// Lets every timer that has run out by `now` go off, earliest first.
+    /// Fires all timers that are due, earliest first.
     pub fn fire_due_timers(&mut self, clocks: Clocks, out: &mut Vec<Output<R>>) {
         while let Some((_, timer)) = self
             .context
@@ -155,7 +155,7 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    /// Lets one timer go off, if it runs, whenever it is due: for an explorer, in whose world time stands still.
+    /// Fires one running timer regardless of its deadline. Used by the explorer, which does not model time.
     pub fn fire_one(&mut self, timer: R::Timer, clocks: Clocks, out: &mut Vec<Output<R>>) {
         if self.armed_timers().any(|armed| armed == timer) {
             self.context.disarm(timer);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::digest::digest;
 
-/// A value with its hash. Encoded, it is the value alone.
+/// A value with its cached hash. Only the value is serialised.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Hashed<T> {
     digest: u64,

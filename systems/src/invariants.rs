@@ -8,28 +8,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::{Lsn, NodeId, Replica};
 
-/// The breach of an invariant.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Breach {
     /// The invariant's id: `R-I1`.
     pub invariant: String,
     /// Its name: `election safety`.
     pub name: String,
-    /// The node at which it was seen.
+    /// The node at which it was detected.
     pub node: NodeId,
-    /// The observation.
+    /// A description of the violation.
     pub what: String,
-    /// The transaction that it is about, as [`Narration::subject`] names it.
+    /// The affected transaction, as [`Narration::subject`] names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
 }
 
-/// A step of a protocol as a story tells it.
+/// The description of a protocol step in a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Narration {
-    /// The transaction that the step belongs to; none if it concerns all that are under way at the node, as a restart does.
+    /// The transaction that the step belongs to. `None` if it affects all open transactions at the node, as a restart does.
     pub subject: Option<String>,
-    /// The sentence, without the node that it begins with: `votes yes on transaction 1.4`.
+    /// The sentence without its subject, the node: `votes yes on transaction 1.4`.
     pub predicate: String,
 }
 
@@ -52,66 +52,66 @@ impl Breach {
     }
 }
 
-/// Watches a cluster from outside, across restarts.
+/// Checks a cluster's invariants from outside, across restarts.
 pub trait Invariants<R: Replica>: fmt::Debug {
-    /// A node made a step, its first one included; `traces` is what it recorded in it, `durable` how far its log is
-    /// durable. Called before anything that the step wants done is done.
+    /// Called after each step of a node, including its first, and before the step's outputs are executed. `traces` are
+    /// the step's traces, and `durable` is the durable end of the node's log.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     fn observe(&mut self, node: NodeId, replica: &R, traces: &[R::Trace], durable: Lsn)
     -> Result<(), Breach>;
 
-    /// A node's process ended, losing what was not durable.
+    /// Called when a node's process ends and loses its unsynced writes.
     fn on_stopped(&mut self, _node: NodeId) {}
 
-    /// A node's disk was emptied while it was down.
+    /// Called when a stopped node's disk is wiped.
     fn on_wiped(&mut self, _node: NodeId) {}
 
-    /// Compares everything with everything: slow, for checkpoints. `nodes` are those that run.
+    /// Runs a full, slow comparison of the running `nodes`, for use at checkpoints.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     fn check_all(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
         Ok(())
     }
 
-    /// Within which time [`Self::check_at_rest`] holds of a cluster that is whole again and of which nothing is asked; none if
-    /// nothing is promised of it.
+    /// The time within which [`Self::check_at_rest`] must hold for a healed, idle cluster. `None` if there is no such
+    /// guarantee.
     fn rests_within(&self) -> Option<Duration> {
         None
     }
 
-    /// A sentence about measurements that break nothing.
+    /// A sentence that reports measurements, which are not violations.
     fn describe_measurements(&self) -> Option<String> {
         None
     }
 
-    /// What holds in the end of a cluster of which nothing is asked any more. `nodes` are those that run: all.
+    /// Checks the properties that must eventually hold in an idle cluster. All `nodes` are running.
     ///
     /// # Errors
-    /// What does not hold yet.
+    /// The first property that does not hold yet.
     fn check_at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), Breach> {
         Ok(())
     }
 }
 
-/// Judges what nodes recorded of themselves, where they cannot be looked into. Traces come in the order of each node; how
-/// nodes interleave does not matter.
+/// Checks invariants from traces alone, for nodes whose state cannot be inspected. Each node's traces must be in order;
+/// the interleaving of nodes does not matter.
 pub trait Judge<Trace> {
-    /// Takes in what a node recorded.
+    /// Checks the next trace of a node.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach>;
 
-    /// Everything was recorded.
+    /// Called after the last trace.
     ///
     /// # Errors
-    /// An invariant that only the whole shows to be broken.
+    /// A violation that only the complete traces show.
     fn finish(&mut self) -> Result<(), Breach>;
 
-    /// A sentence about measurements that break nothing.
+    /// A sentence that reports measurements, which are not violations.
     fn describe_measurements(&self) -> Option<String> {
         None
     }

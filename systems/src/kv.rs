@@ -18,7 +18,7 @@ pub struct Versioned {
     pub version: u64,
 }
 
-/// Where an element goes in a list of this length. Appending puts it at the end; only a planted mistake differs.
+/// Chooses the index of an appended element, given the list's length. Only a mutant chooses anything but the end.
 pub type Place<'a> = &'a mut dyn FnMut(usize) -> usize;
 
 /// Puts an element at the end.
@@ -26,7 +26,7 @@ pub fn at_the_end(length: usize) -> usize {
     length
 }
 
-/// The key-value store. A deleted key keeps the version of its deletion, so that versions never fall.
+/// The key-value store. A deleted key keeps the version of its deletion, so that versions never decrease.
 #[derive(Clone, Debug, Default)]
 pub struct KvStore {
     keys: BTreeMap<Arc<str>, StoredValue>,
@@ -103,7 +103,7 @@ impl KvStore {
         })
     }
 
-    /// Answers a command that reads only; none if it does not.
+    /// Executes a read-only command. Returns `None` for any other command.
     pub fn read(&self, command: &Command) -> Option<Reply> {
         match command {
             Command::Read { key } => Some(self.get(key)),
@@ -304,7 +304,7 @@ impl KvStore {
         self.put(position, key, value, None);
     }
 
-    /// Every key after this one that was ever written, in order; all of them after none.
+    /// All keys ever written that sort after `key`, in order. With `None`, all keys.
     pub fn keys_after(&self, key: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &Versioned)> {
         let from = key.map_or(Bound::Unbounded, Bound::Excluded);
         self.keys

@@ -14,9 +14,9 @@ use crate::digest::scatter;
 use crate::kv::{KvStore, Versioned, at_the_end};
 use crate::sessions::{Admission, Outcome, SessionState, Sessions};
 
-/// Where a command stands in a system's order: a number that rises, and whatever else the system knows it by.
+/// A command's position in a system's order: an increasing index, plus any other identifying data.
 pub trait Place: Copy + Default {
-    /// The number; 0 is before the first. It becomes the version of what the command changes.
+    /// The index. 0 precedes the first command. It becomes the version of the keys that the command changes.
     fn index(self) -> u64;
 }
 
@@ -108,12 +108,12 @@ impl<P: Place> StateMachine<P> {
         }
     }
 
-    /// The number of the last place that is applied.
+    /// The index of the last applied command.
     pub fn applied(&self) -> u64 {
         self.applied.index()
     }
 
-    /// The last place that is applied.
+    /// The position of the last applied command.
     pub fn applied_at(&self) -> P {
         self.applied
     }

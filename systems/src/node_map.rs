@@ -4,8 +4,7 @@ use std::fmt;
 
 use crate::replica::NodeId;
 
-/// A map by node, in the order of nodes. A cluster has a handful of them, and looking through a handful side by side
-/// in memory is faster than descending a tree.
+/// A map keyed by node, in node order. Clusters are small, so a linear scan of a vector is faster than a tree lookup.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct NodeMap<T>(Vec<(NodeId, T)>);
 
@@ -45,13 +44,13 @@ impl<T> NodeMap<T> {
         Some(&self.0[place].1)
     }
 
-    /// The same, to be changed.
+    /// A mutable reference to the value for a node.
     pub fn get_mut(&mut self, node: NodeId) -> Option<&mut T> {
         let place = self.find_place(node).ok()?;
         Some(&mut self.0[place].1)
     }
 
-    /// The value for a node; `value` from now on, if nothing was.
+    /// The value for a node, after inserting `value` if there was none.
     pub fn get_or_insert_with(&mut self, node: NodeId, value: impl FnOnce() -> T) -> &mut T {
         let place = self.find_place(node).unwrap_or_else(|place| {
             self.0.insert(place, (node, value()));
@@ -60,7 +59,7 @@ impl<T> NodeMap<T> {
         &mut self.0[place].1
     }
 
-    /// Sets what is known of a node; gives back what was.
+    /// Sets the value for a node and returns the previous one.
     pub fn insert(&mut self, node: NodeId, value: T) -> Option<T> {
         match self.find_place(node) {
             Ok(place) => Some(std::mem::replace(&mut self.0[place].1, value)),
@@ -71,18 +70,18 @@ impl<T> NodeMap<T> {
         }
     }
 
-    /// Forgets a node; gives back what was known of it.
+    /// Removes a node and returns its value.
     pub fn remove(&mut self, node: NodeId) -> Option<T> {
         let place = self.find_place(node).ok()?;
         Some(self.0.remove(place).1)
     }
 
-    /// Forgets the nodes for which this does not hold.
+    /// Keeps only the nodes for which `keeps` returns true.
     pub fn retain(&mut self, mut keeps: impl FnMut(NodeId) -> bool) {
         self.0.retain(|(node, _)| keeps(*node));
     }
 
-    /// The first node after this one; the first of all for none.
+    /// The first node after `node`, or the first of all for `None`.
     pub fn next_after(&self, node: Option<NodeId>) -> Option<NodeId> {
         let mut nodes = self.0.iter().map(|(other, _)| *other);
         nodes.find(|other| node.is_none_or(|node| *other > node))
@@ -93,12 +92,12 @@ impl<T> NodeMap<T> {
         self.0.len()
     }
 
-    /// Whether there is none.
+    /// Whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The nodes with what is known of them, in order.
+    /// The nodes and their values, in order.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &T)> {
         self.0.iter().map(|(node, value)| (*node, value))
     }
@@ -108,7 +107,7 @@ impl<T> NodeMap<T> {
         self.0.iter().map(|(_, value)| value)
     }
 
-    /// The same, to be changed.
+    /// Mutable references to the values, in node order.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.0.iter_mut().map(|(_, value)| value)
     }

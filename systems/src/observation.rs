@@ -10,22 +10,22 @@ use crate::replica::NodeId;
 /// A failure detector's opinion of a member, from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Health {
-    /// Nothing speaks against it.
+    /// There is no evidence of failure.
     #[default]
     Alive,
-    /// It did not answer in time.
+    /// It did not respond in time.
     Suspected,
-    /// It is taken for dead.
+    /// It is considered dead.
     Failed,
 }
 
-/// A change of what a node knows.
+/// A change in a node's knowledge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observation {
     /// The node holds this version of a key.
     Holds(Arc<str>, Tag),
-    /// The node started, and doubts nobody.
+    /// The node started, and suspects no member.
     Started,
-    /// The node believes this of another one.
+    /// The node changed its opinion of another node's health.
     Believes(NodeId, Health),
 }

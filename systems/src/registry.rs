@@ -13,33 +13,33 @@ use crate::{gossip, nwr, paxos, pbft, raft, zab};
 pub struct System {
     /// The name: `raft`.
     pub name: &'static str,
-    /// The system and its promise, in a sentence.
+    /// A one-sentence description of the system.
     pub about: &'static str,
-    /// The promise to clients, in a few words.
+    /// Its consistency guarantee, in a few words.
     pub promise: &'static str,
-    /// The workloads that it serves, by their names; the first is the usual one.
+    /// The names of the workloads that it supports. The first is the default.
     pub workloads: &'static [&'static str],
-    /// The kinds of faults that it has no answer to, by their names, such as a change of members that it does not know.
+    /// The names of the fault kinds that it does not support, such as membership changes.
     pub unsupported_faults: &'static [&'static str],
-    /// Every node serves clients, and none ever leads.
+    /// Whether every node serves clients and there is no leader.
     pub leaderless: bool,
-    /// How many of so many nodes may lie without harm.
+    /// The number of Byzantine nodes that a cluster of a given size tolerates.
     pub max_traitors: fn(u16) -> u16,
-    /// By how much its nodes' clocks may drift from each other under these settings, in parts per million; none if
-    /// nothing rests on clocks.
+    /// The maximum clock drift that it tolerates under these settings, in parts per million. `None` if it does not
+    /// depend on clocks.
     pub drift_limit_ppm: fn(&BTreeMap<String, String>) -> Option<u32>,
-    /// The steps, as their traces are called, that belong in a story of what went wrong.
+    /// The names of the recorded steps that give context in a counterexample.
     pub milestones: &'static [&'static str],
-    /// Its options.
+    /// Its settings.
     pub settings: &'static [Setting],
-    /// Its planted bugs.
+    /// Its mutants.
     pub mutants: &'static [MutantInfo],
-    /// The places that a campaign should reach.
+    /// Its coverage marks.
     pub marks: &'static [Mark],
 }
 
 impl System {
-    /// The size of the smallest cluster that tolerates so many traitors, if any does.
+    /// The size of the smallest cluster that tolerates `traitors` Byzantine nodes, if there is one.
     pub fn nodes_for_traitors(&self, traitors: u16) -> Option<u16> {
         (1..=u16::from(u8::MAX)).find(|nodes| (self.max_traitors)(*nodes) >= traitors)
     }
@@ -262,7 +262,7 @@ const fn commit_system(scheme: Scheme, about: &'static str, promise: &'static st
     }
 }
 
-/// The system whose type runs this one: another name of it, for some.
+/// The name of the replica type that implements this system. Some types implement several systems.
 pub fn run_by(system: &str) -> &str {
     if Scheme::ALL.iter().any(|scheme| scheme.name() == system) {
         commit::Commit::NAME
@@ -271,7 +271,7 @@ pub fn run_by(system: &str) -> &str {
     }
 }
 
-/// The settings that a cluster of this system gets: the settings that were given, and which system it is, where one type runs several.
+/// The given settings plus, if one replica type implements several systems, the setting that selects this one.
 pub fn settings_of(system: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut settings = given.clone();
     if run_by(system) == commit::Commit::NAME {
@@ -363,12 +363,12 @@ macro_rules! with_system {
     };
 }
 
-/// The system of this name.
+/// Looks up a system by name.
 pub fn find_system(name: &str) -> Option<&'static System> {
     SYSTEMS.iter().find(|system| system.name == name)
 }
 
-/// The planted bug of this whole name: `raft/double-vote`.
+/// Looks up a mutant by its full name: `raft/double-vote`.
 pub fn find_mutant(name: &str) -> Option<&'static MutantInfo> {
     SYSTEMS
         .iter()

@@ -40,13 +40,13 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A position in a node's log: the number of records and snapshots written before and including this one,
-/// counted over the node's whole life. 0 is the position before the first.
+/// A position in a node's log (log sequence number). It counts all records and snapshots that the node has written,
+/// across restarts, including this one. 0 precedes the first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Lsn(pub u64);
 
-/// A client's request as the driver knows it: unique in the node's incarnation.
+/// The ID of a client request, unique within one incarnation of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestId(pub u64);
@@ -54,15 +54,15 @@ pub struct RequestId(pub u64);
 /// The configuration that every node starts with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// All nodes that there may be.
+    /// All nodes, including those that may join later.
     pub nodes: Vec<NodeId>,
-    /// Those that are members from the start; the others wait to be added.
+    /// The initial members. The other nodes wait to be added.
     pub members: Vec<NodeId>,
-    /// The system's own options, as `name → value`; see the system's `Settings`.
+    /// The system's settings, as `name → value`; see the system's `Settings`.
     pub settings: BTreeMap<String, String>,
-    /// The planted bug, by its name without the system: `read-local-at-leader`.
+    /// The mutant, without the system prefix: `read-local-at-leader`.
     pub mutant: Option<String>,
-    /// The nodes that lie, and how.
+    /// The Byzantine nodes and their strategies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traitors: BTreeMap<NodeId, Lie>,
 }
@@ -74,7 +74,7 @@ pub struct Durable<Record> {
     pub snapshot: Option<(Lsn, Vec<u8>)>,
     /// The durable records in order, each with its position; records that were released may still be here.
     pub records: Vec<(Lsn, Record)>,
-    /// The position of the last thing durable; the next record gets the position after it.
+    /// The position of the last durable write. The next record gets the following position.
     pub end: Lsn,
 }
 
@@ -100,24 +100,24 @@ pub enum Event<R: Replica> {
     },
     /// A client's request.
     Request {
-        /// Names it in the reply.
+        /// The ID to use in the response.
         id: RequestId,
         /// The request.
         request: Request,
     },
-    /// A timer that was armed has run out (once; arm it again for the next time).
+    /// A timer fired. Timers fire once and must be armed again.
     Timer(R::Timer),
     /// Everything up to this position is durable.
     Durable(Lsn),
 }
 
-/// A node's current role, in words that all systems share.
+/// A node's current role, in terms that all systems share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// It orders the clients' requests.
     Leader,
-    /// It wants to.
+    /// It is trying to become leader.
     Candidate,
     /// It follows a leader, or waits for one.
     Follower,
@@ -148,16 +148,16 @@ pub struct Status {
     pub learners: Vec<NodeId>,
 }
 
-/// How often a planted mistake was asked, and how often it decided otherwise than the correct rule.
+/// How often a mutated rule was reached, and how often its result differed from the correct rule's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MutantCounts {
-    /// The rule was asked.
+    /// The number of times that the rule was evaluated.
     pub reached: u64,
-    /// The mistake changed the decision.
+    /// The number of times that the mutant changed the result.
     pub differed: u64,
 }
 
-/// A configuration that a system refuses.
+/// An invalid configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError(pub String);
 
@@ -169,41 +169,41 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
-/// A planted bug, as `list mutants` shows it.
+/// The description of a mutant, as `list mutants` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MutantInfo {
     /// The name with its system: `raft/read-local-at-leader`.
     pub name: &'static str,
     /// The catalogue's short id: `R63`.
     pub id: &'static str,
-    /// Whether it belongs to the core set: what any harness should find.
+    /// Whether it is a core mutant, one that any harness should detect.
     pub core: bool,
     /// The change, in a sentence.
     pub change: &'static str,
-    /// Where such a bug was seen, or the section that forbids it.
+    /// Where such a bug was seen, or the section of a paper that forbids it.
     pub source: &'static str,
-    /// The workload that unmasks it: `register`.
+    /// The workload that exposes it: `register`.
     pub workload: &'static str,
-    /// The nemesis that unmasks it, as the command line takes it: `partition,kill`.
+    /// The nemesis that exposes it, in command-line syntax: `partition,kill`.
     pub nemesis: &'static str,
-    /// The kind of moments at which a fault unmasks it, as the simulator's swarm names them (`vote`); empty for any.
+    /// The kind of trigger point at which a fault exposes it, as the simulator's swarm names it (`vote`). Empty for any.
     pub moment: &'static str,
-    /// The system's settings that unmask it, as the command line takes them: `prevote=off`.
+    /// The settings that expose it, in command-line syntax: `prevote=off`.
     pub settings: &'static [&'static str],
     /// The finding to expect.
     pub finding: &'static str,
-    /// How hard it is to find with one default run.
+    /// How hard it is to detect in one default run.
     pub difficulty: Difficulty,
 }
 
 impl MutantInfo {
-    /// The settings that unmask it, as names and values.
+    /// The settings that expose it, as names and values.
     pub fn unmasking_settings(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         self.settings.iter().filter_map(|setting| setting.split_once('='))
     }
 }
 
-/// The chance that one default run finds a mutant.
+/// The probability that one default run detects a mutant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Difficulty {
@@ -215,17 +215,17 @@ pub enum Difficulty {
     Hard,
 }
 
-/// A system's consistency promise, under its settings.
+/// A system's consistency model under its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
     /// Each operation takes effect at one instant between its invocation and its completion.
     Linearizable,
-    /// One order explains all results, and agrees with the order in which each client asked.
+    /// One total order explains all results and respects each client's order of requests.
     Sequential,
-    /// A read returns the last write that completed before it, or one that was under way.
+    /// A read returns the last write that completed before it, or a concurrent write.
     Regular,
-    /// Replicas agree in the end; until then a read may return anything that was written.
+    /// Replicas eventually converge. Until then, a read may return any value that was written.
     Eventual,
 }
 
@@ -244,37 +244,35 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     const NAME: &'static str;
     /// Whether each directed link must deliver in order, or break.
     const FIFO: bool;
-    /// Every node serves clients, and none ever leads.
+    /// Whether every node serves clients and there is no leader.
     const LEADERLESS: bool = false;
-    /// The lies of traitors that forge; without it they change a field at random.
+    /// The function that Byzantine nodes use to forge messages. Without one, they change a random field.
     const FORGE: Option<Forger<Self::Message>> = None;
 
-    /// Checks settings and mutant before any node starts.
+    /// Validates the settings and the mutant before any node starts.
     ///
     /// # Errors
-    /// An unknown setting or mutant, or a value out of range, with what would be right.
+    /// If a setting or the mutant is unknown, or a value is out of range. The error says what is expected.
     fn validate(cluster: &Cluster) -> Result<(), ConfigError>;
 
-    /// Builds the replica from what was durable when it last stopped (nothing, at first boot). `cluster` has
-    /// passed [`Replica::validate`].
+    /// Builds the replica from its durable state, which is empty at first boot. `cluster` has passed [`Replica::validate`].
     fn recover(cluster: &Cluster, me: NodeId, durable: Durable<Self::Record>, cx: &mut Context<Self>)
     -> Self;
 
-    /// Whether a node may start from a log that is damaged in the middle, by ending it there. It may not: what came
-    /// after was acknowledged. Only a planted mistake says otherwise.
+    /// Whether a node may start by truncating a log that is corrupt in the middle. This loses acknowledged writes, so
+    /// only a mutant returns true.
     fn starts_from_damaged_log(cluster: &Cluster) -> bool {
         let _ = cluster;
         false
     }
 
-    /// Whether a node that starts takes a record only if its checksum is right. It has to; only a planted mistake says
-    /// otherwise.
+    /// Whether a starting node verifies the checksums of its records. Only a mutant returns false.
     fn checks_records(cluster: &Cluster) -> bool {
         let _ = cluster;
         true
     }
 
-    /// The obstacle that keeps a node from serving, as far as it is known: who refuses it, whom it waits for. None if it knows of nothing.
+    /// The reason why the node is unavailable, if known, such as the nodes that reject it or that it waits for.
     fn obstacle(&self) -> Option<String> {
         None
     }
@@ -282,13 +280,12 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     /// Handles one event.
     fn step(&mut self, event: Event<Self>, cx: &mut Context<Self>);
 
-    /// The connection with another node broke, and there is a new one from now on. Of use to those that declare
-    /// [`Replica::FIFO`].
+    /// Called when the connection to `peer` broke and was replaced. Relevant to systems that declare [`Replica::FIFO`].
     fn on_disconnected(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         let _ = (peer, cx);
     }
 
-    /// The name of the system that this node belongs to, where one type runs several.
+    /// The name of this node's system, for types that implement several.
     fn system(&self) -> &'static str {
         Self::NAME
     }
@@ -296,13 +293,13 @@ pub trait Replica: Clone + Debug + Sized + 'static {
     /// The state that status pages, clients and the nemesis may see.
     fn status(&self) -> Status;
 
-    /// The voters of every configuration of which a majority may be needed from now on.
+    /// The voters of each configuration whose majority may be needed from now on.
     fn quorums_of(&self) -> Vec<Vec<NodeId>> {
         vec![self.status().voters]
     }
 
-    /// Whether the disk that it has is known well enough to vote with, as far as it knows. One whose disk is not known yet
-    /// needs more others than a quorum to become known ([`crate::skeleton::identity`]).
+    /// Whether the node believes that its disk is registered, so that it may vote. Registration can need more nodes
+    /// than a quorum does ([`crate::skeleton::identity`]).
     fn may_vote(&self) -> bool {
         true
     }
@@ -313,43 +310,44 @@ pub trait Replica: Clone + Debug + Sized + 'static {
         (status.role == Role::Leader).then_some(status.term)
     }
 
-    /// How often the planted mistake, if there is one, was asked and decided otherwise.
+    /// How often the mutated rule, if there is one, was reached and changed a decision.
     fn mutant_counts(&self) -> MutantCounts;
 
-    /// What it promises under the cluster's settings, which have passed [`Replica::validate`].
+    /// The consistency model under the cluster's settings, which have passed [`Replica::validate`].
     fn promise(cluster: &Cluster) -> Promise {
         let _ = cluster;
         Promise::Linearizable
     }
 
-    /// Within which time all nodes return the same once nothing is written any more and nothing is broken; none if a system
-    /// whose reads may be old promises no time, or if its reads are never old.
+    /// The time within which all nodes converge once writes and faults stop. `None` if the system gives no bound, or if
+    /// its reads are never stale.
     fn agrees_within(cluster: &Cluster) -> Option<Duration> {
         let _ = cluster;
         None
     }
 
-    /// The term, as [`Status`] counts it, that a node takes up with this step: if it leads that term, then from this step on.
+    /// The term, as [`Status`] counts it, that a node adopts in this step. If the node leads that term, its leadership
+    /// counts from this step.
     fn term_taken_up(_trace: &Self::Trace) -> Option<u64> {
         None
     }
 
-    /// A recorded step as a report draws it, if it does.
+    /// Converts a recorded step to an observation, if the report plots it.
     fn observation(_: &Self::Trace) -> Option<Observation> {
         None
     }
 
-    /// Puts a recorded step into words. None leaves it to stories to list its fields.
+    /// Describes a recorded step in words. With `None`, counterexamples list the step's fields.
     fn narrate(_: &Self::Trace) -> Option<Narration> {
         None
     }
 
-    /// Judges what this cluster's nodes recorded of themselves; none for a system without invariants over traces.
+    /// Creates the checker for this cluster's traces. `None` if the system has no invariants over traces.
     fn judge(_: &Cluster) -> Option<Box<dyn Judge<Self::Trace>>> {
         None
     }
 
-    /// Whether a message is a client's words, which the node only passes on: no traitor changes them.
+    /// Whether the node only forwards this message for a client. Byzantine nodes do not alter such messages.
     fn is_of_a_client(message: &Self::Message) -> bool {
         let _ = message;
         false

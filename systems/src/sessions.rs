@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::{Failure, Reply, Session};
 use crate::digest::digest;
 
-/// An answer as the table keeps it.
+/// A response as the table stores it.
 pub type Outcome = Result<Reply, Failure>;
 
 /// The state of a client's session.
@@ -20,18 +20,18 @@ pub type Outcome = Result<Reply, Failure>;
 pub struct SessionState {
     /// The highest sequence that was applied.
     pub sequence: u64,
-    /// The position at which the client was last heard of.
+    /// The position of the client's last request.
     pub touched: u64,
-    /// The answer to that sequence, unless it was forgotten.
+    /// The response to that sequence number, unless it was evicted.
     pub answer: Option<Outcome>,
 }
 
 /// The decision about a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It is new: apply it, then [`Sessions::record`] the answer.
+    /// The request is new: apply it, then [`Sessions::record`] the response.
     New,
-    /// It was applied before: answer with this and apply nothing.
+    /// The request was already applied: return this response without applying it again.
     Answered(Outcome),
 }
 
@@ -94,10 +94,10 @@ impl Sessions {
         self.clients.get(&client).map(|kept| kept.known.sequence)
     }
 
-    /// What to do with a request whose client's `last` applied sequence is as told by [`Sessions::last_sequence`].
+    /// Decides how to handle a request, given its client's `last` applied sequence number from [`Sessions::last_sequence`].
     ///
-    /// A request behind the last one was superseded by its own client; whether it was applied is no longer known,
-    /// so the answer must not claim that it was not.
+    /// An older request was superseded by its own client. Whether it was applied is no longer known, so the response
+    /// must not report a definite failure.
     pub fn admit_request(&self, session: Session) -> Admission {
         let Some(SessionEntry { known, .. }) = self.clients.get(&session.client) else {
             return Admission::New;
@@ -119,8 +119,8 @@ impl Sessions {
         }
     }
 
-    /// Notes the answer to a request that was applied at `position`; more than `capacity` answers are forgotten,
-    /// oldest first.
+    /// Stores the response to a request that was applied at `position`. Responses beyond `capacity` are evicted, oldest
+    /// first.
     pub fn record(&mut self, session: Session, position: u64, answer: Outcome, capacity: usize) {
         let known = SessionState {
             sequence: session.sequence,
@@ -143,8 +143,8 @@ impl Sessions {
         }
     }
 
-    /// Drops every client last heard of before `position`. The correct system never does: a retry that comes
-    /// later would be applied again.
+    /// Drops every client whose last request was before `position`. The correct system never does this, because a later
+    /// retry would be applied again.
     pub fn expire_before(&mut self, position: u64) {
         let old: Vec<u64> = self
             .clients

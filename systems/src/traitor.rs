@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::context::Output;
 use crate::replica::{NodeId, Replica};
 
-/// A traitor's strategy. "Half" of the nodes are those with even numbers, so that traitors deceive the same ones.
+/// A Byzantine node's strategy. "Half" means the even-numbered nodes, so that all Byzantine nodes deceive the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lie {
@@ -33,9 +33,9 @@ pub enum Lie {
     Forge,
     /// Does that for half of the nodes.
     Equivocate,
-    /// Sends both the truth and the forgery; half of the nodes get the forgery first.
+    /// Sends both the true and the forged message. Half of the nodes get the forged one first.
     Contradict,
-    /// Draws one of these, or the truth, for every message.
+    /// Chooses one of these strategies, or honesty, at random for every message.
     Mixed,
 }
 
@@ -91,17 +91,17 @@ impl FromStr for Lie {
     }
 }
 
-/// A function that knows a protocol and makes a plausible lie of a message; none if the message is best left true.
+/// A protocol-specific function that turns a message into a plausible forgery, or returns `None` to leave it unchanged.
 pub type Forger<M> = fn(&M) -> Option<M>;
 
-/// A false message, for the story of a run.
+/// A falsified message, for counterexamples.
 #[derive(Clone, Debug, Serialize)]
 pub struct FalseMessage<M> {
     /// Its receiver.
     pub to: NodeId,
     /// The message that was sent.
     pub said: M,
-    /// The message that the protocol wanted.
+    /// The correct message.
     pub instead_of: M,
 }
 

@@ -24,7 +24,7 @@ use crate::replica::Lsn;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;
 
-/// The longest payload that a frame may hold; a longer length field is damage.
+/// The maximum payload of a frame. A greater length field means corruption.
 pub const MAX_PAYLOAD_BYTES: usize = 64 << 20;
 
 /// Appends a frame to `out`.
@@ -53,8 +53,8 @@ fn checksum(position: &[u8], length: &[u8], payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// A record as a reader without checksums finds it when a crash tore its write: it has its length, and in its second half what
-/// was there `before`, or zeros. None if that is no record.
+/// Simulates a torn record as a reader without checksums would see it: it has its full length, but its second half
+/// holds the bytes from `before`, or zeros. Returns `None` if the result does not decode.
 pub fn half_written<R: Serialize + DeserializeOwned>(record: &R, before: Option<&R>) -> Option<R> {
     let mut bytes = postcard::to_allocvec(record).ok()?;
     let before = before.and_then(|before| postcard::to_allocvec(before).ok());
@@ -70,14 +70,14 @@ pub fn half_written<R: Serialize + DeserializeOwned>(record: &R, before: Option<
 pub enum SegmentEnd {
     /// With its last frame.
     Clean,
-    /// With a frame that was cut short or damaged at this byte, and nothing valid after it.
+    /// With a frame at this byte that is truncated or corrupt, and nothing valid after it.
     Torn(usize),
 }
 
-/// A record that had been durable is damaged.
+/// A durable record is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CorruptRecord {
-    /// The byte at which the damaged frame begins.
+    /// The byte at which the corrupt frame begins.
     pub offset: usize,
     /// The last position that was read before it.
     pub after: Lsn,
@@ -98,10 +98,10 @@ impl std::error::Error for CorruptRecord {}
 /// The frames of one segment: positions and payloads, in order, and how it ends.
 pub type Frames<'a> = (Vec<(Lsn, &'a [u8])>, SegmentEnd);
 
-/// Reads a segment. `last` says whether it is the newest one: only its end may be torn.
+/// Reads a segment. `last` says whether it is the newest, which is the only one whose end may be torn.
 ///
 /// # Errors
-/// [`CorruptRecord`], if a frame is damaged that a crash cannot have torn.
+/// [`CorruptRecord`], if a frame is corrupt in a way that a crash cannot explain.
 pub fn scan(segment: &[u8], last: bool) -> Result<Frames<'_>, CorruptRecord> {
     let mut frames: Vec<(Lsn, &[u8])> = Vec::new();
     let mut offset = 0;

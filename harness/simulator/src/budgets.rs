@@ -56,15 +56,15 @@ pub struct Costs {
     budgets: &'static [Budget],
     /// For each budget, what an operation took in the runs since the last median.
     spent: Vec<Vec<f64>>,
-    /// The greatest median of each so far.
+    /// The highest median so far, for each budget.
     pub medians: Vec<f64>,
-    /// Budgets that were exceeded, a sentence each.
+    /// One sentence for each budget that was exceeded.
     pub overspent: Vec<String>,
 }
 
 impl Costs {
-    /// Nothing was spent yet. Only what campaigns draw by themselves has a budget: under settings, faults or a workload that
-    /// somebody chose, an operation may take as much as it likes.
+    /// Creates empty costs. Budgets apply only to runs that a campaign generates freely: with user-chosen settings,
+    /// faults or workload, there is no limit.
     pub fn new(swarm: &Swarm) -> Self {
         let base = &swarm.base;
         let usual = swarm.nemesis == catalogue::SWARM

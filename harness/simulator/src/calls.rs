@@ -13,10 +13,10 @@ use perjury_systems::api::{self, Command, Failure, MicroOp, Request, RequestOpti
 use perjury_systems::replica::NodeId;
 use perjury_workloads::Call;
 
-/// Translates a call of a client that has `seen` so much ([`Response::position`]).
+/// Converts a workload call to a request. `seen` is the last position that the client has seen ([`Response::position`]).
 ///
 /// # Errors
-/// Why the key-value interface has no such call.
+/// If the key-value interface has no such call.
 pub fn build_request(call: &Call, session: Option<(u64, u64)>, seen: u64) -> Result<Request, String> {
     let key = || Arc::clone(&call.key);
     let unknown = || format!("the key-value interface has no {} with {}", call.f, call.value);
@@ -99,7 +99,7 @@ fn from_api(value: &api::Value) -> Value {
     }
 }
 
-/// A system's quorum, as it stands in a history.
+/// Converts a system's quorum to its form in a history.
 pub fn quorum_evidence(quorum: &api::Quorum) -> Quorum {
     let tag = |tag: api::Tag| Tag(tag.counter, tag.node.0, tag.life);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
@@ -128,7 +128,7 @@ pub(crate) fn interpret_response(call: &Call, response: Response) -> Answer {
     }
 }
 
-/// The answer to a call that took effect.
+/// The outcome of a call that took effect.
 pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Option<Quorum>) -> Answer {
     Answer::Ok {
         value: call.completion_value(from_api(&reply.value)),
@@ -139,7 +139,7 @@ pub fn conclude_success(call: &Call, reply: &api::Reply, term: u64, quorum: Opti
     }
 }
 
-/// The answer to a call that a node refused or gave up.
+/// The outcome of a call that a node rejected or abandoned.
 pub fn conclude_failure(failure: &Failure) -> Answer {
     let error = error_name(failure).into();
     match failure {

@@ -18,14 +18,14 @@ const MAX_COMPARED_EVENTS: u64 = 200_000;
 pub struct ReplayCase {
     /// The version of the program that ran it.
     pub version: String,
-    /// Whether the protocol's invariants were checked: a breach ends the run.
+    /// Whether the protocol's invariants were checked. If so, a violation ends the run.
     pub invariants: bool,
     /// The run.
     pub setup: Setup,
-    /// The outcome; none if it was not run yet.
+    /// The expected outcome, or `None` if it has not been run yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<ExpectedOutcome>,
-    /// The story, sentence by sentence.
+    /// The counterexample, line by line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub story: Vec<String>,
 }
@@ -34,12 +34,12 @@ pub struct ReplayCase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExpectedOutcome {
-    /// The property that it breaks; none for a clean run.
+    /// The violated property, or `None` for a clean run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub property: Option<String>,
-    /// The rolling hash of everything that happened, as 16 hexadecimal digits.
+    /// The trace hash, as 16 hexadecimal digits.
     pub hash: String,
-    /// How many events there were; none if only the hash is known.
+    /// The number of events, or `None` if only the hash is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events: Option<u64>,
     /// The last 16 bits of the rolling hash after every event, as 4 hexadecimal digits each; empty for long runs.
@@ -47,24 +47,24 @@ pub struct ExpectedOutcome {
     pub steps: String,
 }
 
-/// How a run compares with what was expected of it.
+/// How a run compares with its expected outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Comparison {
-    /// Nothing was expected.
+    /// There is no expected outcome.
     Nothing,
-    /// It is the same, bit for bit.
+    /// The run is identical.
     Identical,
-    /// It is another run.
+    /// The run differs.
     Different {
-        /// The first event that differs, counted from 1; none if that was not kept.
+        /// The first event that differs, counted from 1, or `None` if per-event hashes were not stored.
         event: Option<u64>,
-        /// What this event is now.
+        /// A description of that event in the new run.
         now: Vec<String>,
     },
 }
 
 impl ExpectedOutcome {
-    /// The outcome of a run; with every event, if its hashes were wanted and it is short enough.
+    /// Summarises a run's outcome. Includes per-event hashes if they were recorded and the run is short enough.
     pub fn of(outcome: &Outcome) -> Self {
         let steps = if outcome.hashes.len() as u64 <= MAX_COMPARED_EVENTS {
             outcome.hashes.iter().map(format_hash).collect()
@@ -85,7 +85,7 @@ fn format_hash(hash: &u64) -> String {
 }
 
 impl ReplayCase {
-    /// The options that make a case comparable.
+    /// The options with which to run a case for comparison.
     pub fn run_options(&self) -> RunOptions {
         RunOptions {
             invariants: self.invariants,
@@ -94,7 +94,7 @@ impl ReplayCase {
         }
     }
 
-    /// Compares what it came to now with what was expected; `outcome` has its hashes.
+    /// Compares `outcome`, which must include per-event hashes, with the expected outcome.
     ///
     /// # Errors
     /// If the setup cannot be run.

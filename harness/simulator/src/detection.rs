@@ -130,7 +130,7 @@ fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
     }
 }
 
-/// Judges the failure detector of a simulated run; none if there is none, or nothing is promised of it.
+/// Checks the failure detector of a simulated run. Returns `None` if the system has no detector or gives no guarantee for it.
 pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding> {
     if setup.system != Gossip::NAME || setup.script.is_some() || !setup.scheduler.is_timed() {
         return None;
@@ -166,7 +166,8 @@ pub fn judge_simulated(setup: &Setup, finished: &FinishedTest) -> Option<Finding
     run.check(weather.scale_time(SHORTEST_PERIOD_MS))
 }
 
-/// Judges the failure detector of real processes. A slow answer shows that the machine stalled, which excuses the detector.
+/// Checks the failure detector of real processes. A slow response shows that the machine stalled, and is not held
+/// against the detector.
 pub fn judge_processes(system: &str, cluster: &Cluster, finished: &FinishedTest) -> Option<Finding> {
     let mut run = DetectionInput::new(system, cluster, finished)?;
     if run.settings.node_timeout.as_millis() < SHORTEST_REAL_TIMEOUT_MS {

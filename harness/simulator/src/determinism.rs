@@ -10,14 +10,14 @@ use crate::setup::Setup;
 use crate::systems::{self, Simulated};
 use crate::world::TranscriptLine;
 
-/// Two runs of one setup that were not the same.
+/// The first difference between two runs of one setup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The first event after which their hashes differ, counted from 1.
     pub event: u64,
     /// How many events the runs had.
     pub events: (u64, u64),
-    /// That event, as each of two further runs describes it.
+    /// Descriptions of that event from two further runs.
     pub descriptions: (Vec<String>, Vec<String>),
 }
 
@@ -30,7 +30,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Runs a setup twice and compares every event. None if both runs were the same.
+/// Runs a setup twice and compares every event. Returns `None` if the runs are identical.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -39,7 +39,7 @@ pub fn compare(setup: &Setup) -> Result<Option<Difference>, ConfigError> {
         .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
 }
 
-/// [`compare`], for a system that need not be among the bundled ones.
+/// Like [`compare`], but for any system, bundled or not.
 ///
 /// # Errors
 /// If the setup cannot be run.

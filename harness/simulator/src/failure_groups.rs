@@ -13,17 +13,16 @@ use crate::shrink::{ShrinkBudget, shrink};
 pub struct FailureGroup {
     /// The first of them.
     pub found: FailedRun,
-    /// What is left of it: the kinds of its faults, in their order.
+    /// The kinds of faults that remain after shrinking, in order.
     pub shape: Vec<String>,
-    /// How many of the runs that were looked at are alike.
+    /// The number of examined runs in this group.
     pub runs: u64,
 }
 
-/// Shrinks failed runs, and puts those together of which the same is left. `stop` is asked whether to be content with
-/// what is shrunk so far.
+/// Shrinks failed runs and groups those with the same result. `stop` is polled to end shrinking early.
 ///
 /// # Errors
-/// If a run cannot be run any more.
+/// If a run cannot be repeated.
 pub fn group_failures(
     found: &[FailedRun],
     invariants: bool,

@@ -17,28 +17,28 @@ use crate::swarm::Swarm;
 /// So many failed runs of each property are kept, to be told apart by what is left of them when they are shrunk.
 const MAX_KEPT_FAILURES: u64 = 8;
 
-/// A campaign.
+/// The parameters of a campaign: a search over many seeds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Campaign {
     /// The distribution of runs.
     pub swarm: Swarm,
     /// The first seed; the others follow.
     pub first_seed: u64,
-    /// How many runs at most.
+    /// The maximum number of runs.
     pub runs: u64,
     /// Threads.
     pub jobs: usize,
-    /// Go on after a failure, and collect those that break another property.
+    /// Continue after a failure, and collect runs that violate other properties.
     pub keep_going: bool,
-    /// Check invariants too, not only what clients see.
+    /// Check invariants as well as the client history.
     pub invariants: bool,
 }
 
 impl Campaign {
-    /// Checks that its runs can be run: what is wrong with the base is wrong with every run.
+    /// Validates the base setup, which all runs share.
     ///
     /// # Errors
-    /// If it names a setting, a mutant, a workload or a nemesis that there is not.
+    /// If it names an unknown setting, mutant, workload or nemesis.
     pub fn validate(&self) -> Result<(), ConfigError> {
         validate(&draw(&self.swarm, self.first_seed)?)
     }
@@ -46,7 +46,7 @@ impl Campaign {
     /// Repeats a run that another process summarized, and returns its failure, if any.
     ///
     /// # Errors
-    /// If the run goes differently here.
+    /// If the run differs on this machine.
     pub fn repeat_run(&self, summary: &RunSummary) -> Result<Option<FailedRun>, ConfigError> {
         let (repeated, found) = self.run_seed(summary.seed)?;
         if repeated != *summary {
@@ -136,11 +136,11 @@ pub struct FailedRun {
     pub setup: Setup,
     /// The violations, those of the history first.
     pub violations: Vec<Violation>,
-    /// How many events there were.
+    /// The number of events.
     pub events: u64,
     /// Virtual time at its end, in nanoseconds.
     pub virtual_ns: u64,
-    /// The hash of everything that happened.
+    /// The trace hash.
     pub hash: u64,
 }
 
@@ -154,7 +154,7 @@ impl FailedRun {
     }
 }
 
-/// How far a campaign is, or what it came to.
+/// The results of a campaign so far.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tally {
     /// Runs that ended.
@@ -167,32 +167,32 @@ pub struct Tally {
     pub virtual_ns: u64,
     /// Clients' operations in all of them.
     pub operations: u64,
-    /// Runs whose verdict stayed open: the checker's budget was spent.
+    /// Runs with an unknown verdict because the checker's budget ran out.
     pub undecided: u64,
-    /// Runs in which the harness itself was in trouble, with what the first of them said.
+    /// Runs with a harness error.
     pub trouble: u64,
-    /// What the first of these said.
+    /// The seed and message of the first harness error.
     pub first_trouble: Option<(u64, String)>,
-    /// Fault kind → how many were injected and bit.
+    /// For each kind of fault, how many were injected and took effect.
     pub faults: BTreeMap<String, u64>,
-    /// How many triggers struck.
+    /// The number of triggers that fired.
     pub struck: u64,
-    /// Steps that nodes recorded → in how many runs.
+    /// For each recorded step or mark, the number of runs that reached it.
     pub marks: BTreeMap<&'static str, u64>,
-    /// How often the planted mistake was asked and decided otherwise.
+    /// How often the mutated rule was reached and changed a decision.
     pub mutant: MutantCounts,
-    /// In how many runs it was asked, and in how many it decided otherwise.
+    /// The numbers of runs in which the mutated rule was reached, and in which it changed a decision.
     pub mutant_runs: (u64, u64),
-    /// Property → how many runs broke it.
+    /// For each property, the number of runs that violated it.
     pub properties: BTreeMap<String, u64>,
     /// The failed runs that are kept: the first few of each property, by seed.
     pub found: Vec<FailedRun>,
-    /// The costs of the runs, held against the system's budgets.
+    /// The costs of the runs, compared with the system's budgets.
     pub costs: Costs,
 }
 
 impl Tally {
-    /// An empty tally, with the budgets of runs drawn from `swarm`.
+    /// An empty tally, with the budgets that apply to `swarm`.
     pub fn new(swarm: &Swarm) -> Self {
         Tally {
             costs: Costs::new(swarm),
@@ -200,7 +200,7 @@ impl Tally {
         }
     }
 
-    /// Whether anything is wrong: with a run, or with what all of them took.
+    /// Whether no run failed and no cost budget was exceeded.
     pub fn is_clean(&self) -> bool {
         self.failed == 0 && self.costs.overspent.is_empty()
     }
@@ -238,7 +238,7 @@ impl Tally {
         *alike <= MAX_KEPT_FAILURES
     }
 
-    /// Of these marks, those that no run reached: what was never tried.
+    /// The marks in `all` that no run reached.
     pub fn unreached_marks<'a>(&self, all: impl IntoIterator<Item = &'a str>) -> BTreeSet<&'a str> {
         all.into_iter()
             .filter(|mark| !self.marks.contains_key(mark))
@@ -246,13 +246,13 @@ impl Tally {
     }
 }
 
-/// Runs a campaign. `progress` is told after every run that counts; `stop` is asked before every run whether to go on.
+/// Runs a campaign. `progress` is called after each run that is counted, and `stop` is polled before each run.
 ///
-/// Runs count in the order of their seeds, up to the first failure if the campaign is to stop there; so what it comes
-/// to does not depend on the number of threads.
+/// Runs are counted in seed order, up to the first failure unless the campaign keeps going, so the result does not
+/// depend on the number of threads.
 ///
 /// # Errors
-/// If a run that was drawn cannot be run: a setting, a mutant, a workload or a nemesis that there is not.
+/// If a generated run names an unknown setting, mutant, workload or nemesis.
 pub fn hunt(
     campaign: &Campaign,
     stop: &(dyn Fn() -> bool + Sync),
@@ -261,9 +261,9 @@ pub fn hunt(
     hunt_shard(campaign, Shard::WHOLE, stop, &mut |tally, _| progress(tally))
 }
 
-/// Runs one shard of a campaign, as [`hunt`] runs the whole; `progress` is also given the run that was just counted.
+/// Runs one shard of a campaign, as [`hunt`] runs the whole. `progress` also receives the run that was just counted.
 ///
-/// Budgets are about consecutive seeds, which no shard of several has: they are judged when the shards are merged.
+/// Budgets apply to consecutive seeds, which a shard does not have, so they are checked when the shards are merged.
 ///
 /// # Errors
 /// As for [`hunt`].

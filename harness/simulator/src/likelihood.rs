@@ -14,9 +14,10 @@ use crate::world::Topic;
 /// How the likelihood is estimated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LikelihoodOptions {
-    /// Moments at first, evenly over the run; then as many again where it rises most.
+    /// The initial number of branch points, spread evenly over the run. As many again are added where the likelihood
+    /// rises most.
     pub moments: u64,
-    /// Branches from each.
+    /// The number of branches from each point.
     pub branches: u64,
 }
 
@@ -29,16 +30,16 @@ impl Default for LikelihoodOptions {
     }
 }
 
-/// How many branches failed that begin at one moment.
+/// The results of the branches from one point of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BranchPoint {
-    /// How many events there were until then.
+    /// The number of events before this point.
     pub event: u64,
     /// When, in nanoseconds since the start.
     pub at_ns: u64,
-    /// How many branches broke the same property.
+    /// The number of branches that violated the same property.
     pub failed: u64,
-    /// How many there were.
+    /// The number of branches.
     pub branches: u64,
 }
 
@@ -49,25 +50,25 @@ impl BranchPoint {
     }
 }
 
-/// How probable the failure had become over time.
+/// The probability of a failure over the course of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Likelihood {
-    /// The property that breaks.
+    /// The violated property.
     pub property: String,
-    /// In the order of time; the last is that of the failure itself.
+    /// The branch points in time order. The last is the failure itself.
     pub moments: Vec<BranchPoint>,
-    /// Between which two moments it rose most, by their places; none if it rose nowhere by more than chance explains,
-    /// as where the failure was certain from the start.
+    /// The indexes of the two points between which the likelihood rose most. `None` if no rise is statistically
+    /// significant, for example if the failure was certain from the start.
     pub decisive: Option<(usize, usize)>,
-    /// The events in between, one line each: the last ones, if there are many.
+    /// The events between those points, one per line. If there are many, only the last ones.
     pub events_between: Vec<String>,
 }
 
 /// Lines that are told of the decisive moment.
 const MAX_LINES: usize = 12;
 
-/// Estimates it; `stop` is asked before every branch whether to be content with what there is. None if the run does not
-/// fail.
+/// Estimates the likelihood of a run's failure over time. `stop` is polled before each branch. Returns `None` if the
+/// run does not fail.
 ///
 /// # Errors
 /// If the setup cannot be run.

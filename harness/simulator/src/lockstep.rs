@@ -19,7 +19,7 @@ pub struct Lockstep {
     pub unseen: Option<(usize, Violation)>,
 }
 
-/// Simulates a run and records it. The runner that comes with it has the same clients' operations.
+/// Simulates and records a run. Also returns a runner that issues the same client operations.
 ///
 /// # Errors
 /// If the setup cannot be run.

@@ -25,40 +25,40 @@ use crate::run::{Outcome, RunOptions, ViolationKind, run};
 use crate::setup::Setup;
 use crate::swarm::Swarm;
 
-/// How the matrix is made.
+/// The parameters of a detection matrix.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Matrix {
     /// The setup that every run begins with: the system, its limits.
     pub base: Setup,
-    /// The subjects of the hunts: planted bugs of the system, and for none the correct one.
+    /// The mutants to hunt. `None` stands for the correct system.
     pub subjects: Vec<Option<&'static MutantInfo>>,
-    /// Campaigns a mutant, each with its own seeds.
+    /// The number of campaigns per mutant, each with its own seeds.
     pub campaigns: u64,
     /// The seed that all seeds are derived from.
     pub seed: u64,
-    /// Runs of a hunt at most.
+    /// The maximum number of runs per hunt.
     pub runs: u64,
     /// The time limit of a hunt, by the caller's clock.
     pub budget: Duration,
-    /// Threads; each carries out whole hunts.
+    /// The number of threads. Each runs whole hunts.
     pub jobs: usize,
 }
 
-/// The cost of a hunt, up to some moment.
+/// The cost of a hunt so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HuntCost {
     /// Runs.
     pub runs: u64,
     /// Virtual seconds.
     pub virtual_s: f64,
-    /// Seconds by the caller's clock, of the thread that hunts.
+    /// Seconds used by the hunting thread, by the caller's clock.
     pub cpu_s: f64,
 }
 
-/// The first run of a hunt that broke something of a kind.
+/// The first run of a hunt with a given kind of violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FirstFailure {
-    /// The broken property.
+    /// The violated property.
     pub property: String,
     /// The kind of evidence.
     pub kind: ViolationKind,
@@ -71,18 +71,18 @@ pub struct FirstFailure {
 /// One hunt.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HuntResult {
-    /// The first sighting of each kind, in the order in which they came.
+    /// The first failure of each kind, in the order found.
     pub sightings: Vec<FirstFailure>,
     /// The total cost.
     pub spent: HuntCost,
-    /// In how many runs the rule was asked.
+    /// The number of runs in which the mutated rule was reached.
     pub reached: u64,
-    /// In how many it decided otherwise.
+    /// The number of runs in which it changed a decision.
     pub differed: u64,
 }
 
 impl HuntResult {
-    /// The first sighting of this kind.
+    /// The first failure of this kind.
     pub fn first_failure(&self, kind: ViolationKind) -> Option<&FirstFailure> {
         self.sightings.iter().find(|sighting| sighting.kind == kind)
     }
@@ -91,9 +91,9 @@ impl HuntResult {
 /// One campaign: both hunts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CampaignResult {
-    /// With invariants; ends with the first sighting.
+    /// The hunt with invariants, which ends at the first failure.
     pub watched: HuntResult,
-    /// Without; ends when the history convicts.
+    /// The black-box hunt, which ends when a client history proves a violation.
     pub unwatched: HuntResult,
 }
 
@@ -102,7 +102,7 @@ pub struct CampaignResult {
 pub struct ScheduleResult {
     /// The schedule's name.
     pub schedule: String,
-    /// What was broken, by what convicts; empty if the mutant got away with it.
+    /// The violated properties with their kind of evidence. Empty if the mutant survived.
     pub broken: Vec<(ViolationKind, String)>,
 }
 
@@ -115,35 +115,35 @@ pub struct MatrixRow {
     pub mutant: Option<String>,
     /// Its id in the catalogue.
     pub id: String,
-    /// Whether the catalogue counts it among those that any harness should find.
+    /// Whether it is a core mutant, one that any harness should detect.
     pub core: bool,
     /// The campaigns.
     pub attempts: Vec<CampaignResult>,
-    /// The directed schedules that are about it; for the correct system all of them.
+    /// The directed schedules for this mutant. For the correct system, all schedules.
     pub directed: Vec<ScheduleResult>,
 }
 
 impl MatrixRow {
-    /// In how many campaigns something was found, by whatever means.
+    /// The number of campaigns that detected it by any check.
     pub fn count_found(&self) -> usize {
         let found = |attempt: &&CampaignResult| !attempt.watched.sightings.is_empty();
         self.attempts.iter().filter(found).count()
     }
 
-    /// In how many campaigns the history alone convicted.
+    /// The number of campaigns that detected it from the client history alone.
     pub fn count_convicted(&self) -> usize {
         let convicted =
             |attempt: &&CampaignResult| attempt.unwatched.first_failure(ViolationKind::History).is_some();
         self.attempts.iter().filter(convicted).count()
     }
 
-    /// Whether a schedule that is about it shows it by this kind of evidence; by any, if none is named.
+    /// Whether a directed schedule detects it with this kind of evidence, or with any kind if `kind` is `None`.
     pub fn is_shown_by_schedule(&self, kind: Option<ViolationKind>) -> bool {
         let shows = |broken: &(ViolationKind, String)| kind.is_none_or(|kind| broken.0 == kind);
         self.directed.iter().any(|played| played.broken.iter().any(shows))
     }
 
-    /// Property → in how many campaigns it was the first that was found broken, with invariants watching.
+    /// For each property, the number of campaigns in which it was the first one violated, with invariants checked.
     pub fn properties(&self) -> BTreeMap<&str, usize> {
         let mut properties = BTreeMap::new();
         for attempt in &self.attempts {
@@ -163,11 +163,11 @@ struct HuntJob {
     checks_invariants: bool,
 }
 
-/// Hunts each of its subjects. `clock` tells the time by which effort is counted, of the thread that asks; `each`
-/// is told of every row once it is complete, in order; `stop` is asked before every run whether to go on.
+/// Hunts each subject. `clock` measures the effort of the calling thread, `each` receives every completed row in order,
+/// and `stop` is polled before each run.
 ///
 /// # Errors
-/// If its runs cannot be run.
+/// If a setup cannot be run.
 pub fn matrix(
     matrix: &Matrix,
     clock: &(dyn Fn() -> Duration + Sync),

@@ -24,27 +24,26 @@ use crate::world::{
     Invariants, MILLISECOND, MessageLog, NoInvariants, Recording, ScriptEffects, Transcript, TranscriptLine,
 };
 
-/// The checks and records of a run besides its outcome. Nothing here changes what happens in it, but for `invariants` (a
-/// breach ends the run) and `branch`.
+/// What to check and record during a run. Only `invariants` (a violation ends the run) and `branch` affect the run itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunOptions {
     /// Check the system's invariants after every step.
     pub invariants: bool,
-    /// Keep everything that the runner tells its listeners.
+    /// Keep the runner's notices.
     pub notices: bool,
     /// Keep the hash after every event.
     pub hashes: bool,
-    /// Describe the events from this one up to that one in full.
+    /// Describe the events in this range in full.
     pub transcript: Option<(u64, u64)>,
     /// Keep the messages between nodes.
     pub messages: bool,
-    /// Have the history judged.
+    /// Check the client history.
     pub judge: bool,
-    /// Keep what a script could be made of.
+    /// Record the events from which a script can be built.
     pub recording: bool,
-    /// Keep what processes can be led through; together with `recording`.
+    /// Record the turns for a lockstep replay. Requires `recording`.
     pub turn_log: bool,
-    /// Draw the noise anew from some event on.
+    /// Reseed the scheduling randomness from a given event on.
     pub branch: Option<Branch>,
 }
 
@@ -72,7 +71,7 @@ pub enum ViolationKind {
     History,
     /// The state inside the nodes.
     Invariant,
-    /// A node died, or a healthy cluster did not serve or did not come to rest.
+    /// A node died, or a healthy cluster was unavailable or did not converge.
     Liveness,
     /// The median cost of many runs.
     Cost,
@@ -81,29 +80,29 @@ pub enum ViolationKind {
 /// Why a run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Violation {
-    /// The history proves it.
+    /// The client history proves a violation.
     History(Finding),
-    /// An invariant of the protocol broke.
+    /// A protocol invariant was violated.
     Invariant(Breach),
     /// A node died, or the cluster did not recover.
     System(Failure),
-    /// A majority of healthy nodes did not serve while the others were down.
+    /// A healthy majority was unavailable while the other nodes were down.
     Stalled {
         /// The majority.
         quorum: Vec<Node>,
-        /// How long it had, in milliseconds.
+        /// The time limit, in milliseconds.
         limit_ms: u64,
-        /// What keeps them from it, as far as they know.
+        /// Each node's reason for being unavailable, if it has one.
         obstacles: Vec<(Node, String)>,
     },
-    /// There were more events than any run needs.
+    /// The run exceeded its event limit.
     Runaway,
-    /// Nothing was planned any more, though the test was not over.
+    /// No events were left before the test had finished.
     Stuck,
 }
 
 impl Violation {
-    /// The violated property, as one word: the same word is the same property.
+    /// The name of the violated property. Violations with equal names count as the same failure.
     pub fn property(&self) -> String {
         match self {
             Violation::History(finding) => finding.property.clone(),
@@ -119,7 +118,7 @@ impl Violation {
         }
     }
 
-    /// The breach, if it is one of an invariant.
+    /// The invariant violation, if this is one.
     pub fn breach(&self) -> Option<&Breach> {
         match self {
             Violation::Invariant(breach) => Some(breach),
@@ -136,7 +135,7 @@ impl Violation {
         }
     }
 
-    /// Whether clients' history alone proves it.
+    /// Whether the client history alone proves it.
     pub fn is_black_box(&self) -> bool {
         self.kind() == ViolationKind::History
     }
@@ -176,58 +175,58 @@ pub type Asked = (u64, Node, Command);
 /// The outcome of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Everything that the test left behind.
+    /// The history and other results of the test.
     pub finished: FinishedTest,
-    /// The judged summary; without findings, if no judgement was wanted.
+    /// The summary, without findings if the history was not checked.
     pub summary: Summary,
-    /// Everything that is wrong, what the history proves first; empty for a clean run.
+    /// All violations, with those of the client history first. Empty for a clean run.
     pub violations: Vec<Violation>,
-    /// What the system's invariants have to tell though nothing broke them, such as how long rows were held.
+    /// Measurements that the system's invariants report without a violation, such as how long rows were locked.
     pub measurements: Option<String>,
-    /// How many events there were.
+    /// The number of events.
     pub events: u64,
     /// Virtual time at the end, in nanoseconds.
     pub virtual_ns: u64,
-    /// A hash of everything that happened: the same on every machine and in every build.
+    /// The trace hash, which is identical on every machine and in every build.
     pub hash: u64,
-    /// How often the planted mistake was asked and decided otherwise, over all nodes and incarnations.
+    /// How often the mutated rule was reached and changed a decision, over all nodes and incarnations.
     pub mutant: MutantCounts,
     /// Which steps nodes recorded, and how often; and which of [`all_marks`] were reached, each as 1.
     pub marks: BTreeMap<&'static str, u64>,
-    /// The triggers that struck, with node and time in nanoseconds.
+    /// The triggers that fired, with node and time in nanoseconds.
     pub struck: Vec<(usize, Node, u64)>,
-    /// Packets sent, and of these lost.
+    /// The numbers of packets sent and lost.
     pub packets: (u64, u64),
     /// How many messages reached a process.
     pub delivered: u64,
     /// How many fsyncs were begun.
     pub fsyncs: u64,
-    /// Time without a leader after everything was healed, as if the run were not slowed down.
+    /// Time without a leader after all faults were healed, divided by the run's slowness factor.
     pub leaderless_ms: u64,
-    /// When the noise was drawn anew, if it was, in nanoseconds.
+    /// The time at which the run was branched, if it was, in nanoseconds.
     pub branched_ns: Option<u64>,
     /// The parts of the script that took effect, if there was one.
     pub played: ScriptEffects,
-    /// The material for a script, if it is kept; with what the operator asked, and when.
+    /// If recorded: the events for building a script, and the operator's requests with their times.
     pub recording: Option<(Recording, Vec<Asked>)>,
-    /// The turns that processes can be led through, if they are kept.
+    /// If recorded: the turns for a lockstep replay.
     pub turn_log: Option<TurnLog>,
     /// The runner's notices, if they are kept.
     pub notices: Vec<Notice>,
-    /// The hash after every event, if it was wanted.
+    /// The trace hash after every event, if requested.
     pub hashes: Vec<u64>,
-    /// Descriptions of events, if they were wanted.
+    /// Descriptions of events, if requested.
     pub transcript: Vec<TranscriptLine>,
-    /// The messages between nodes, if they were wanted.
+    /// The messages between nodes, if requested.
     pub messages: Option<Messages>,
-    /// When whose disk began to make writes durable, in nanoseconds, if messages were wanted.
+    /// The start time in nanoseconds and the node of each fsync, if messages were requested.
     pub syncs: Vec<(u64, Node)>,
-    /// When which node came to know what, if messages were wanted.
+    /// Each node's observations with their times, if messages were requested.
     pub observations: Vec<(u64, Node, Observation)>,
 }
 
 impl Outcome {
-    /// Whether nothing is wrong.
+    /// Whether the run has no violations.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty()
     }
@@ -243,7 +242,7 @@ fn declared_marks(system: &str) -> &'static [Mark] {
     registry::find_system(system).map_or(&[], |known| known.marks)
 }
 
-/// Everything that runs of this system should reach.
+/// All coverage marks that runs of this system should reach.
 pub fn all_marks(system: &str) -> impl Iterator<Item = &'static Mark> {
     // Systems whose first node always coordinates declare no marks, and cannot reach this one.
     let leads =
@@ -251,10 +250,10 @@ pub fn all_marks(system: &str) -> impl Iterator<Item = &'static Mark> {
     declared_marks(system).iter().chain(leads.then_some(&TWO_LEADERS))
 }
 
-/// Checks a setup before it is run.
+/// Validates a setup before it is run.
 ///
 /// # Errors
-/// What cannot be, and what would be right.
+/// If the setup is invalid; the error says what is expected.
 pub fn validate(setup: &Setup) -> Result<(), ConfigError> {
     with_system!(&*setup.system, R => validate_as::<R>(setup))
         .unwrap_or_else(|| Err(systems::unknown_system(&setup.system)))
@@ -311,7 +310,7 @@ pub fn run(setup: &Setup, wanted: &RunOptions) -> Result<Outcome, ConfigError> {
     run_until(setup, wanted, &|| false)
 }
 
-/// The same, until the user has had enough, which `stop` says: then everything is healed, and what there is is judged.
+/// Runs a test until it ends or `stop` returns true. In that case all faults are healed and the history so far is checked.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -327,7 +326,7 @@ pub fn run_until(
 /// The user is asked once in so many events.
 const EVENTS_BETWEEN_QUESTIONS: u64 = 1 << 10;
 
-/// Runs a test of a system that need not be among the bundled ones; the setup's name of the system is not looked at.
+/// Runs a test of any system, bundled or not. The system name in the setup is ignored.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -349,7 +348,7 @@ fn run_as_until<R: Simulated>(
     run_watched(setup, wanted, watch, stop)
 }
 
-/// Runs a test under other invariants than the system's own.
+/// Runs a test with the given invariants instead of the system's own.
 ///
 /// # Errors
 /// If the setup cannot be run.

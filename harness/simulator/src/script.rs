@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Script {
-    /// The timers that run out.
+    /// The timer firings.
     #[serde(default)]
     pub timers: Vec<TimerFiring>,
     /// The messages that arrive.
@@ -30,14 +30,14 @@ pub struct Script {
     /// The operator's requests.
     #[serde(default)]
     pub requests: Vec<OperatorRequest>,
-    /// The weather is fair before the first and after the second.
+    /// The interval in which the network and disk profile applies. Outside it, conditions are mild.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weather_ns: Option<(u64, u64)>,
     /// When the run ends.
     pub ends_ns: u64,
 }
 
-/// From its time on, the node's next timer goes off as soon as it is due: once.
+/// Allows the node's next timer to fire, once, as soon as it is due after this time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TimerFiring {
@@ -47,7 +47,7 @@ pub struct TimerFiring {
     pub node: Node,
 }
 
-/// A message arrives: at its time, or as soon as it is sent, if that is later.
+/// The delivery of a message, at the given time or as soon as it is sent, whichever is later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Delivery {
@@ -55,11 +55,11 @@ pub struct Delivery {
     pub at_ns: u64,
     /// The sender.
     pub from: Node,
-    /// Where it arrives.
+    /// The receiver.
     pub to: Node,
     /// Its name, such as `VoteReply` of Raft.
     pub message: String,
-    /// Which message of this name from this sender to this receiver it is, counted from 1.
+    /// Its index among the messages of this name on this link, counted from 1.
     pub nth: u32,
 }
 
@@ -81,32 +81,32 @@ pub struct ScriptedFault {
 pub enum ScriptedFaultKind {
     /// Its process is killed, if it runs.
     Crash {
-        /// How many of the writes that were not durable survive, the oldest first.
+        /// The number of unsynced writes that survive, oldest first.
         keeps: u64,
     },
     /// Its process is started, if it does not run.
     Start,
-    /// Its disk stands still.
+    /// Its disk stalls.
     Stall {
         /// For how long, in nanoseconds.
         for_ns: u64,
     },
 }
 
-/// The operator asks a node.
+/// An operator's request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OperatorRequest {
     /// When.
     pub at_ns: u64,
-    /// The node that is asked.
+    /// The node that receives the request.
     pub node: Node,
     /// The command.
     pub command: Command,
 }
 
 impl Script {
-    /// How many things it names.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.timers.len()
             + self.deliveries.len()
@@ -115,15 +115,15 @@ impl Script {
             + self.requests.len()
     }
 
-    /// Whether it names nothing.
+    /// Whether it has no entries.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Checks it against a cluster of so many nodes.
+    /// Validates the script for a cluster of `nodes` nodes.
     ///
     /// # Errors
-    /// The first line that names a node that there is not.
+    /// The first entry that names an unknown node.
     pub fn validate(&self, nodes: u16) -> Result<(), String> {
         let there = |node: &Node, what: &str, place: usize| {
             if (1..=nodes).contains(&node.0) {

@@ -13,84 +13,83 @@ use serde::{Deserialize, Serialize};
 use crate::script::Script;
 use crate::world::{Scheduler, Trigger, Weather};
 
-/// A run as data: with the same setup, the same program does exactly the same again.
+/// A complete description of a run. The same setup and the same build always give the same run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Setup {
     /// The system's name: `raft`.
     pub system: String,
-    /// The planted bug, without the system's name: `read-local-at-leader`.
+    /// The mutant, without the system prefix: `read-local-at-leader`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
-    /// The system's own options.
+    /// The system's settings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, String>,
-    /// How many replicas every request wishes to store and to answer, whatever the system's settings say; none to leave it to
-    /// them.
+    /// The write and read quorum sizes that every request asks for, overriding the system's settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorums: Option<(u16, u16)>,
-    /// How many of the nodes are members from the start (the first ones); none for all.
+    /// The number of initial members, which are the first nodes. `None` means all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<u16>,
-    /// The nodes that lie, and how.
+    /// The Byzantine nodes and their strategies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traitors: BTreeMap<NodeId, Lie>,
     /// The workload.
     pub workload: WorkloadSpec,
     /// Clients, limits and the seed.
     pub options: Options,
-    /// Faults that come at their times.
+    /// Faults at fixed times.
     #[serde(default)]
     pub plan: Plan,
-    /// Faults that come at events.
+    /// Faults that are triggered by events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<Trigger>,
-    /// How the machines and their network are apart from that.
+    /// The network and disk profile.
     #[serde(default)]
     pub weather: Weather,
-    /// In which order messages arrive.
+    /// The policy for the order of message delivery.
     #[serde(default, skip_serializing_if = "Scheduler::is_timed")]
     pub scheduler: Scheduler,
-    /// When everything is healed, a random majority has to serve alone before the other nodes come back.
+    /// Whether a random majority must be available on its own after healing, before the other nodes return.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub quorum_trial: bool,
-    /// What happens besides faults, where that is written out: then nothing of it is drawn.
+    /// An explicit list of the events besides faults, which replaces their random generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<Script>,
-    /// The seed of the noise (latencies, fsyncs, nodes' own draws); none for the options' seed. Shrinking
-    /// keeps what clients do and tries other noise.
+    /// The seed of the scheduling randomness (latencies, fsync times, the nodes' own choices). `None` uses the seed of
+    /// the options. Shrinking varies it to get other schedules for the same client operations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub noise: Option<u64>,
-    /// A run with more events than this is a runaway.
+    /// The event limit. A run that exceeds it fails as a runaway.
     #[serde(default = "default_max_events")]
     pub max_events: u64,
 }
 
-/// A workload by its name, and its shape.
+/// A workload's name and parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WorkloadSpec {
     /// The name: `cas`.
     pub name: String,
-    /// Keys in use at a time; none for the workload's own choice.
+    /// The number of keys in use at a time, or `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
-    /// Values are drawn from 1 to this, instead of never being written twice.
+    /// If set, values are chosen from 1 to this number instead of being unique.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values: Option<u32>,
-    /// Operations on a key before a fresh one takes its place; none for the workload's own choice.
+    /// The number of operations on a key before a fresh key replaces it, or `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ops_per_key: Option<u64>,
-    /// How many steps a transaction has at most; none for the workload's own choice.
+    /// The maximum number of micro-operations per transaction, or `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub txn_length: Option<u32>,
-    /// How many of a hundred steps of transactions are reads; none for the workload's own choice.
+    /// The percentage of micro-operations that are reads, or `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<u32>,
 }
 
 impl WorkloadSpec {
-    /// A workload in its usual shape.
+    /// A workload with its default parameters.
     pub fn named(name: &str) -> Self {
         WorkloadSpec {
             name: name.to_owned(),
@@ -102,8 +101,8 @@ impl WorkloadSpec {
         }
     }
 
-    /// Its shape, as the workloads take it, for a system that promises so much, and that agrees within so many milliseconds
-    /// once nothing is written any more.
+    /// The workload options for a system with the given consistency model, which converges within `agrees_within_ms`
+    /// after the last write.
     pub fn to_options(&self, promise: Promise, agrees_within_ms: u64) -> perjury_workloads::Options {
         perjury_workloads::Options {
             keys: self.keys,
@@ -123,7 +122,7 @@ const fn default_max_events() -> u64 {
 }
 
 impl Setup {
-    /// A run without faults, in fair weather.
+    /// A run without faults, with the mild network and disk profile.
     pub fn new(system: &str, workload: &str, options: Options) -> Self {
         Setup {
             system: system.to_owned(),
@@ -158,7 +157,7 @@ impl Setup {
         }
     }
 
-    /// The settings as clients find them: what they wish takes the place of what the system would do.
+    /// The system's settings, overridden by the quorum sizes that clients request.
     pub fn asked_settings(&self) -> BTreeMap<String, String> {
         let mut settings = self.settings.clone();
         if let Some((w, r)) = self.quorums {
@@ -168,7 +167,7 @@ impl Setup {
         settings
     }
 
-    /// The cluster as its clients use it: what it promises follows from what they wish.
+    /// The cluster with those settings, which determine its consistency model.
     pub fn effective_cluster(&self) -> Cluster {
         Cluster {
             settings: registry::settings_of(&self.system, &self.asked_settings()),
@@ -176,17 +175,17 @@ impl Setup {
         }
     }
 
-    /// The seed of the noise.
+    /// The seed of the scheduling randomness.
     pub fn noise_seed(&self) -> u64 {
         self.noise.unwrap_or(self.options.seed)
     }
 }
 
-/// From where on a run is drawn anew.
+/// A point from which a run continues with new scheduling randomness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Branch {
-    /// After this many events.
+    /// The number of events before the branch.
     pub event: u64,
-    /// From this.
+    /// The new seed.
     pub noise: u64,
 }

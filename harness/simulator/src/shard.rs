@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One of several shards. Items of work are dealt out in turn, so that all shards advance through the campaign together.
+/// One of several shards. Work items are assigned round-robin, so that all shards advance through the campaign together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(u32, u32)", into = "(u32, u32)")]
 pub struct Shard {

@@ -25,26 +25,26 @@ use moments::draw_triggers;
 /// The distribution of a campaign's runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Swarm {
-    /// What is fixed, and what everything is that is not drawn.
+    /// The fixed parts of every run, and the defaults for the parts that are not randomised.
     pub base: Setup,
-    /// The nemesis that plans are drawn from, as the command line takes it: `swarm`, `partition,kill`.
+    /// The nemesis from which fault plans are generated, in command-line syntax: `swarm`, `partition,kill`.
     pub nemesis: String,
-    /// Draw what of the rest.
+    /// Which other parts are randomised.
     pub draws: Draws,
-    /// Where a planted bug is best looked for: three in four runs look there.
+    /// The test that best exposes a mutant. Three in four runs use it.
     pub hint: Option<MutantHint>,
 }
 
-/// The test that unmasks a planted bug, by its own description.
+/// The test that exposes a mutant, according to its description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MutantHint {
-    /// The nemesis, as the command line takes it.
+    /// The nemesis, in command-line syntax.
     pub nemesis: String,
     /// The workload.
     pub workload: String,
-    /// The kind of moments at which to strike; empty for any.
+    /// The kind of trigger point at which to inject faults. Empty for any.
     pub moment: String,
-    /// The system's settings of timing: those of half of the runs, or of all where elections are not hurried.
+    /// The system's timing settings. They apply to half of the runs, or to all if they do not shorten election timeouts.
     pub timing: BTreeMap<String, String>,
 }
 
@@ -71,7 +71,7 @@ impl Draws {
     }
 }
 
-/// The traitors, with their strategies: so many of the nodes.
+/// Chooses `count` Byzantine nodes and their strategies at random.
 pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie> {
     let mut rng = stream(seed, "traitors");
     let mut traitors = BTreeMap::new();
@@ -88,7 +88,7 @@ pub fn draw_traitors(count: u16, nodes: u16, seed: u64) -> BTreeMap<NodeId, Lie>
 const MAX_EVENTS: u64 = 3_000_000;
 
 impl Swarm {
-    /// Everything that can be drawn is, but what `base` sets of the system's settings.
+    /// A swarm that randomises everything except the system settings that `base` sets.
     pub fn new(base: Setup) -> Self {
         Swarm {
             nemesis: perjury_nemesis::catalogue::SWARM.to_owned(),
@@ -98,7 +98,7 @@ impl Swarm {
         }
     }
 
-    /// Everything that can be drawn is, in search of this planted bug; the settings that unmask it are fixed.
+    /// A swarm that searches for this mutant. It randomises everything except the settings that expose the mutant.
     pub fn for_mutant(mut base: Setup, mutant: &MutantInfo) -> Self {
         let (_, name) = mutant.name.split_once('/').unwrap_or(("", mutant.name));
         base.mutant = Some(name.to_owned());
@@ -158,10 +158,10 @@ impl Swarm {
         Ok(())
     }
 
-    /// The run of this seed.
+    /// Generates the setup for a seed.
     ///
     /// # Errors
-    /// If there is no such system or nemesis, or the cluster cannot have it.
+    /// If the system or nemesis is unknown, or the cluster does not support the nemesis.
     pub fn draw_setup(&self, seed: u64) -> Result<Setup, ConfigError> {
         let drawing = systems::draw_table(&self.base.system)?;
         let mut rng = stream(seed, "swarm");

@@ -11,8 +11,8 @@ use crate::world::{Weather, chance_ppm, draw_below, draw_exponential, heavy_tail
 
 const MICROSECOND: u64 = 1_000;
 
-/// The share of reads that see a write if they begin `after_ns` nanoseconds after its end as clients see it, out of so
-/// many trials: of a write that nothing else overlaps, in a cluster without faults in which no replica is repaired.
+/// Estimates by sampling the fraction of reads that see a write if they begin `after_ns` nanoseconds after the client
+/// saw it complete. Assumes no concurrent writes, no faults and no repair.
 ///
 /// # Errors
 /// If the setup's settings are not those of Quorum NWR.

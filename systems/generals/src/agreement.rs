@@ -15,14 +15,14 @@ use crate::rules::Rules;
 use crate::signed::{self, SignedGeneral};
 use crate::traitors::{Liars, OralLiars, SignedLiars, Strategy};
 
-/// An agreement to be tried.
+/// The parameters of one agreement.
 #[derive(Clone, Debug)]
 pub struct Agreement {
-    /// How the generals speak.
+    /// Whether messages are oral or signed.
     pub messages: MessageKind,
-    /// How many there are: n1 to n`generals`.
+    /// The number of generals, n1 to n`generals`.
     pub generals: u16,
-    /// How many traitors the protocol is set up to bear.
+    /// The number of traitors that the protocol is configured to tolerate.
     pub bears: usize,
     /// The commander.
     pub commander: Node,
@@ -30,13 +30,13 @@ pub struct Agreement {
     pub order: Order,
     /// The traitors.
     pub traitors: BTreeSet<Node>,
-    /// How the generals decide.
+    /// The rules that the generals follow.
     pub rules: Rules,
-    /// Everything that is drawn comes from here.
+    /// The seed of all random choices.
     pub seed: u64,
 }
 
-/// A promise of the protocol (Lamport, Shostak and Pease call the first two IC1 and IC2).
+/// A guarantee of the protocol. Lamport, Shostak and Pease call the first two IC1 and IC2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Condition {
@@ -46,12 +46,12 @@ pub enum Condition {
     Obedience,
     /// All loyal generals decide after the last round.
     Termination,
-    /// Loyal generals send as many messages as the protocol has.
+    /// Loyal generals send exactly the number of messages that the protocol specifies.
     Economy,
 }
 
 impl Condition {
-    /// All of them, the gravest first.
+    /// All conditions, the most serious first.
     pub const ALL: [Condition; 4] = [
         Condition::Agreement,
         Condition::Obedience,
@@ -59,7 +59,7 @@ impl Condition {
         Condition::Economy,
     ];
 
-    /// Its name with that of the literature.
+    /// Its name, with the abbreviation from the literature.
     pub fn name(self) -> &'static str {
         match self {
             Condition::Agreement => "agreement (IC1)",
@@ -79,11 +79,11 @@ impl fmt::Display for Condition {
 /// The outcome of an agreement.
 #[derive(Clone, Debug)]
 pub struct AgreementOutcome {
-    /// The decision of each loyal lieutenant; none for one who waits for ever.
+    /// The decision of each loyal lieutenant, or `None` for one who waits forever.
     pub decisions: BTreeMap<Node, Option<Order>>,
-    /// Everything that was said.
+    /// All messages.
     pub told: Vec<ReportedMessage>,
-    /// The promises that were broken.
+    /// The violated conditions.
     pub broken: Vec<Condition>,
     /// How many messages loyal generals sent.
     pub messages: u64,
@@ -99,7 +99,7 @@ pub enum TraitorMessages {
 }
 
 impl Agreement {
-    /// Rounds in which generals speak.
+    /// The number of rounds.
     pub fn rounds(&self) -> usize {
         self.bears + 1
     }
@@ -136,7 +136,7 @@ impl Agreement {
         }
     }
 
-    /// Carries it out with traitors who follow a strategy.
+    /// Runs the agreement with traitors that follow a strategy.
     pub fn run(&self, strategy: Strategy) -> (AgreementOutcome, TraitorMessages) {
         let liars = self.liars(strategy);
         let held = BTreeMap::new();
@@ -149,7 +149,7 @@ impl Agreement {
         }
     }
 
-    /// Carries it out with traitors who say what they said before.
+    /// Runs the agreement with traitors that repeat recorded messages.
     pub fn replay_lies(&self, speech: &TraitorMessages) -> (AgreementOutcome, TraitorMessages) {
         match speech {
             TraitorMessages::Oral(script) => self.run_oral(&mut ScriptedTraitors(script.clone())),
@@ -157,7 +157,7 @@ impl Agreement {
         }
     }
 
-    /// Carries out one of all agreements that there can be with these traitors.
+    /// Runs the agreement with the traitors' current combination of messages.
     pub fn run_enumerated(&self, traitors: &mut Exhaustive) -> (AgreementOutcome, TraitorMessages) {
         match self.messages {
             MessageKind::Oral => self.run_oral(traitors),

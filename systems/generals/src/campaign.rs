@@ -15,36 +15,36 @@ use crate::traitors::Strategy;
 /// The parameters of a campaign.
 #[derive(Clone, Debug)]
 pub struct Campaign {
-    /// How the generals speak.
+    /// Whether messages are oral or signed.
     pub messages: MessageKind,
-    /// How many there are.
+    /// The number of generals.
     pub generals: u16,
-    /// How many traitors the protocol is set up to bear, and how many there are at most.
+    /// The number of traitors that the protocol is configured to tolerate, which is also their maximum number.
     pub traitors: usize,
-    /// Whether every general commands once, beside the same traitors, who lie in the same way: if each of these agreements
-    /// holds, all loyal generals know the same vector, with what each loyal one ordered (interactive consistency: Pease,
+    /// Whether every general commands once, with the same traitors and strategy. If all these agreements hold, the
+    /// loyal generals have the same vector, which contains each loyal general's order (interactive consistency: Pease,
     /// Shostak and Lamport, 1980).
     pub vector: bool,
     /// The strategies to follow; empty for all.
     pub strategies: Vec<Strategy>,
-    /// How many agreements at least: what there is to enumerate comes first, and is tried whole.
+    /// The minimum number of agreements. The enumerated cases come first and are always run in full.
     pub agreements: u64,
-    /// A planted mistake.
+    /// The mutant, if any.
     pub mistake: Option<Mistake>,
-    /// The seed of all draws.
+    /// The seed of all random choices.
     pub seed: u64,
 }
 
-/// A promise that was broken, with the smallest agreement that shows it.
+/// A violated condition, with the smallest agreement that shows it.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// The broken condition.
+    /// The violated condition.
     pub condition: Condition,
-    /// In how many agreements.
+    /// The number of agreements that violated it.
     pub times: u64,
     /// The agreement.
     pub agreement: Agreement,
-    /// How the traitors lied before what was not needed was taken out; none if all they could say was tried.
+    /// The traitors' strategy before shrinking, or `None` for exhaustive search.
     pub strategy: Option<Strategy>,
     /// The outcome.
     pub outcome: AgreementOutcome,
@@ -55,42 +55,42 @@ pub struct Counterexample {
 pub struct AgreementTally {
     /// Agreements that were tried.
     pub agreements: u64,
-    /// Of these, how many had all that traitors can say tried, one after the other.
+    /// The number of those that came from exhaustive search.
     pub exhausted: u64,
-    /// In how many of those loyal generals decided wrongly or not at all.
+    /// The number of exhaustive agreements in which loyal generals decided wrongly or not at all.
     pub exhausted_failed: u64,
-    /// How many broke any promise.
+    /// The number of agreements that violated any condition.
     pub failed: u64,
     /// Messages of loyal generals in all of them.
     pub messages: u64,
-    /// Messages that were lies, or silence in place of a message.
+    /// The number of false or withheld messages.
     pub lies: u64,
     /// How many agreements each strategy was tried in.
     pub strategies: BTreeMap<Strategy, u64>,
-    /// The broken conditions, the gravest first.
+    /// The violated conditions, the most serious first.
     pub broken: Vec<Counterexample>,
-    /// One that held though its commander was a traitor who told half of the others to attack, if there was such.
+    /// An example that held although its commander was a traitor who ordered half of the others to attack, if there was one.
     pub example: Option<CleanAgreement>,
 }
 
-/// An agreement that kept its promises.
+/// An agreement that satisfied all conditions.
 #[derive(Clone, Debug)]
 pub struct CleanAgreement {
     /// The agreement.
     pub agreement: Agreement,
-    /// How the traitors lied; none if all they could say was tried.
+    /// The traitors' strategy, or `None` for exhaustive search.
     pub strategy: Option<Strategy>,
     /// The outcome.
     pub outcome: AgreementOutcome,
 }
 
 impl Campaign {
-    /// Why the protocol cannot keep its promises with so many traitors; none if it can.
+    /// The reason why the protocol cannot tolerate this many traitors, or `None` if it can.
     pub fn too_few(&self) -> Option<String> {
         too_few(self.messages == MessageKind::Signed, self.generals, self.traitors)
     }
 
-    /// Tries everything that is to be tried, unless `stop` says that it is enough.
+    /// Runs the campaign until it is complete or `stop` returns true.
     pub fn run(&self, stop: &dyn Fn() -> bool) -> AgreementTally {
         let mut tally = AgreementTally::default();
         let sets = subsets(self.generals, self.traitors);

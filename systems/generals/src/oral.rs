@@ -23,9 +23,9 @@ pub type Path = Vec<Node>;
 /// An order with the path that it took.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The commander, and everyone who relayed it since; the last one is who says it.
+    /// The commander, then each general who relayed the order. The last is the sender.
     pub path: Path,
-    /// What the last one claims that he was told.
+    /// The order that the sender claims to have received.
     pub order: Order,
 }
 
@@ -44,7 +44,7 @@ pub struct OralGeneral {
 }
 
 impl OralGeneral {
-    /// A general who bears `traitors` traitors.
+    /// Creates a general that tolerates `traitors` traitors.
     pub fn new(
         me: Node,
         generals: &[Node],

@@ -2,7 +2,7 @@
 
 pub use perjury_nemesis::generals::Order;
 
-/// The order that more than half of them name; none where they are even.
+/// The order with a strict majority, or `None` for a tie.
 pub fn majority(orders: impl IntoIterator<Item = Order>) -> Option<Order> {
     let balance: i64 = orders
         .into_iter()

@@ -8,18 +8,18 @@ use perjury_systems::replica::{Difficulty, MutantInfo};
 use crate::agreement::MessageKind;
 use crate::rules::Mistake::{self, *};
 
-/// A planted bug with the war in which it shows.
+/// A mutant, with the configuration that exposes it.
 #[derive(Clone, Copy, Debug)]
 pub struct PlantedBug {
     /// The description that `list mutants` shows.
     pub info: MutantInfo,
-    /// How the generals speak.
+    /// Whether messages are oral or signed.
     pub messages: MessageKind,
-    /// The mistake.
+    /// The mutation.
     pub mistake: Mistake,
-    /// How many generals it takes.
+    /// The number of generals needed.
     pub generals: u16,
-    /// How many traitors.
+    /// The number of traitors needed.
     pub traitors: usize,
 }
 
@@ -92,7 +92,7 @@ const fn from_row(row: &Row) -> PlantedBug {
     }
 }
 
-/// Every planted bug.
+/// All mutants.
 pub const PLANTED: [PlantedBug; ROWS.len()] = {
     let mut all = [from_row(&ROWS[0]); ROWS.len()];
     let mut place = 0;

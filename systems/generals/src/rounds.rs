@@ -19,10 +19,10 @@ pub trait General {
     /// The general's messages in this round, given the earlier rounds.
     fn speak(&mut self, round: usize) -> Vec<(Node, Self::Message)>;
 
-    /// Takes a message of this round.
+    /// Receives a message of this round.
     fn hear(&mut self, round: usize, from: Node, message: Self::Message);
 
-    /// The decision after the last round; none if it goes on waiting.
+    /// The decision after the last round, or `None` if the general is still waiting.
     fn decide(&self) -> Option<Order>;
 }
 
@@ -37,36 +37,36 @@ pub struct MessageSlot {
     pub to: Node,
 }
 
-/// A strategy that decides what the traitors really say.
+/// A strategy that decides which messages the traitors send.
 pub trait Traitors<M> {
-    /// The traitor's messages to this general, in place of the protocol's. In the round after the last one,
-    /// in which loyal generals are silent, it is asked too.
+    /// The traitor's messages to one general, which replace the `honest` ones. Also called for one extra round after
+    /// the last, in which loyal generals are silent.
     fn say(&mut self, slot: MessageSlot, honest: &[M]) -> Vec<M>;
 }
 
 /// A message as it was delivered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeliveredMessage<M> {
-    /// When, by whom and to whom.
+    /// The round, sender and receiver.
     pub slot: MessageSlot,
     /// The message.
     pub message: M,
-    /// Whether a traitor says something that the protocol does not have him say.
+    /// Whether a traitor sent it contrary to the protocol.
     pub lie: bool,
 }
 
 /// The result of the rounds.
 #[derive(Clone, Debug)]
 pub struct RoundsResult<M> {
-    /// Everything that was said, in the order in which it was heard.
+    /// All messages, in order of delivery.
     pub said: Vec<DeliveredMessage<M>>,
-    /// What traitors kept to themselves though the protocol has them say it.
+    /// The messages that traitors withheld.
     pub withheld: Vec<DeliveredMessage<M>>,
-    /// What traitors said, with what they said where they were to be silent: enough to repeat it.
+    /// The traitors' messages, including those that the protocol did not call for. Sufficient for a replay.
     pub script: BTreeMap<MessageSlot, Vec<M>>,
 }
 
-/// Lets the generals talk for `rounds` rounds, and the traitors for one more.
+/// Runs `rounds` rounds, plus one in which only traitors send.
 pub fn run_rounds<G: General>(
     generals: &mut BTreeMap<Node, G>,
     rounds: usize,
@@ -138,7 +138,7 @@ fn record<M: Clone + PartialEq>(talk: &mut RoundsResult<M>, slot: MessageSlot, h
     talk.script.insert(slot, told.to_vec());
 }
 
-/// Traitors who say what is written down, and are honest where nothing is.
+/// Traitors that send the scripted messages, and are honest where the script has no entry.
 #[derive(Clone, Debug)]
 pub struct ScriptedTraitors<M>(pub BTreeMap<MessageSlot, Vec<M>>);
 

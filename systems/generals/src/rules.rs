@@ -6,40 +6,40 @@ use perjury_nemesis::Node;
 
 use crate::order::{Order, majority};
 
-/// A planted mistake: exactly one decision is made otherwise.
+/// A mutation, which changes exactly one rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mistake {
     /// Oral messages: one round too few.
     OmOneRoundLess,
-    /// The innermost majority is replaced by what the commander said.
+    /// The commander's order replaces the innermost majority.
     TrustsCommander,
     /// The majority is taken over relayed values only.
     OwnValueExcluded,
-    /// One majority over everything that was heard, instead of one in each instance.
+    /// One majority is taken over all messages, instead of one per instance.
     FlatMajority,
-    /// A tie is resolved by what the commander said.
+    /// A tie is broken by the commander's order.
     TieKeepsOwn,
-    /// What is relayed is one's own opinion.
+    /// A general relays his own decision.
     RelaysOwnOpinion,
-    /// A value that never came is waited for.
+    /// A general waits for a missing value.
     NoDefault,
-    /// Whoever claims to relay a value is believed, whoever he is.
+    /// A relayed value is accepted from any sender.
     PathNotChecked,
-    /// A later value takes the place of the one that was relayed.
+    /// A later value replaces the one that was relayed.
     LastValueWins,
     /// Values of an earlier round count.
     OmLateAccepted,
-    /// More traitors are promised to be borne than can be.
+    /// The protocol accepts more traitors than it can tolerate.
     GuardMissing,
     /// Signatures are not verified.
     SignaturesNotVerified,
-    /// The first signature may be anybody's.
+    /// The first signature need not be the commander's.
     ChainNotFromCommander,
     /// One general may sign twice.
     DuplicateSigners,
     /// The number of signatures is not compared with the round.
     AnyRoundAccepted,
-    /// What comes after the last round counts.
+    /// Messages after the last round count.
     SmLateAccepted,
     /// Signed messages: one round too few.
     SmOneRoundLess,
@@ -47,14 +47,14 @@ pub enum Mistake {
     RelaysOnlyFirst,
     /// The first of several orders is followed.
     ChoiceDependsOnOrder,
-    /// A signature is good for other instances too.
+    /// A signature is also valid in other instances.
     NotBoundToInstance,
 }
 
-/// The rules as the generals follow them: the right ones, but for at most one.
+/// The rules that the generals follow, of which at most one is mutated.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// The mistake, if one is planted.
+    /// The mutant, if any.
     pub mistake: Option<Mistake>,
 }
 
@@ -64,7 +64,7 @@ impl Rules {
         self.mistake == Some(mistake)
     }
 
-    /// Rounds in which generals speak: one more than there may be traitors.
+    /// The number of rounds: one more than the number of tolerated traitors.
     pub fn rounds(self, traitors: usize, less: Mistake) -> usize {
         if self.err(less) {
             traitors.max(1)
@@ -103,7 +103,7 @@ impl Rules {
     }
 }
 
-/// Why so many generals do not bear so many traitors; none if they do.
+/// The reason why `generals` generals cannot tolerate `traitors` traitors, or `None` if they can.
 pub fn too_few(signed: bool, generals: u16, traitors: usize) -> Option<String> {
     let need = if signed { traitors + 2 } else { 3 * traitors + 1 };
     (usize::from(generals) < need).then(|| {

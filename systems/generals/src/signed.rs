@@ -14,8 +14,8 @@ use crate::order::Order;
 use crate::rounds::General;
 use crate::rules::{Mistake, Rules};
 
-/// A signature, which everybody can verify and only its owner can make. It stands for a real one: traitors are handed [`SigningKey`]s of
-/// traitors only.
+/// A simulated signature, which anyone can verify and only its owner can create. Traitors receive only the
+/// [`SigningKey`]s of traitors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The claimed signer.
@@ -23,7 +23,7 @@ pub struct Signature {
     mark: u64,
 }
 
-/// A general's means to sign.
+/// A general's signing key.
 #[derive(Clone, Copy, Debug)]
 pub struct SigningKey {
     owner: Node,
@@ -31,7 +31,7 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
-    /// A general's seal in a war with this secret.
+    /// Derives a general's key from the secret `war`.
     pub fn of(owner: Node, war: u64) -> Self {
         let mut hasher = FxHasher::default();
         (war, owner.0, "seal").hash(&mut hasher);
@@ -41,7 +41,7 @@ impl SigningKey {
         }
     }
 
-    /// Signs an order of an instance with the signatures that it already bears.
+    /// Signs an order of an instance, together with its existing signatures.
     pub fn sign(self, instance: u32, order: Order, chain: &[Signature]) -> Signature {
         Signature {
             signer: self.owner,
@@ -49,7 +49,7 @@ impl SigningKey {
         }
     }
 
-    /// A signature that claims to be another's. Nobody who verifies it is deceived.
+    /// A signature that claims to be another general's. It fails verification.
     pub fn forge(self, signer: Node) -> Signature {
         Signature {
             signer,
@@ -74,7 +74,7 @@ pub struct Message {
     pub instance: u32,
     /// The order.
     pub order: Order,
-    /// The signatures: the commander's, and of everyone who passed it on.
+    /// The signatures of the commander and of each general who relayed the order.
     pub chain: Vec<Signature>,
 }
 
@@ -112,7 +112,7 @@ pub struct SignedGeneral {
 }
 
 impl SignedGeneral {
-    /// A general who bears `traitors` traitors, in one agreement of a war.
+    /// Creates a general for one agreement that tolerates `traitors` traitors.
     #[allow(clippy::too_many_arguments)]
     pub fn new(
         me: Node,

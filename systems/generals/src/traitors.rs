@@ -13,48 +13,48 @@ use crate::rounds::{MessageSlot, Traitors};
 use crate::signed::SigningKey;
 use crate::{oral, signed};
 
-/// A way to lie.
+/// A traitor's strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Strategy {
-    /// Says nothing.
+    /// Sends nothing.
     Silent,
-    /// Says nothing to half of the others.
+    /// Sends nothing to half of the others.
     SilentHalf,
-    /// Says the opposite.
+    /// Sends the opposite order.
     Flip,
-    /// Tells generals with even numbers to attack and the others to retreat.
+    /// Sends attack to even-numbered generals and retreat to the others.
     SplitParity,
-    /// Tells the first half to attack and the others to retreat.
+    /// Sends attack to the first half and retreat to the others.
     SplitHalf,
-    /// Says attack, whatever he was told.
+    /// Always sends attack.
     AlwaysAttack,
-    /// Says retreat, whatever he was told.
+    /// Always sends retreat.
     AlwaysRetreat,
     /// Is honest in the first round and lies in the others.
     TruthThenFlip,
-    /// All traitors say the opposite of what the commander ordered.
+    /// All traitors send the opposite of the commander's order.
     Collude,
-    /// Draws what he says to whom, silence included.
+    /// Sends each general a random order, or nothing.
     Random,
-    /// Claims to pass on what somebody else should have.
+    /// Claims to relay a value that another general should relay.
     RelayForgery,
-    /// Says both, in another order to each.
+    /// Sends both orders, in a different sequence to each general.
     Contradict,
-    /// Tells half of the others one round too late.
+    /// Sends to half of the others one round late.
     Late,
-    /// Shows a second order to one general at once.
+    /// Sends a second order to one general in the first round.
     Whisper,
-    /// Keeps a second order back, and shows it to one general in the last round.
+    /// Withholds a second order, and sends it to one general in the last round.
     Withhold,
     /// The same, after the last round.
     AfterTheEnd,
-    /// The same, with his own signature repeated until there are enough.
+    /// The same, with his own signature repeated until the chain is long enough.
     ChainPadding,
-    /// Signs for the commander.
+    /// Forges the commander's signature.
     ForgedCommander,
     /// Gives an order of his own.
     Usurp,
-    /// Shows an order that the commander gave in an earlier instance.
+    /// Replays an order that the commander gave in an earlier instance.
     Replay,
 }
 
@@ -268,7 +268,7 @@ impl Liars<'_> {
     }
 }
 
-/// Oral messages, rewritten, with what was held back from the round before.
+/// Rewrites oral messages, and keeps those that were delayed from the previous round.
 #[derive(Debug)]
 pub struct OralLiars<'a> {
     pub(crate) liars: Liars<'a>,
@@ -336,7 +336,7 @@ fn forged_relays(liars: &Liars<'_>, slot: MessageSlot, honest: &[oral::Message])
     forged
 }
 
-/// Signed messages, rewritten as far as traitors can sign them.
+/// Rewrites signed messages, as far as the traitors' keys allow.
 #[derive(Debug)]
 pub struct SignedLiars<'a> {
     pub(crate) liars: Liars<'a>,

@@ -1,8 +1,8 @@
 //! The probability of a double spend after `confirmations` blocks, for an attacker with a given share of the hash
 //! power. The attacker starts with one secret block, and the network has no delays.
 
-/// Nakamoto's formula (Bitcoin: A Peer-to-Peer Electronic Cash System, 2008, §11). It takes the blocks that the attacker
-/// finds meanwhile for Poisson-distributed, as if the honest miners always took the expected time: an approximation.
+/// Nakamoto's formula (Bitcoin: A Peer-to-Peer Electronic Cash System, 2008, §11). It is an approximation: it treats
+/// the attacker's blocks as Poisson-distributed, as if the honest miners always took exactly the expected time.
 pub fn nakamoto(share: f64, confirmations: u32) -> f64 {
     let honest = 1.0 - share;
     if share >= honest {
@@ -20,9 +20,9 @@ pub fn nakamoto(share: f64, confirmations: u32) -> f64 {
     1.0 - fails
 }
 
-/// The exact chance: the blocks that he finds until the honest miners have found so many have a negative binomial
-/// distribution (Rosenfeld, Analysis of Hashrate-Based Double-Spending, 2012, §5; Grunspan and Pérez-Marco, Double Spend
-/// Races, 2018).
+/// The exact probability. The number of blocks that the attacker finds before the honest miners find `confirmations`
+/// has a negative binomial distribution (Rosenfeld, Analysis of Hashrate-Based Double-Spending, 2012, §5; Grunspan and
+/// Pérez-Marco, Double Spend Races, 2018).
 pub fn exact(share: f64, confirmations: u32) -> f64 {
     let honest = 1.0 - share;
     if share >= honest {

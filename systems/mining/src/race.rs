@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-/// The most confirmations that are looked at.
+/// The maximum number of confirmations that is simulated.
 pub const CONFIRMATIONS: usize = 6;
 
 /// Honest miners, all equally strong. The merchant trusts the first one.
@@ -18,18 +18,19 @@ const MAX_DEFICIT: u32 = 81;
 /// The most blocks of any race: near one half of the power nobody would ever give up.
 const MAX_BLOCKS: u32 = 100_000;
 
-/// The network between the honest miners. The attacker's own way is never long.
+/// The network between the honest miners. The attacker has no delays.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Network {
-    /// How long a block takes from one honest miner to the others, in mean intervals between two blocks.
+    /// The propagation delay of a block between honest miners, in mean block intervals.
     pub delay: f64,
-    /// For how long after the payment half of the honest miners are cut off from the merchant and the other half, in the
-    /// same unit. The attacker reaches both, and shows those whom the merchant does not hear the chain without the payment.
+    /// How long after the payment half of the honest miners are partitioned from the merchant and the other half, in
+    /// the same unit. The attacker reaches both sides, and sends the chain without the payment to the side that the
+    /// merchant cannot reach.
     pub partition: f64,
 }
 
 impl Network {
-    /// One that does not get in the way.
+    /// A network without delays or partitions.
     pub const PERFECT: Network = Network {
         delay: 0.0,
         partition: 0.0,
@@ -68,9 +69,9 @@ fn half_of(miner: usize) -> usize {
     usize::from(miner >= MINERS / 2)
 }
 
-/// An attacker with this share of all power pays, and mines in secret on a chain without the payment, on which he has one
-/// block already. For each number of confirmations, from 1 on: whether the merchant saw so many, and the attacker's chain
-/// was the longer one then or later, so that all miners take it and the payment is undone.
+/// Simulates one attack. An attacker with `share` of the hash power pays, then secretly extends a chain without the
+/// payment, on which he already has one block. Returns, for each number of confirmations from 1, whether the payment
+/// was reversed: the merchant saw that many confirmations, and then or later the attacker's chain was the longer one.
 pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] {
     let start = ChainTip {
         height: 0,
@@ -106,8 +107,8 @@ pub fn race(network: &Network, share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFI
     race.undone
 }
 
-/// The race without delays under the assumption of Nakamoto's formula: until the merchant accepts, every honest block takes
-/// exactly the mean time. The attacker's blocks, and all later ones, come at random.
+/// The race without delays, under the assumption of Nakamoto's formula: until the merchant accepts, every honest block
+/// takes exactly the mean time. The attacker's blocks, and all later ones, arrive at random.
 pub fn punctual_race(share: f64, rng: &mut ChaCha8Rng) -> [bool; CONFIRMATIONS] {
     // The most that the attacker ever gains afterwards does not depend on when the merchant accepts.
     let (mut gain, mut best_gain) = (0_i64, 0_i64);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::replica::ConfigError;
 use crate::skeleton::settings::{Setting, refuse_unknown, setting, settings, shared};
 
-/// How a transaction comes to one outcome.
+/// The commit protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// Two-phase commit.
@@ -17,24 +17,24 @@ pub enum Scheme {
     Tcc,
     /// Steps and compensations.
     Saga,
-    /// Events in a table of the transaction that they tell of.
+    /// Events are written to a table in the same transaction as their cause.
     Outbox,
-    /// Messages that count once their transaction has committed.
+    /// Messages become visible once their transaction has committed.
     Mq,
 }
 
-/// The termination protocol of a participant that voted yes and has heard no more.
+/// The termination protocol: which nodes an in-doubt participant asks for the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
     /// The coordinator and the other participants, one of which may know.
     Cooperative,
     /// The coordinator.
     Coordinator,
-    /// Nobody: it waits until it is told.
+    /// None: it waits for the decision.
     Wait,
 }
 
-/// The option that says which scheme it is. Nobody gives it: the system's name does.
+/// The setting that selects the scheme. It is derived from the system's name, not set by users.
 pub const SCHEME: &str = "scheme";
 
 settings! { "2pc":
@@ -117,7 +117,7 @@ impl Scheme {
         }
     }
 
-    /// Its options.
+    /// Its settings.
     pub const fn settings(self) -> &'static [Setting] {
         match self {
             Scheme::TwoPhase => SETTINGS.split_at(1).1.split_at(9).0,
@@ -129,10 +129,10 @@ impl Scheme {
 }
 
 impl Settings {
-    /// Reads the options that were given; those that were not have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option or a value out of range, with what would be right; or options that do not go together.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let named = given.get(SCHEME).map_or("2pc", String::as_str);
         let mut own = given.clone();
@@ -156,7 +156,7 @@ impl Settings {
         self.scheme == Scheme::TwoPhase && self.presume_abort
     }
 
-    /// Whether nobody sees a transaction half done.
+    /// Whether transactions are isolated, so that no client sees partial effects.
     pub fn isolates(&self) -> bool {
         matches!(self.scheme, Scheme::TwoPhase | Scheme::ThreePhase)
     }

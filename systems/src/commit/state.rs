@@ -15,25 +15,25 @@ use crate::api::{MicroOp, Value};
 pub struct DurableState {
     /// How often the coordinator has started.
     pub life: u64,
-    /// What the coordinator has to remember.
+    /// The coordinator's records of unfinished transactions.
     pub log: BTreeMap<Tx, LoggedDecision>,
-    /// The sagas that are not over.
+    /// The unfinished sagas.
     pub sagas: BTreeMap<Tx, Saga>,
-    /// How many events this node has published, or has to.
+    /// The number of events that this node has published or queued.
     pub events: u64,
-    /// Those that the broker may not have.
+    /// The events that the broker has not acknowledged.
     pub outbox: BTreeMap<Tx, Event>,
     /// The last round for which this producer closed its books.
     pub last_closed: u64,
-    /// Events that the broker has and that may never happen.
+    /// The broker's undecided half messages.
     pub halves: BTreeMap<Tx, Steps>,
-    /// The rows that a participant owns. What is frozen is not in them.
+    /// The rows that a participant owns, excluding reserved amounts.
     pub rows: BTreeMap<Key, Value>,
-    /// What is frozen of accounts.
+    /// The reserved amount of each account.
     pub frozen: BTreeMap<Key, i64>,
-    /// The transactions that a participant has heard of. Those that are over stay as a fence against late messages.
+    /// The transactions that a participant knows. Finished ones are kept as a fence against late messages.
     pub branches: BTreeMap<Tx, Branch>,
-    /// Every transaction before this one is over.
+    /// All transactions before this one have finished.
     pub floor: Tx,
 }
 

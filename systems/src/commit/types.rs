@@ -11,15 +11,14 @@ use crate::replica::NodeId;
 /// The name of a row, such as an account.
 pub type Key = Arc<str>;
 
-/// Names an attempt at a transaction: which life of the coordinator began it, and its number in that life. No two
-/// attempts have the same, and later ones have greater ones.
+/// The ID of a transaction attempt: the coordinator's incarnation and a number within it. IDs are unique and increasing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Tx {
     /// How often the coordinator had started.
     pub life: u64,
-    /// Counts the attempts of that life from 1.
+    /// The attempt's number in that incarnation, from 1.
     pub number: u64,
-    /// Whose it is, where not the coordinator names it.
+    /// The node that issued the ID, if it is not the coordinator.
     pub node: u16,
 }
 
@@ -32,55 +31,55 @@ impl fmt::Display for Tx {
     }
 }
 
-/// Why a participant does not take part.
+/// Why a participant votes no.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
     /// An account would be overdrawn.
     Overdrawn,
-    /// The rows cannot be changed like this, such as adding to a text.
+    /// The operation is invalid for the rows, such as adding to a string.
     Invalid,
-    /// Another transaction holds one of the rows.
+    /// Another transaction has locked one of the rows.
     Locked,
-    /// It knows that the transaction is over.
+    /// The transaction has already finished.
     Over,
 }
 
-/// How far a participant is with its branch of a transaction.
+/// The stage of a participant's branch of a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum BranchStage {
-    /// It voted yes, and may not decide by itself any more. Of a saga: the step is done.
+    /// It voted yes and may no longer decide alone. In a saga: the step was executed.
     Prepared,
     /// 3PC: it knows that all voted yes.
     PreCommitted,
-    /// 3PC: it knows that the others may abort, and will not help to commit.
+    /// 3PC: it knows that the others may abort, and will not join a commit quorum.
     PreAborted,
-    /// It took back what it had prepared, or never will prepare anything.
+    /// It rolled back, or will never prepare.
     #[default]
     Aborted,
-    /// It did what it had prepared.
+    /// It committed.
     Committed,
 }
 
 impl BranchStage {
-    /// Whether it is over there.
+    /// Whether the branch has finished.
     pub fn is_over(self) -> bool {
         matches!(self, BranchStage::Aborted | BranchStage::Committed)
     }
 }
 
-/// The meaning of preparing a branch, and of taking it back.
+/// What it means to prepare a branch and to roll it back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum BranchKind {
-    /// The rows are held, and get their new values when it commits.
+    /// The rows are locked, and get their new values at commit.
     #[default]
     Hold,
-    /// Money is frozen, and nothing held: it is spent when it commits, and free again when it does not (TCC).
+    /// Money is reserved without locks. It is spent at commit and released at rollback (TCC).
     Reserve,
-    /// Nothing is frozen: it is done when it commits, whatever the rows hold by then.
+    /// Nothing is reserved. The changes are applied at commit, whatever the rows then hold.
     Check,
-    /// It is done at once, and a compensation takes it back (a saga).
+    /// The changes are applied immediately, and a compensation undoes them (a saga).
     Execute,
-    /// The same, with a compensation that puts back what the rows held before.
+    /// The same, with a compensation that restores the rows' old values.
     Restore,
 }
 
@@ -91,72 +90,72 @@ pub enum Message {
     /// The coordinator asks a participant to vote.
     Prepare {
         tx: Tx,
-        /// Every transaction before this one is over.
+        /// All transactions before this one have finished.
         floor: Tx,
-        /// What the participant is to do.
+        /// The participant's micro-operations.
         parts: Vec<MicroOp>,
         /// All participants.
         participants: Vec<NodeId>,
     },
-    /// The participant votes yes, and says what it read.
+    /// The participant votes yes and returns its read results.
     Yes {
         tx: Tx,
-        /// For each part what was read, or nil.
+        /// The result of each micro-operation: the value read, or nil.
         read: Vec<Value>,
     },
     /// The participant votes no.
     No { tx: Tx, why: Refusal },
-    /// It is decided: do it.
+    /// The decision is to commit.
     Commit { tx: Tx },
-    /// It is decided: take it back.
+    /// The decision is to abort.
     Abort {
         tx: Tx,
-        /// What the participant was to do, where that is a service that may never have heard of it; nothing otherwise.
+        /// The participant's micro-operations, if it is a service that may never have received them. Otherwise empty.
         parts: Vec<MicroOp>,
     },
     /// 3PC: all voted yes.
     PreCommit { tx: Tx },
-    /// 3PC: the transaction is about to be aborted by those who can reach each other.
+    /// 3PC: the participants that can reach each other are about to abort.
     PreAbort { tx: Tx },
-    /// The participant did as was decided, durably.
+    /// The participant has durably applied the decision.
     Done { tx: Tx },
-    /// A producer tells of an event.
+    /// A producer publishes an event.
     Publish {
         tx: Tx,
-        /// The participants, each with its parts.
+        /// The participants, each with its micro-operations.
         steps: Steps,
     },
     /// The broker has the event.
     Published { tx: Tx },
-    /// A producer tells of an event that may not happen.
+    /// A producer sends a half message: an event whose transaction is undecided.
     Half {
         tx: Tx,
-        /// The participants, each with its parts.
+        /// The participants, each with its micro-operations.
         steps: Steps,
     },
-    /// The broker has that.
+    /// The broker has stored the half message.
     Kept { tx: Tx },
-    /// Producers are to take no new orders, and to say when their events are published.
+    /// Producers must stop accepting orders, and report when their events are published.
     Close {
-        /// The time that this is asked.
+        /// The number of this round.
         round: u64,
     },
     /// A producer's events are published, and it takes no new orders.
     Closed {
-        /// What it answers.
+        /// The round that it responds to.
         round: u64,
     },
     /// Producers may take orders again.
     Open {
-        /// What is over.
+        /// The round that has ended.
         round: u64,
     },
-    /// A participant that voted yes and heard no more asks what was decided.
+    /// An in-doubt participant asks for the decision.
     Ask { tx: Tx },
     /// A participant that voted yes does not know the outcome either.
     Uncertain {
         tx: Tx,
-        /// How far it is.
+        /// Its stage.
         stage: BranchStage,
     },
 }
@@ -164,52 +163,52 @@ pub enum Message {
 /// A participant's part of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Branch {
-    /// How far it is.
+    /// Its stage.
     pub stage: BranchStage,
     /// What it means to prepare it.
     pub kind: BranchKind,
-    /// What it is to do, where that is no matter of new values alone.
+    /// Its micro-operations, if new row values alone do not describe them.
     pub parts: Vec<MicroOp>,
     /// The rows that it reads, and does not write.
     pub reads: Vec<Key>,
-    /// The rows that it writes, and what they will hold; or, to restore it, what they held.
+    /// The rows that it writes, with their new values, or with their old values if they are to be restored.
     pub writes: Vec<(Key, Value)>,
-    /// What its parts read, as the vote told it.
+    /// Its read results, as sent with the vote.
     pub read: Vec<Value>,
     /// All participants.
     pub participants: Vec<NodeId>,
 }
 
 impl Branch {
-    /// Whether the participant waits for the outcome, and others for the participant.
+    /// Whether the participant is waiting for the outcome, and so blocks other transactions.
     pub fn is_open(&self) -> bool {
         let waits = !matches!(self.kind, BranchKind::Execute | BranchKind::Restore);
         waits && !self.stage.is_over()
     }
 }
 
-/// Steps of a saga: whom to ask, for what.
+/// The steps of a saga: each participant with its micro-operations.
 pub type Steps = Vec<(NodeId, Vec<MicroOp>)>;
 
 /// The remote effect of a local transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its name.
+    /// Its ID.
     pub tx: Tx,
-    /// The place of its row in the table.
+    /// The index of its row in the table.
     pub row: u64,
-    /// The participants, each with its parts.
+    /// The participants, each with its micro-operations.
     pub steps: Steps,
 }
 
-/// A saga that is not over.
+/// An unfinished saga.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saga {
     /// Its steps, in order.
     pub steps: Steps,
-    /// How many are done; on the way back, how many are still to be compensated.
+    /// The number of executed steps or, during rollback, of steps still to be compensated.
     pub at: usize,
-    /// Whether it is on the way back.
+    /// Whether it is rolling back.
     pub back: bool,
 }
 
@@ -223,40 +222,40 @@ impl Saga {
 /// The coordinator's record of an unfinished transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedDecision {
-    /// What was decided, if anything was.
+    /// The decision, if there is one.
     pub commit: Option<bool>,
-    /// The participants, and what each was to do where it is told that again.
+    /// The participants, with their micro-operations if the decision must repeat them.
     pub branches: Steps,
 }
 
-/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replaying the records in order restores the durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
-    /// The coordinator started for this time.
+    /// The coordinator started this incarnation.
     Life(u64),
     /// The coordinator is about to ask for votes.
     Begun {
         tx: Tx,
-        /// Whom it asks, for what.
+        /// The participants and their micro-operations.
         branches: Steps,
     },
     /// The coordinator decided.
     Decided {
         tx: Tx,
         commit: bool,
-        /// Who has to know.
+        /// The participants to notify.
         branches: Steps,
     },
-    /// A saga begins, or is so far.
+    /// A saga began or made progress.
     Saga {
         tx: Tx,
-        /// Its steps, and how far it is.
+        /// Its steps and progress.
         saga: Saga,
     },
-    /// A local transaction: what it does here, and the event that follows elsewhere.
+    /// A local transaction, with the event that it causes elsewhere.
     Local {
-        /// What it does.
+        /// Its local micro-operations.
         parts: Vec<MicroOp>,
         /// The event, if there is one.
         event: Option<Event>,
@@ -268,13 +267,13 @@ pub enum Record {
         /// The event.
         Tx,
     ),
-    /// The broker keeps an event that may not happen.
+    /// The broker stored a half message.
     Half {
         tx: Tx,
-        /// The participants, each with its parts.
+        /// The participants, each with its micro-operations.
         steps: Steps,
     },
-    /// Every participant has done as was decided.
+    /// Every participant has applied the decision.
     Over(
         /// The transaction.
         Tx,
@@ -282,43 +281,42 @@ pub enum Record {
     /// A participant is about to vote yes.
     Prepared {
         tx: Tx,
-        /// Every transaction before this one is over.
+        /// All transactions before this one have finished.
         floor: Tx,
         /// What it prepared.
         branch: Branch,
     },
-    /// 3PC: a participant is as far as this.
+    /// 3PC: a participant reached a new stage.
     Moved {
         tx: Tx,
-        /// How far.
+        /// Its stage.
         stage: BranchStage,
     },
-    /// A participant knows the outcome, or makes sure that it will never vote yes.
+    /// A participant learned the outcome, or ensures that it will never vote yes.
     Settled {
         tx: Tx,
         /// Whether it commits.
         commit: bool,
-        /// What of that this record does: what becomes of the rows, the fence against doing it twice, or both.
+        /// The effects of this record: the row changes, the fence against repeating them, or both.
         what: OutcomeEffects,
     },
 }
 
-/// The effects of an outcome's record. Both belong together.
+/// The effects of an outcome's record. A correct system writes both together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OutcomeEffects {
     /// Both.
     Whole,
-    /// What becomes of the rows.
+    /// The row changes.
     Rows,
-    /// That it is over.
+    /// The marker that the transaction has finished.
     Fence,
 }
 
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
-    /// Look for votes that are late, decisions that are not acknowledged, outcomes that are not known, and clients that
-    /// wait too long.
+    /// Check for late votes, unacknowledged decisions, unknown outcomes and client timeouts.
     Retry,
 }
 
@@ -329,7 +327,7 @@ pub enum DecisionReason {
     AllAgreed,
     /// This one voted no.
     Refused(NodeId, Refusal),
-    /// Somebody did not vote in time.
+    /// A participant did not vote in time.
     Silence,
     /// The coordinator restarted before it had decided.
     Restart,
@@ -343,14 +341,14 @@ pub enum DecisionReason {
 pub enum Trace {
     /// The node started.
     Recovered {
-        /// The transactions of which it voted yes and does not know the outcome.
+        /// The transactions for which it voted yes and does not know the outcome.
         in_doubt: Vec<Tx>,
-        /// Those that it decided as the coordinator, and of which some participant may not know.
+        /// The transactions that it decided as coordinator, and that some participant has not acknowledged.
         unfinished: Vec<Tx>,
     },
     /// A producer takes an order.
     Ordered {
-        /// Its name as long as it is not committed.
+        /// Its ID until it commits.
         tx: Tx,
     },
     /// The coordinator asks for votes, or the broker has an event to deliver.
@@ -359,7 +357,7 @@ pub enum Trace {
         /// The participants.
         participants: Vec<NodeId>,
     },
-    /// A participant voted yes: what it prepared is held until it knows the outcome.
+    /// A participant voted yes, and holds its locks until it knows the outcome.
     Prepared {
         tx: Tx,
         /// The rows that it holds.
@@ -377,34 +375,34 @@ pub enum Trace {
     },
     /// 3PC: a participant knows that all voted yes.
     PreCommitted { tx: Tx },
-    /// 3PC: a participant will not help to commit any more.
+    /// 3PC: a participant will no longer join a commit quorum.
     PreAborted { tx: Tx },
-    /// TCC: a participant froze what the transaction needs.
+    /// TCC: a participant reserved what the transaction needs.
     Tried { tx: Tx, rows: Vec<Key> },
-    /// TCC: a participant spent what it had frozen, and did the rest.
+    /// TCC: a participant spent the reservation and applied the other changes.
     Confirmed { tx: Tx },
-    /// TCC: a participant let go of what it had frozen.
+    /// TCC: a participant released the reservation.
     Cancelled { tx: Tx },
-    /// Saga: a participant did its step.
+    /// Saga: a participant executed its step.
     Executed { tx: Tx, rows: Vec<Key> },
-    /// Saga: a participant took its step back.
+    /// Saga: a participant compensated its step.
     Compensated { tx: Tx },
-    /// A participant did what it had prepared.
+    /// A participant committed.
     Committed { tx: Tx },
-    /// A participant took back what it had prepared.
+    /// A participant rolled back.
     Aborted { tx: Tx },
-    /// A participant makes sure that it will never vote yes on what it has not voted on.
+    /// A participant that has not voted ensures that it will never vote yes.
     Barred { tx: Tx },
-    /// A participant voted yes, and has heard no more for so long that it asks.
+    /// A participant voted yes, timed out waiting for the outcome, and asks for it.
     InDoubt { tx: Tx },
     /// A participant that was in doubt knows the outcome.
     Resolved {
         tx: Tx,
-        /// How long its rows were held, in milliseconds.
+        /// How long its rows were locked, in milliseconds.
         held_ms: u64,
     },
-    /// Every participant has done as was decided: the coordinator forgets the transaction.
+    /// Every participant has applied the decision, and the coordinator forgets the transaction.
     Forgotten { tx: Tx },
-    /// The node refuses to go on.
+    /// The node halted.
     Halted { reason: String },
 }

@@ -44,7 +44,7 @@ const NOTHING_LOST: (&str, &str) = ("C-CONV", "nothing is lost, and nothing come
 const CONVERGENCE: (&str, &str) = ("C-CONV", "convergence");
 const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 
-/// The steps that nodes recorded so far.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     settings: Settings,
@@ -58,7 +58,7 @@ pub struct TraceJudge {
 }
 
 impl TraceJudge {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         TraceJudge {
             settings: Settings::parse(&cluster.settings).unwrap_or_default(),
@@ -215,7 +215,7 @@ impl LoggedVersions {
     }
 }
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
 pub struct Invariants {
     nodes: usize,
@@ -236,7 +236,7 @@ pub struct Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         Invariants {
             doubted: BTreeSet::new(),

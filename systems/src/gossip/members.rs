@@ -16,10 +16,10 @@ use crate::digest::digest;
 use crate::observation::Health;
 use crate::replica::{Cluster, NodeId, RequestId};
 
-/// A node's entry in a roster; the greater one is the newer.
+/// A node's entry in a roster. The greater one is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Admission {
-    /// How often the node was met.
+    /// The number of times that the node was admitted by MEET.
     pub number: u32,
     /// Whether it was forgotten since.
     pub forgotten: bool,

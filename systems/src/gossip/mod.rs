@@ -458,7 +458,7 @@ impl Gossip {
         drawn
     }
 
-    /// Everything that it holds, by key.
+    /// All entries, by key.
     pub fn entries(&self) -> impl Iterator<Item = (&Arc<str>, &Entry)> {
         self.entries.iter().map(|(key, held)| (key, &held.entry))
     }

@@ -13,20 +13,20 @@ const CONVERGENCE_MARGIN: Duration = Duration::from_secs(1);
 /// Removals have to be remembered for longer than any node is away: here, than any test takes.
 const LONGEST_ABSENCE: Duration = Duration::from_secs(3600);
 
-/// How two nodes compare what they hold.
+/// The anti-entropy mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exchange {
-    /// One sends what it holds.
+    /// A node sends its entries.
     Push,
-    /// One says what it holds, and gets what is newer.
+    /// A node sends a digest and receives the newer entries.
     Pull,
-    /// Both: afterwards they hold the same.
+    /// Both, so that the two nodes end up with the same entries.
     PushPull,
-    /// Not at all.
+    /// No anti-entropy.
     Off,
 }
 
-/// How failed members are found.
+/// The failure detector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detector {
     /// By the reports of a majority, as in Redis Cluster.
@@ -75,10 +75,10 @@ settings! { "gossip":
 }
 
 impl Settings {
-    /// Reads options; those that are not given have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option, a value that is out of range, or options with which nothing spreads.
+    /// If a setting is unknown, a value is out of range, or the settings disable all propagation.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         if !settings.rumours && settings.exchange == Exchange::Off {
@@ -88,8 +88,9 @@ impl Settings {
         Ok(settings)
     }
 
-    /// How long the nodes may take to agree on all keys and on who is alive; none without anti-entropy, or if a node may
-    /// bring back a key whose tombstone has expired. Twice the rounds are allowed, since clocks may run slow.
+    /// How long the nodes may take to converge on all keys and on member health. `None` without anti-entropy, or if a
+    /// node may bring back a key whose tombstone has expired. The number of rounds is doubled, because clocks may run
+    /// slow.
     pub fn agrees_within(&self, nodes: usize) -> Option<Duration> {
         let rounds = match self.exchange {
             Exchange::Off => return None,
@@ -102,8 +103,9 @@ impl Settings {
             .then(|| CONVERGENCE_MARGIN + keys.max(self.detects_within(nodes, nodes)))
     }
 
-    /// How long all nodes may take to list a stopped member as failed, or to take back one that answers again: a time-out
-    /// at the first to notice, the spread of its doubt, and a time-out at the others. `affected` members take turns.
+    /// How long all nodes may take to list a stopped member as failed, or a recovered one as alive: a timeout at the
+    /// first node to notice, the time to spread its suspicion, and a timeout at the others. The `affected` members are
+    /// handled in turn.
     pub fn detects_within(&self, nodes: usize, affected: usize) -> Duration {
         let turns = 2 * affected.max(1).div_ceil(DOUBTED_PER_PERIOD) as u32;
         (2 * self.timeout_periods() + spread_rounds(nodes, 1) + turns) * self.ping

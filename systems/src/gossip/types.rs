@@ -13,9 +13,9 @@ use crate::replica::{Lsn, NodeId};
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// Names it, and orders it: the greater one is the newer.
+    /// The version's ID and order. The greater one is newer.
     pub tag: Tag,
-    /// The value; `Nil` for a key that was removed.
+    /// The value, or `Nil` for a tombstone.
     pub value: Value,
     /// A hash of key, version and value, computed once by the node that took the write.
     pub checksum: u32,
@@ -39,12 +39,12 @@ impl Entry {
     }
 }
 
-/// A stretch of the keys, in their order.
+/// A range of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
-    /// After this one; from the first, if there is none.
+    /// The exclusive lower bound, if any.
     pub after: Option<Arc<str>>,
-    /// Up to and with this one; to the last, if there is none.
+    /// The inclusive upper bound, if any.
     pub until: Option<Arc<str>>,
 }
 
@@ -66,48 +66,48 @@ pub struct Update {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
-    /// Have you heard?
+    /// New entries, spread as rumours.
     Rumours {
-        /// What is new.
+        /// The entries.
         entries: Vec<(Arc<str>, Entry)>,
     },
-    /// This is how new it was to me.
+    /// Feedback on rumours.
     Heard {
-        /// Each rumour by its version, and whether I knew it.
+        /// Each rumour's key and version, and whether the sender already knew it.
         rumours: Vec<(Arc<str>, Tag, bool)>,
     },
-    /// This is what I hold: what do you hold that is newer?
+    /// The sender's versions, with a request for newer entries.
     Digest {
-        /// Of which keys.
+        /// The range of keys.
         span: KeyRange,
         known: Versions,
-        /// Tell me only what is newer at yours, and do not ask for what is newer at mine.
+        /// Whether the receiver should only send its newer entries, without requesting the sender's.
         pull: bool,
     },
-    /// This is newer; and this I want from you.
+    /// The response to a digest.
     Newer {
-        /// What is newer.
+        /// The sender's newer entries.
         entries: Vec<(Arc<str>, Entry)>,
-        /// Keys of which the receiver holds something newer.
+        /// The keys for which the sender requests the receiver's newer entries.
         wanted: Vec<Arc<str>>,
     },
-    /// This is what I hold.
+    /// Entries of the sender.
     Entries { entries: Vec<(Arc<str>, Entry)> },
     /// An operator asked the sender to admit the receiver.
     Meet {
-        /// Matches the answer to this attempt.
+        /// Matches the response to this attempt.
         nonce: u64,
         roster: Box<Roster>,
     },
-    /// The answer to `Meet`.
+    /// The response to `Meet`.
     Met {
-        /// That of the attempt.
+        /// The attempt's nonce.
         nonce: u64,
         /// False if the attempt named an outdated admission.
         admitted: bool,
         roster: Box<Roster>,
     },
-    /// The sender's roster, which differs from the receiver's or may.
+    /// The sender's roster, which may differ from the receiver's.
     Members {
         roster: Box<Roster>,
         /// Whether the sender wants the receiver's in return.
@@ -115,7 +115,7 @@ pub enum Message {
     },
     /// SWIM's ping.
     Probe {
-        /// Matches the answer to the probe.
+        /// Matches the response to the probe.
         nonce: u64,
         /// The member on whose behalf it is sent.
         origin: Option<NodeId>,
@@ -126,15 +126,15 @@ pub enum Message {
     },
     /// SWIM's request to probe a member on the sender's behalf.
     ProbeFor {
-        /// That of the sender's own probe.
+        /// The nonce of the sender's own probe.
         nonce: u64,
         target: NodeId,
     },
-    /// The answer to `Probe`.
+    /// The response to `Probe`.
     Ack {
-        /// That of the probe.
+        /// The probe's nonce.
         nonce: u64,
-        /// The member to pass the answer on to.
+        /// The member to forward the response to.
         origin: Option<NodeId>,
         /// Piggybacked updates.
         updates: Vec<Update>,
@@ -146,7 +146,7 @@ pub enum Message {
         /// The gossip section: other members as the sender sees them.
         about: Vec<(NodeId, Health)>,
     },
-    /// The answer to `Ping`.
+    /// The response to `Ping`.
     Pong { about: Vec<(NodeId, Health)> },
     /// A majority suspects this node.
     Failed { node: NodeId },
@@ -155,14 +155,14 @@ pub enum Message {
 /// A record of the write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// What is held of a key.
+    /// A key's new entry.
     Entry {
         /// The key.
         key: Arc<str>,
         /// The entry.
         entry: Entry,
     },
-    /// A removal was kept for long enough.
+    /// A tombstone was purged.
     Forgotten(Arc<str>),
     /// The members changed.
     Roster(Roster),
@@ -173,13 +173,13 @@ pub enum Record {
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// Tell rumours.
+    /// Spread rumours.
     Spread,
-    /// Compare what is held with another node; forget removals.
+    /// Run anti-entropy and purge tombstones.
     Compare,
-    /// See who is alive.
+    /// Run failure detection.
     Ping,
-    /// SWIM: ask others to probe a member that has not answered.
+    /// SWIM: ask others to probe a member that has not responded.
     Indirect,
 }
 
@@ -194,7 +194,7 @@ pub enum Trace {
         /// Whether its disk was empty.
         empty: bool,
     },
-    /// It holds another version of a key from now on.
+    /// It stored a new version of a key.
     Held {
         /// The position of the record.
         at: Lsn,
@@ -202,7 +202,7 @@ pub enum Trace {
         tag: Tag,
         /// A hash of its value.
         value: u64,
-        /// Whether the key is removed.
+        /// Whether the version is a tombstone.
         removes: bool,
         /// The sender; none for a client.
         from: Option<NodeId>,
@@ -215,34 +215,34 @@ pub enum Trace {
         /// The version that it kept.
         held: Tag,
     },
-    /// It told its rumours for one round.
+    /// It sent one round of rumours.
     Spread {
         /// Messages sent.
         messages: u64,
     },
     /// It began an exchange with a digest.
     Compared,
-    /// A rumour is told no more.
+    /// A rumour ended.
     Cooled {
         key: Arc<str>,
         tag: Tag,
-        /// How many had known it already.
+        /// The number of peers that already knew it.
         knew: u32,
     },
-    /// Another node asked for what is newer here.
+    /// Another node requested newer entries.
     Asked {
         peer: NodeId,
-        /// For how many keys.
+        /// The number of keys requested.
         wanted: u64,
-        /// How many it was sent.
+        /// The number of entries sent.
         sent: u64,
     },
-    /// A removal is forgotten.
+    /// A tombstone was purged.
     Forgot { key: Arc<str>, tag: Tag },
     /// Its roster changed.
     Listed {
         peer: NodeId,
-        /// What the roster says of it now.
+        /// The member's new roster entry.
         admission: Admission,
     },
     /// It claimed the ownership.
@@ -254,29 +254,29 @@ pub enum Trace {
     Incarnated { incarnation: u32 },
     /// It learned a newer incarnation of a member.
     Learned { peer: NodeId, incarnation: u32 },
-    /// It sent a gossip section while it suspected somebody.
+    /// It sent a gossip section while it suspected a member.
     Reported {
         /// Members that it suspects.
         suspects: u64,
         /// Those of them that the section names.
         named: u64,
     },
-    /// A node did not answer in time.
+    /// A node did not respond in time.
     Suspected { peer: NodeId },
-    /// It found that a node has failed.
+    /// It declared a node failed.
     Failed {
         peer: NodeId,
-        /// Whether it does not answer here.
+        /// Whether it suspects that node itself.
         suspected: bool,
-        /// The members that said so lately, this one included.
+        /// The members with a recent report, including this one.
         reporters: Vec<NodeId>,
         /// How many members there are.
         members: u64,
-        /// How many of them it told.
+        /// The number of members that it notified.
         told: u64,
     },
-    /// It takes a node for dead.
+    /// It considers a node dead.
     Believed { peer: NodeId },
-    /// It no longer suspects a node or takes it for dead.
+    /// It considers a node alive again.
     TakenBack { peer: NodeId },
 }

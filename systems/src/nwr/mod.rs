@@ -353,12 +353,12 @@ impl Nwr {
         &self.view
     }
 
-    /// Whether it answers for what it holds.
+    /// Whether it is ready to respond as a replica.
     pub fn is_ready(&self) -> bool {
         self.identity.ready
     }
 
-    /// Everything that it holds, by key.
+    /// All entries, by key.
     pub fn cells(&self) -> impl Iterator<Item = (&Arc<str>, &types::Cell)> {
         self.cells.iter().map(|(key, held)| (key, &held.cell))
     }

@@ -14,11 +14,11 @@ pub enum Versioning {
     Counter,
     /// By the coordinator's wall clock, then by node: the last writer wins, as far as clocks agree.
     Clock,
-    /// Not: by version vectors, which tell what overwrites what; concurrent versions stand side by side.
+    /// Partially, by version vectors. Concurrent versions are kept as siblings.
     Vector,
 }
 
-/// A read's treatment of what it found.
+/// What a read does with its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
     /// Returns it: a regular register.
@@ -81,10 +81,10 @@ impl Settings {
         self.versions == Versioning::Vector && self.reads == ReadMode::Abd && self.is_strict()
     }
 
-    /// Reads options; those that are not given have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option, or a value that is out of range or does not go with the others.
+    /// If a setting is unknown, a value is out of range, or settings conflict.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         for (name, quorum) in [("w", settings.w), ("r", settings.r)] {
@@ -105,12 +105,12 @@ impl Settings {
         }
     }
 
-    /// Whether removals are ever forgotten.
+    /// Whether tombstones are ever purged.
     pub fn forgets_removals(&self) -> bool {
         self.versions == Versioning::Counter && !self.sloppy
     }
 
-    /// Whether any read quorum meets any write quorum.
+    /// Whether every read quorum intersects every write quorum.
     pub fn is_strict(&self) -> bool {
         self.w + self.r > self.n && !self.sloppy
     }

@@ -9,30 +9,31 @@ use crate::api::{Reconfigure, Tag, Value};
 use crate::digest::digest;
 use crate::replica::{Lsn, NodeId, RequestId};
 
-/// Counts the changes of the ring. Odd ones are changes under way.
+/// The number of a ring view. Odd numbers are changes in progress.
 pub type Epoch = u64;
 
-/// Names an operation of a coordinator, or a question, in all of its messages.
+/// The ID of a coordinator's operation or query, which all its messages carry.
 pub type Ticket = u64;
 
-/// Names a disk: drawn when an empty one is first used.
+/// A disk's ID, chosen at random when an empty disk is first used.
 pub type Disk = u64;
 
-/// Of each actor, how many of its writes are included (Parker et al., 1983). An actor is a node in one of its lives.
+/// A version vector: the number of included writes of each actor (Parker et al., 1983). An actor is one incarnation of
+/// a node.
 pub type Clock = BTreeMap<(NodeId, u32), u64>;
 
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
-    /// Names it, and orders it where versions are in one order.
+    /// The version's ID, and its order if versions are totally ordered.
     pub tag: Tag,
-    /// The value; `Nil` for a key that was removed.
+    /// The value, or `Nil` for a tombstone.
     pub value: Value,
-    /// What it includes, where version vectors order versions; else empty.
+    /// Its version vector, or empty if vectors are not used.
     pub clock: Arc<Clock>,
 }
 
-/// A replica's versions of a key: one version, or those that stand side by side; none if it was never written.
+/// A replica's versions of a key: one version or several siblings. Empty if the key was never written.
 pub type Cell = Vec<Version>;
 
 /// The newest version of a cell by its tag.
@@ -40,7 +41,7 @@ pub fn newest_tag(cell: &[Version]) -> Option<Tag> {
     cell.iter().map(|version| version.tag).max()
 }
 
-/// Whether nothing is held but that a key was removed, or nothing at all.
+/// Whether the cell is empty or has only a tombstone.
 pub fn is_removed(cell: &[Version]) -> bool {
     cell.iter().all(|version| version.value == Value::Nil)
 }
@@ -50,12 +51,12 @@ pub fn cell_digest(key: &str, cell: &[Version]) -> u64 {
     digest(&(key, cell))
 }
 
-/// The removals that a replica has forgotten when it answers.
+/// A summary of the tombstones that a replica has purged, sent with its response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForgottenRemovals {
-    /// If it holds no value: the greatest counter of a removal among it.
+    /// If the replica has no value: the greatest counter of a purged tombstone.
     pub greatest: u64,
-    /// How often it forgot anything, counted on from a number drawn for its incarnation.
+    /// The number of purges, counted from a random start for each incarnation.
     pub times: u64,
 }
 
@@ -66,17 +67,17 @@ pub struct RingView {
     pub epoch: Epoch,
     /// The members, in order.
     pub members: Vec<NodeId>,
-    /// While the ring changes: who they were before, in order.
+    /// During a ring change: the previous members, in order.
     pub before: Option<Vec<NodeId>>,
-    /// While the ring changes: every member holds what it has to. Members serve reads, and those of before store what is
-    /// written still, since some of them may serve reads and not know yet that others do.
+    /// During a ring change: whether every member has fetched its data. The new members then serve reads. The previous
+    /// members still store writes, because some may not know this yet and still serve reads.
     pub settled: bool,
-    /// While the ring changes: members that lost what they held.
+    /// During a ring change: the members that lost their data.
     pub renewed: Vec<NodeId>,
 }
 
 impl RingView {
-    /// Where reads are served: by those who were members before, until all members hold what they have to.
+    /// The members that serve reads: the previous ones, until all members have fetched their data.
     pub fn readers(&self) -> &[NodeId] {
         match &self.before {
             Some(before) if !self.settled => before,
@@ -84,7 +85,7 @@ impl RingView {
         }
     }
 
-    /// The members as far as anybody can rely on it: those of before, until the change is done.
+    /// The members that can be relied on: the previous ones, until the change is complete.
     pub fn agreed_members(&self) -> &[NodeId] {
         self.before.as_deref().unwrap_or(&self.members)
     }
@@ -94,158 +95,159 @@ impl RingView {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
-    /// What do you hold of this key?
+    /// Requests the receiver's versions of a key.
     Ask {
-        /// Names the operation.
+        /// The operation's ID.
         ticket: Ticket,
-        /// Under which view it is asked.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         key: Arc<str>,
     },
-    /// This.
+    /// The response to `Ask`.
     Answer {
-        /// Names the operation.
+        /// The operation's ID.
         ticket: Ticket,
-        /// Under which view it was asked.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         /// The versions.
         cell: Cell,
-        /// Whether it is a removal that all replicas hold, or have forgotten since.
+        /// Whether it is a tombstone that all replicas have, or have since purged.
         known_to_all: bool,
-        /// What the sender has forgotten.
+        /// The sender's purged tombstones.
         forgotten: ForgottenRemovals,
     },
-    /// Store this, unless what you hold is newer.
+    /// Requests that the receiver store versions, unless it has newer ones.
     Store {
-        /// Names the operation; 0 where nobody waits for the answer.
+        /// The operation's ID, or 0 if no response is expected.
         ticket: Ticket,
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         key: Arc<str>,
         cell: Cell,
-        /// Under which view it was chosen.
+        /// The epoch in which the version was chosen.
         chosen: Epoch,
-        /// For whom it is to be kept, if not for the receiver.
+        /// The intended replica, if the receiver is to keep this as a hint.
         hint_for: Option<NodeId>,
     },
-    /// It is stored, or something newer.
+    /// The sender has stored the version, or has a newer one.
     Stored {
-        /// Names the operation.
+        /// The operation's ID.
         ticket: Ticket,
-        /// Under which view it was asked.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
-        /// The newest version that is held of it now; the version itself for a stand-in.
+        /// The sender's newest version of the key. For a fallback node, the hinted version.
         tag: Option<Tag>,
-        /// For whom it is kept, if not for the sender.
+        /// The intended replica, if the sender keeps this as a hint.
         hint_for: Option<NodeId>,
     },
-    /// Not under this view, or not yet.
+    /// The sender has another view, or is not ready.
     Refused {
-        /// Names the operation.
+        /// The operation's ID.
         ticket: Ticket,
         view: RingView,
     },
-    /// What was kept for you.
+    /// Delivers a hint.
     Hint {
-        /// Names the hint.
+        /// The hint's ID.
         ticket: Ticket,
         key: Arc<str>,
         cell: Cell,
     },
     /// A hint arrived.
     HintTaken {
-        /// Names the hint.
+        /// The hint's ID.
         ticket: Ticket,
     },
-    /// All replicas hold this removal.
+    /// All replicas have this tombstone.
     Removed { key: Arc<str>, tag: Tag },
-    /// I was told of a version that may be older than a removal which I have forgotten: do you hold one now?
+    /// The sender received a version that may be older than a purged tombstone, and requests the receiver's current versions.
     Doubt {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         key: Arc<str>,
-        /// When it is asked: how often the sender has forgotten anything.
+        /// The sender's purge count at the time of the request.
         forgets: u64,
     },
-    /// This is what I hold.
+    /// The response to `Doubt`.
     Sure {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         key: Arc<str>,
-        /// When it was asked.
+        /// The purge count from the request.
         forgets: u64,
-        /// The versions; nothing for a removal that all replicas hold, or have forgotten since.
+        /// The versions. Empty for a tombstone that all replicas have, or have since purged.
         cell: Cell,
     },
-    /// Who the members are, as the sender knows.
+    /// The sender's view of the members.
     View(RingView),
     /// Change the members.
     Change {
-        /// Names the request.
+        /// The request's ID.
         ticket: Ticket,
         change: Reconfigure,
     },
     /// The outcome.
     Changed {
-        /// Names the request.
+        /// The request's ID.
         ticket: Ticket,
-        /// Why not, if it was refused for good.
+        /// The reason, if the change was permanently rejected.
         refused: Option<String>,
     },
-    /// I lost what I held: let me in again.
+    /// The sender lost its data and asks to be readmitted.
     Renew { disk: Disk },
-    /// I hold all that I have to under this view.
+    /// The sender has fetched all its data for this view.
     Synced { epoch: Epoch },
-    /// What do you hold that I have to, after this key?
+    /// Requests the next part of the data that the sender must store.
     Pull {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         /// The last key that was received.
         after: Option<Arc<str>>,
     },
-    /// This; more follows after the last key, unless it says so.
+    /// The response to `Pull`. More parts follow unless `last` is set.
     Part {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
-        /// After which key this begins.
+        /// The key after which this part begins.
         after: Option<Arc<str>>,
-        /// What is held.
+        /// The keys and their versions.
         cells: Vec<(Arc<str>, Cell)>,
-        /// Whether that is all.
+        /// Whether this is the last part.
         last: bool,
-        /// The greatest counter of a removal that the sender has forgotten.
+        /// The greatest counter of a tombstone that the sender has purged.
         forgotten: u64,
     },
-    /// Is this my first disk?
+    /// Registers the sender's disk, and asks whether it is the first one known for the sender.
     Hello {
         disk: Disk,
-        /// It holds all that it has to: know me by it from now on.
+        /// Whether the sender has restored its data, so that this disk replaces its earlier one.
         again: bool,
     },
-    /// Whether it is.
+    /// The response to `Hello`.
     Known {
-        /// Which disk was asked about.
+        /// The disk in the request.
         disk: Disk,
         /// Whether no other one is known.
         first: bool,
         /// The view of the members.
         view: RingView,
     },
-    /// Hashes of what both of us have to hold, at this place of the tree (0: the branches; i + 1: the leaves of branch i).
+    /// Merkle-tree hashes of the keys that both nodes must store, at one position of the tree (0: the branches; i + 1:
+    /// the leaves of branch i).
     Tree {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         at: u8,
         hashes: Vec<u64>,
     },
-    /// What is held in a leaf of the tree.
+    /// The contents of a leaf of the tree.
     Leaf {
-        /// Under which view.
+        /// The epoch of the view that the exchange belongs to.
         epoch: Epoch,
         leaf: u8,
         /// All keys there.
         cells: Vec<(Arc<str>, Cell)>,
-        /// Whether the receiver shall say what it holds.
+        /// Whether the receiver should send its own contents in return.
         reply: bool,
     },
 }
@@ -258,51 +260,51 @@ pub enum Record {
     Identity(Identity),
     /// The view of the members.
     View(RingView),
-    /// What is held of a key.
+    /// A key's versions.
     Cell {
         key: Arc<str>,
-        /// All of it; nothing forgets it.
+        /// All its versions. An empty cell drops the key.
         cell: Cell,
     },
-    /// Removals up to this counter are forgotten.
+    /// Tombstones up to this counter were purged.
     Forgotten(u64),
-    /// Everything that this view demands is held.
+    /// All data for this view was fetched.
     Synced(Epoch),
-    /// Something is kept for another node.
+    /// A hint was stored.
     Hint {
-        /// For whom.
+        /// The intended replica.
         node: NodeId,
         key: Arc<str>,
         cell: Cell,
     },
-    /// It arrived, and is kept no longer.
+    /// A hint was delivered and dropped.
     HandedOver {
-        /// For whom it was kept.
+        /// The intended replica.
         node: NodeId,
         key: Arc<str>,
         cell: Cell,
     },
 }
 
-/// The durable identity of this disk, and of those of others.
+/// The durable identity of this node's disk, and the known disks of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// This disk.
     pub disk: Disk,
-    /// Whether the node may answer for what it holds.
+    /// Whether the node may respond as a replica.
     pub ready: bool,
-    /// The disks of others that asked to be known.
+    /// The disks that other nodes have registered here.
     pub known: BTreeMap<NodeId, Disk>,
 }
 
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// Ask again those that did not answer.
+    /// Retry the replicas that have not responded.
     Retry,
-    /// Compare with another replica; hand over what is kept for others; forget what was removed.
+    /// Run anti-entropy, deliver hints and purge tombstones.
     Repair,
-    /// Go on with a change of the ring, or with becoming ready.
+    /// Continue a ring change, or the steps to become ready.
     Change,
 }
 
@@ -311,7 +313,7 @@ pub enum Timer {
 pub enum OperationKind {
     /// A read.
     Read,
-    /// A write or a removal.
+    /// A write or a delete.
     Write,
     /// An addition to a set.
     Add,
@@ -329,7 +331,7 @@ pub enum Trace {
         /// Whether its disk was empty.
         empty: bool,
     },
-    /// It took a client's operation.
+    /// It accepted a client's operation.
     Began {
         id: RequestId,
         key: Arc<str>,
@@ -341,10 +343,10 @@ pub enum Trace {
         id: RequestId,
         key: Arc<str>,
         tag: Tag,
-        /// The versions that it takes the place of, where they may stand side by side.
+        /// The versions that it replaces, if siblings are possible.
         replaces: Vec<Tag>,
     },
-    /// A replica holds other versions of a key from now on.
+    /// A replica's versions of a key changed.
     Wrote {
         /// The position of the record.
         at: Lsn,
@@ -352,7 +354,7 @@ pub enum Trace {
         /// All versions, each with a hash of its value.
         versions: Vec<(Tag, u64)>,
     },
-    /// A replica's answer was counted for a write.
+    /// A replica's response was counted for a write.
     Counted {
         id: RequestId,
         key: Arc<str>,
@@ -367,55 +369,55 @@ pub enum Trace {
         kind: OperationKind,
         epoch: Epoch,
         of: Vec<NodeId>,
-        /// Those that it had before, while the ring changes.
+        /// During a ring change: the key's previous replicas.
         before: Vec<NodeId>,
-        /// How many had to answer.
+        /// The quorum size.
         need: u16,
         /// Those that were counted, with their versions.
         answers: Vec<(NodeId, Option<Tag>)>,
         /// The version written or returned.
         tag: Option<Tag>,
-        /// Those that held what a read returned, as far as the reader made sure.
+        /// The replicas that the reader confirmed to have the returned version.
         stored: Vec<NodeId>,
     },
-    /// An operation was given up.
+    /// An operation was abandoned.
     GaveUp {
         id: RequestId,
         /// How many replicas stored it, if any may have.
         stored: Option<u16>,
     },
-    /// A reader brings a replica up to date.
+    /// A reader sent a repair to a replica.
     Repaired { key: Arc<str>, replica: NodeId },
-    /// Something is kept for a replica that is silent.
+    /// A hint was stored for an unresponsive replica.
     Hinted {
-        /// The position up to which the log has to be durable for it to be kept.
+        /// The log position at which the hint is durable.
         at: Lsn,
         key: Arc<str>,
         replica: NodeId,
-        /// The newest version of what is kept.
+        /// The newest version in the hint.
         tag: Option<Tag>,
     },
-    /// What was kept was handed over.
+    /// A hint was delivered.
     HandedOver {
         key: Arc<str>,
         replica: NodeId,
-        /// The newest version of what was kept.
+        /// The newest version in the hint.
         tag: Option<Tag>,
     },
     /// Another replica holds other versions in this leaf of the tree.
     Differed { peer: NodeId, leaf: u8 },
-    /// A key that was removed is forgotten.
+    /// A tombstone was purged.
     Forgot { key: Arc<str>, tag: Tag },
-    /// It knows of another view, with where it places some keys under it.
+    /// It adopted a new view.
     Adopted {
         view: RingView,
-        /// The replicas of some keys under it, by the node's own ring.
+        /// The replicas of some sample keys in that view, by the node's own ring.
         sample: Vec<Vec<NodeId>>,
     },
-    /// A replica served a request of another view than its own.
+    /// A replica served a request of a different view.
     ServedOther { epoch: Epoch, mine: Epoch },
-    /// It holds all that it has to under a view.
+    /// It has fetched all its data for a view.
     CaughtUp { epoch: Epoch },
-    /// Its disk is not the one that others know.
+    /// Other nodes know a different disk for it.
     Amnesiac,
 }

@@ -12,7 +12,7 @@ use crate::replica::NodeId;
 pub struct Ballot {
     /// Counts a proposer's ballots; the larger one wins.
     pub round: u64,
-    /// Whose it is; decides between equal rounds.
+    /// The proposer, which breaks ties between equal rounds.
     pub node: NodeId,
 }
 

@@ -41,7 +41,7 @@ impl SequenceHistory {
     }
 }
 
-/// The observer of a cluster's traces.
+/// Checks a cluster's invariants from its traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     traitors: Vec<NodeId>,
@@ -54,7 +54,7 @@ pub struct TraceJudge {
 }
 
 impl TraceJudge {
-    /// Watches a cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         // Worked out apart from the protocol's formula: the smallest sets of which any two share more than f nodes.
         let nodes = cluster.nodes.len();

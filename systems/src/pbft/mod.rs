@@ -64,7 +64,7 @@ use types::{NewView, Timestamp, Vote};
 
 type Cx = Context<Pbft>;
 
-/// The number of traitors that a cluster of this size tolerates: f.
+/// The number of Byzantine nodes that a cluster of this size tolerates: f.
 pub fn max_traitors(nodes: u16) -> u16 {
     nodes.saturating_sub(1) / 3
 }

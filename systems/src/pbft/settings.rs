@@ -26,10 +26,10 @@ settings! { "pbft":
 }
 
 impl Settings {
-    /// Reads the options that were given; those that were not have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option, a value out of range, or options that contradict each other, with what would be right.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         if settings.view_timeout < 4 * settings.heartbeat {

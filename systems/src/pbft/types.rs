@@ -64,7 +64,7 @@ pub struct Checkpoint {
     pub seq: Seq,
     /// The digest of the encoded state.
     pub digest: Digest,
-    /// Its length, so that a traitor cannot keep a transfer going for ever.
+    /// Its length, so that a Byzantine node cannot prolong a transfer forever.
     pub bytes: u64,
 }
 
@@ -111,7 +111,7 @@ pub struct Progress {
 pub enum Message {
     /// A client's request, to all replicas.
     Request(Authenticated),
-    /// A replica's answer to a client.
+    /// A replica's reply to a client.
     Reply { timestamp: Timestamp, outcome: Outcome },
     /// The primary's proposal, which counts as its prepare.
     PrePrepare { view: View, seq: Seq, batch: Batch },
@@ -121,7 +121,7 @@ pub enum Message {
     Commit(Vote),
     /// The sender holds this state on its disk.
     Checkpoint(Checkpoint),
-    /// The sender votes in no earlier view any more.
+    /// The sender no longer votes in any earlier view.
     ViewChange(Digested<ViewChange>),
     /// The sender has received view-change messages with these digests from these nodes.
     ViewChangeAck(Vec<(NodeId, Digest)>),
@@ -133,7 +133,7 @@ pub enum Message {
     Decided(Vec<(Seq, Digest)>),
     /// A request for a committed batch of which the sender has only the digest.
     FetchBatch { seq: Seq, digest: Digest },
-    /// The answer to it.
+    /// The response.
     Batch { seq: Seq, batch: Batch },
     /// A request for a chunk of a checkpoint.
     FetchState {
@@ -141,7 +141,7 @@ pub enum Message {
         /// The first byte that is wanted.
         offset: u64,
     },
-    /// The answer to it.
+    /// The response.
     State {
         seq: Seq,
         /// Where the chunk begins.
@@ -155,7 +155,7 @@ pub enum Message {
 /// A record of the write-ahead log. Replaying one twice does no harm. The snapshot is the stable checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The node has started so many times.
+    /// The number of times that the node has started.
     Started(u64),
     /// A proposal was accepted; a new view proposes digests without their batches.
     PrePrepared(Vote, Option<Batch>),
@@ -172,11 +172,11 @@ pub enum Record {
 /// A node's only timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// The heartbeat, which also drives retransmissions and time-outs.
+    /// The heartbeat, which also drives retransmissions and timeouts.
     Tick,
 }
 
-/// A step that invariants, triggers and stories see.
+/// A step that a node records, for invariants, triggers and counterexamples.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Trace {

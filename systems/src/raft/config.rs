@@ -11,18 +11,18 @@ use crate::skeleton::identity::Disk;
 /// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// Those who vote.
+    /// The voters.
     pub voters: BTreeSet<NodeId>,
-    /// In the joint configuration: those who voted before, whose majority is needed too (paper §6).
+    /// In a joint configuration: the previous voters, whose majority is also needed (paper §6).
     pub outgoing: Option<BTreeSet<NodeId>>,
-    /// Those who receive the log and do not vote.
+    /// The non-voting members.
     pub learners: BTreeSet<NodeId>,
-    /// The disks of the nodes that joined later; a node whose disk is another one has forgotten its promises.
+    /// The disks of the nodes that joined later. A node with a different disk has lost its promises.
     pub disks: BTreeMap<NodeId, Disk>,
 }
 
 impl Config {
-    /// The members from the start.
+    /// The initial configuration.
     pub fn initial(members: &[NodeId]) -> Self {
         Config {
             voters: members.iter().copied().collect(),
@@ -45,13 +45,13 @@ impl Config {
         self.each_member().collect()
     }
 
-    /// All members, in no order, and some perhaps twice.
+    /// All members, unordered and possibly with duplicates.
     pub fn each_member(&self) -> impl Iterator<Item = NodeId> {
         let outgoing = self.outgoing.iter().flatten();
         self.voters.iter().chain(outgoing).chain(&self.learners).copied()
     }
 
-    /// All who vote, in either majority.
+    /// All voters of either majority.
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
         let outgoing = self.outgoing.iter().flatten();
         self.voters.iter().chain(outgoing).copied().collect()
@@ -72,8 +72,8 @@ impl Config {
     }
 }
 
-/// The configurations in the log, the last one in force. The first is the newest that cannot be rolled back by
-/// removing entries: the initial one (at 0) or a snapshot's.
+/// The configurations in the log, of which the last is active. The first is the newest one that truncation cannot roll
+/// back: the initial one (at index 0) or a snapshot's.
 #[derive(Clone, Debug)]
 pub struct ConfigHistory(VecDeque<(Index, Config)>);
 
@@ -83,12 +83,12 @@ impl ConfigHistory {
         ConfigHistory(VecDeque::from([(index, config)]))
     }
 
-    /// The configuration in force: the latest in the log, committed or not (paper §6).
+    /// The active configuration: the latest in the log, committed or not (paper §6).
     pub fn latest(&self) -> &Config {
         &self.0.back().expect("a history is never empty").1
     }
 
-    /// Where the configuration in force was appended.
+    /// The index of the active configuration.
     pub fn latest_index(&self) -> Index {
         self.0.back().expect("a history is never empty").0
     }
@@ -106,8 +106,7 @@ impl ConfigHistory {
         self.0.push_back((index, config));
     }
 
-    /// Entries from some place on were removed: forgets the configurations among them that `survives` does not
-    /// keep, and says where those were.
+    /// Handles a truncation: drops the configurations for which `survives` is false, and returns their indexes.
     pub fn roll_back(&mut self, survives: impl Fn(Index) -> bool) -> Vec<Index> {
         let mut gone = Vec::new();
         while self.0.len() > 1 && !survives(self.latest_index()) {
@@ -116,14 +115,14 @@ impl ConfigHistory {
         gone
     }
 
-    /// Entries up to `index` were compacted: what they set becomes the beginning.
+    /// Handles compaction up to `index`: the configuration at that index becomes the first.
     pub fn compact(&mut self, index: Index) {
         while self.0.len() > 1 && self.0[1].0 <= index {
             self.0.pop_front();
         }
     }
 
-    /// Every configuration with its place, oldest first.
+    /// Every configuration with its index, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &(Index, Config)> {
         self.0.iter()
     }

@@ -13,10 +13,10 @@ use super::{Raft, State};
 use crate::replica::{Durable, Lsn};
 
 impl Raft {
-    /// Writes everything that tells this node from others, its log being durable up to `durable`.
+    /// Writes a fingerprint of this node, whose log is durable up to `durable`.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     pub fn write_state(&self, durable: Lsn, out: &mut dyn fmt::Write) -> fmt::Result {
         let ahead = |lsn: Lsn| lsn.0.saturating_sub(durable.0);
         write!(
@@ -85,7 +85,7 @@ impl Raft {
     }
 }
 
-/// Leaves out the records that later ones make void, as recovery reads them. With a snapshot everything stays.
+/// Removes the records that later ones supersede during recovery. If there is a snapshot, all records are kept.
 pub fn compact(durable: &mut Durable<Record>) {
     if durable.snapshot.is_some() {
         return;

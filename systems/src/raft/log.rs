@@ -52,7 +52,7 @@ impl Log {
         })
     }
 
-    /// The term of the entry at a place; none if there is none, or it was compacted.
+    /// The term of the entry at an index, or `None` if the entry is absent or compacted.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -60,7 +60,7 @@ impl Log {
         self.slot(index).map(|slot| slot.entry.at.term)
     }
 
-    /// The entry right before a place; term 0 if its term is no longer known.
+    /// The position before an index, with term 0 if its term is no longer known.
     pub fn position_before(&self, index: Index) -> Position {
         let index = index.saturating_sub(1);
         Position {
@@ -69,12 +69,12 @@ impl Log {
         }
     }
 
-    /// The entry at a place in the log.
+    /// The entry at an index.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
         self.slot(index).map(|slot| &slot.entry)
     }
 
-    /// The entry at a place, from the cache if it is there.
+    /// The entry at an index, from the cache if it is there.
     pub fn cached_entry(&self, index: Index) -> Option<&Entry> {
         self.entry(index).map(|entry| self.as_cached(entry))
     }
@@ -87,7 +87,7 @@ impl Log {
         self.stale.get(&entry.at.index).unwrap_or(entry)
     }
 
-    /// Up to `limit` entries from a place on, as [`Log::cached_entry`] has them.
+    /// Up to `limit` entries from an index on, as [`Log::cached_entry`] returns them.
     pub fn entries(&self, from: Index, limit: usize) -> Vec<Entry> {
         let Some(offset) = from.checked_sub(self.base.index + 1) else {
             return Vec::new();
@@ -97,7 +97,7 @@ impl Log {
         slots.map(|slot| self.as_cached(&slot.entry).clone()).collect()
     }
 
-    /// The first place whose entry has the same term as the one at `index`.
+    /// The first index whose entry has the same term as the one at `index`.
     pub fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let mut first = index;
@@ -107,7 +107,7 @@ impl Log {
         first
     }
 
-    /// The last place at or before `limit` whose entry has a term of at most `term`.
+    /// The last index at or before `limit` whose entry has a term of at most `term`.
     pub fn last_of_term(&self, term: Term, limit: Index) -> Option<Position> {
         let mut index = limit.min(self.last().index);
         while index > self.base.index {
@@ -120,12 +120,12 @@ impl Log {
         None
     }
 
-    /// Everything up to here is durable at this node.
+    /// The last durable index.
     pub fn durable(&self) -> Index {
         self.durable
     }
 
-    /// Puts an entry at its place: at the end, or in place of another. A place beyond the end is refused.
+    /// Appends an entry, or overwrites the one at its index. Returns false if the index is compacted or past the end.
     #[must_use]
     pub fn put(&mut self, entry: Entry, lsn: Lsn) -> bool {
         let index = entry.at.index;
@@ -154,7 +154,7 @@ impl Log {
         true
     }
 
-    /// Takes out the entries from a place on; those of the cache from `cache_from` on, if at all.
+    /// Removes the entries from an index on. Cached entries are removed from `cache_from` on, if it is given.
     pub fn truncate(&mut self, from: Index, cache_from: Option<Index>) {
         let keep = (from.saturating_sub(self.base.index + 1) as usize).min(self.slots.len());
         for slot in self.slots.drain(keep..) {
@@ -181,8 +181,8 @@ impl Log {
         self.base = through;
     }
 
-    /// A leader's snapshot, written at `lsn`, replaces everything up to `last`, and what follows if that does not
-    /// follow from it.
+    /// Replaces the log up to `last` with a leader's snapshot that was written at `lsn`. Later entries are dropped
+    /// unless `keep_suffix` is set.
     pub fn replace_by_snapshot(&mut self, last: Position, keep_suffix: bool, lsn: Lsn) {
         if keep_suffix {
             self.compact(last);

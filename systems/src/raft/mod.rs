@@ -359,7 +359,7 @@ impl Raft {
         self.vote
     }
 
-    /// Where term and vote were last written: once that is durable, they are.
+    /// The log position at which the current term and vote are durable.
     pub fn hard_state_at(&self) -> Lsn {
         self.hard_state_at
     }
@@ -369,7 +369,7 @@ impl Raft {
         matches!(self.state, State::Leader(_))
     }
 
-    /// The place of its first entry in the term that it leads.
+    /// The index of its first entry in the term that it leads.
     pub fn first_own(&self) -> Option<Index> {
         match &self.state {
             State::Leader(leader) => Some(leader.first_own),
@@ -387,7 +387,7 @@ impl Raft {
         &self.configs
     }
 
-    /// The last place that it knows to be committed.
+    /// Its commit index.
     pub fn commit(&self) -> Index {
         self.commit
     }

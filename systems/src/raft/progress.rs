@@ -7,17 +7,17 @@ use std::time::Duration;
 use super::types::{Index, Position};
 use crate::skeleton::identity::Disk;
 
-/// How a follower is being fed.
+/// How the leader replicates to a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicationMode {
-    /// Looking for the place where the logs agree, one append at a time.
+    /// Searching for the index at which the logs match, one append at a time.
     Probe {
-        /// An append is unanswered.
+        /// Whether an append is unacknowledged.
         waiting: bool,
     },
-    /// Several appends are in flight; each holds the place of its last entry.
+    /// Pipelining appends.
     Stream {
-        /// The unanswered appends, oldest first.
+        /// The last index of each unacknowledged append, oldest first.
         in_flight: VecDeque<Index>,
     },
     /// Sending a snapshot, one chunk at a time.
@@ -26,9 +26,9 @@ pub enum ReplicationMode {
         image: SnapshotImage,
         /// The first byte that is not acknowledged.
         offset: u64,
-        /// A chunk is unanswered.
+        /// Whether a chunk is unacknowledged.
         waiting: bool,
-        /// The round in which the follower last asked for what it had acknowledged before.
+        /// The last round in which the follower requested bytes that it had already acknowledged.
         rewound: u64,
     },
 }
@@ -45,27 +45,27 @@ pub struct SnapshotImage {
 /// A follower's progress, as its leader knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The highest place known to be replicated there (figure 2, matchIndex).
+    /// The highest index known to be replicated there (figure 2, matchIndex).
     pub matched: Index,
-    /// The next place to send (figure 2, nextIndex).
+    /// The next index to send (figure 2, nextIndex).
     pub next: Index,
-    /// How it is being fed.
+    /// The replication mode.
     pub mode: ReplicationMode,
-    /// The latest round of heartbeats that it answered.
+    /// The latest heartbeat round that it acknowledged.
     pub confirmed: u64,
-    /// When it last answered.
+    /// When it last responded.
     pub answered_at: Duration,
-    /// Whether it answered since the leader last looked.
+    /// Whether it responded since the last quorum check.
     pub active: bool,
-    /// Its disk, once it has answered.
+    /// Its disk, once it has responded.
     pub disk: Option<Disk>,
-    /// Whether what it holds counts in a majority: with a disk that may not vote it has forgotten in which term it
-    /// promised to follow no earlier leader (paper §5.1), so it would confirm one that is deposed.
+    /// Whether its log counts towards a majority. A follower whose disk may not vote has lost its term (paper §5.1), so
+    /// it could confirm a deposed leader.
     pub counts: bool,
 }
 
 impl Progress {
-    /// A follower of which nothing is known, to be tried at `next`.
+    /// A follower with unknown progress, to be probed at `next`.
     pub fn new(next: Index) -> Self {
         Progress {
             matched: 0,
@@ -79,7 +79,7 @@ impl Progress {
         }
     }
 
-    /// The place of the last entry of the oldest unanswered append.
+    /// The last index of the oldest unacknowledged append.
     pub fn oldest_in_flight(&self) -> Option<Index> {
         match &self.mode {
             ReplicationMode::Stream { in_flight } => in_flight.front().copied(),
@@ -87,9 +87,9 @@ impl Progress {
         }
     }
 
-    /// The follower said that its log agrees up to `acked`, so what is matched may have risen: stream from there, once
-    /// the probe is answered. A late answer to something else says nothing of it, and if each had a window full of
-    /// appends sent anew, these would bring more of the same.
+    /// Handles the follower's acknowledgement up to `acked`, and starts pipelining if it answers the probe. A late
+    /// response to another append must not do so: each would resend a full window of appends, which would cause more
+    /// late responses.
     pub fn on_match(&mut self, acked: Index) {
         let answered = acked + 1 >= self.next;
         self.next = self.next.max(self.matched + 1);
@@ -104,7 +104,7 @@ impl Progress {
         }
     }
 
-    /// The follower's log agrees up to what is matched: stream from there.
+    /// Starts pipelining from the match index.
     pub fn begin_streaming(&mut self) {
         self.next = self.matched + 1;
         self.mode = ReplicationMode::Stream {
@@ -112,8 +112,8 @@ impl Progress {
         };
     }
 
-    /// The follower answered with this disk. What is known of it is known of the disk that it had: with another one
-    /// it has lost everything.
+    /// Records the disk that the follower responded with. A different disk means that it has lost its log, so its
+    /// progress is reset.
     pub fn answers_with(&mut self, disk: Disk, votes: bool) {
         if self.disk.is_some_and(|known| known != disk) {
             self.matched = 0;
@@ -123,7 +123,7 @@ impl Progress {
         self.counts = votes;
     }
 
-    /// The follower refused: look for the place where the logs agree, from `next` down.
+    /// Handles a rejection: searches backwards from `next` for the index at which the logs match.
     pub fn begin_probing(&mut self, next: Index) {
         self.next = next.max(self.matched + 1);
         self.mode = ReplicationMode::Probe { waiting: false };

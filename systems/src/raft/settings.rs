@@ -11,7 +11,7 @@ use crate::skeleton::settings::{setting, settings, shared};
 pub enum ReadMode {
     /// A round of heartbeats for every batch of reads (thesis §6.4).
     ReadIndex,
-    /// From a lease, as long as clocks keep to the declared drift (thesis §6.4.1).
+    /// By a lease, which is safe while clocks stay within the declared drift (thesis §6.4.1).
     Lease,
 }
 
@@ -61,10 +61,10 @@ settings! { "raft":
 }
 
 impl Settings {
-    /// Reads the options; those that are not given have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown name, a value out of range, or two that do not go together, with what would be right.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         if settings.election_timeout < 2 * settings.heartbeat {
@@ -85,7 +85,7 @@ impl Settings {
     }
 }
 
-/// By how much clocks may drift under these settings, in parts per million: only leases rest on clocks.
+/// The maximum clock drift under these settings, in parts per million. Only leases depend on clocks.
 pub fn drift_limit_ppm(settings: &BTreeMap<String, String>) -> Option<u32> {
     let settings = Settings::parse(settings).ok()?;
     (settings.reads == ReadMode::Lease).then_some(settings.lease_drift_ppm)

@@ -11,10 +11,10 @@ use crate::machine::Place;
 use crate::replica::{NodeId, RequestId};
 use crate::skeleton::identity::{Disk, Identity};
 
-/// A term: at most one leader each.
+/// A term, which has at most one leader.
 pub type Term = u64;
 
-/// A place in the replicated log, counted from 1.
+/// An index in the replicated log, counted from 1.
 pub type Index = u64;
 
 /// The term and the index of an entry. Positions are ordered by term first (paper §5.4.1).
@@ -22,7 +22,7 @@ pub type Index = u64;
 pub struct Position {
     /// The term of the leader that created it.
     pub term: Term,
-    /// Its place.
+    /// Its index.
     pub index: Index,
 }
 
@@ -35,11 +35,11 @@ impl Place for Position {
 /// The payload of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry.
+    /// A no-op: a new leader's first entry.
     Noop,
     /// A client's command.
     Command(Request),
-    /// The members from here on.
+    /// A new configuration.
     Config(Config),
 }
 
@@ -55,14 +55,14 @@ impl From<Payload> for Arc<Sealed> {
 /// An entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its term and place.
+    /// Its term and index.
     pub at: Position,
     /// The payload.
     pub payload: Arc<Sealed>,
 }
 
 impl Entry {
-    /// A hash of what it does.
+    /// A hash of its payload.
     pub fn digest(&self) -> u64 {
         self.payload.digest()
     }
@@ -88,31 +88,32 @@ impl Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
-    /// Would you vote for me in this term? Changes nothing at the one who is asked (thesis §9.6).
+    /// Asks whether the receiver would vote for the sender in this term, without changing the receiver's state (thesis §9.6).
     PreVote {
-        /// The term that the sender would campaign in; it has not taken it on.
+        /// The term that the sender would campaign in. It has not adopted it.
         term: Term,
         last: Position,
-        /// The disk by which its configuration knows the receiver.
+        /// The disk that the sender's configuration expects the receiver to have.
         disk: Option<Disk>,
     },
-    /// The answer.
+    /// The response.
     PreVoteReply {
         /// If granted, the term asked about; otherwise the voter's own.
         term: Term,
-        /// Whether it would.
+        /// Whether the receiver would vote for the candidate.
         granted: bool,
     },
     /// RequestVote (paper, figure 2).
     Vote {
         term: Term,
         last: Position,
-        /// The leader asked for this election: do not refuse because it is alive (thesis §4.2.3).
+        /// Whether the leader requested this election, so that voters must not reject it because the leader is alive
+        /// (thesis §4.2.3).
         transfer: bool,
-        /// The disk by which its configuration knows the receiver.
+        /// The disk that the sender's configuration expects the receiver to have.
         disk: Option<Disk>,
     },
-    /// The answer.
+    /// The response.
     VoteReply {
         term: Term,
         /// Whether it voted for the candidate.
@@ -126,13 +127,13 @@ pub enum Message {
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
-        /// The leader's last round of heartbeats; the answer repeats it (thesis §6.4).
+        /// The leader's latest heartbeat round, which the response repeats (thesis §6.4).
         round: u64,
     },
-    /// The answer.
+    /// The response.
     AppendReply {
         term: Term,
-        /// The round that is answered.
+        /// The round of the request.
         round: u64,
         /// The outcome.
         outcome: AppendOutcome,
@@ -153,41 +154,41 @@ pub enum Message {
         /// As in [`Message::Append`].
         round: u64,
     },
-    /// The answer.
+    /// The response.
     SnapshotReply {
         term: Term,
         last: Position,
-        /// The byte that it wants next.
+        /// The offset of the next byte needed.
         offset: u64,
-        /// Everything up to `last` is there, durably.
+        /// Whether everything up to `last` is durable at the follower.
         done: bool,
-        /// The round that is answered.
+        /// The round of the request.
         round: u64,
         disk: Disk,
         /// Whether the follower may use its vote with that disk.
         votes: bool,
     },
-    /// Campaign now: the leader hands over (thesis §3.10).
+    /// Transfers leadership: the receiver should campaign now (thesis §3.10).
     TimeoutNow { term: Term },
     /// A follower asks for a read index on behalf of a client (thesis §6.4).
     ReadIndex {
         term: Term,
-        /// Names the request; the answer repeats it.
+        /// The request's ID, which the response repeats.
         ticket: u64,
     },
-    /// The answer.
+    /// The response.
     ReadIndexReply {
         term: Term,
         ticket: u64,
         /// Apply up to here, then read.
         index: Index,
     },
-    /// An empty disk asks to be known as this node's.
+    /// Registers an empty disk as this node's.
     Register { disk: Disk },
-    /// The answer.
+    /// The response.
     RegisterReply {
         disk: Disk,
-        /// No other disk was known as that node's before.
+        /// Whether this is the first disk registered for that node.
         first: bool,
     },
 }
@@ -195,23 +196,23 @@ pub enum Message {
 /// The outcome of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendOutcome {
-    /// The log agrees with the leader's up to this place.
+    /// The log matches the leader's up to this index.
     Matches(Index),
     /// The entry right before the new ones is missing or of another term.
     Conflict {
-        /// Which place was asked about.
+        /// The prevLogIndex of the request.
         prev: Index,
-        /// The first place that the leader should try instead.
+        /// The first index that the leader should try instead.
         first: Index,
         /// The term found at `prev`; none if the log is shorter.
         term: Option<Term>,
     },
-    /// The sender's term is over.
+    /// The leader's term is stale.
     Stale,
 }
 
 impl Message {
-    /// The sender's term, unless the message has none or names one that the sender has not taken on.
+    /// The sender's term, unless the message has none or carries one that the sender has not adopted.
     pub fn term(&self) -> Option<Term> {
         match self {
             Message::PreVote { .. }
@@ -232,16 +233,16 @@ impl Message {
     }
 }
 
-/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replaying the records in order restores the durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The persistent state of figure 2 besides the log.
     HardState(HardState),
     /// The identity of this disk.
     Identity(Identity),
-    /// An entry: at the end of the log, or in place of one.
+    /// An entry, which is appended or overwrites the one at its index.
     Entry(Entry),
-    /// Take these entries out of the log, both ends included.
+    /// Removes this inclusive range of entries.
     Remove {
         /// The first.
         first: Index,
@@ -262,19 +263,19 @@ pub struct HardState {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
-    /// No leader was heard: campaign.
+    /// The election timeout: start a campaign.
     Election,
     /// A leader's heartbeat.
     Heartbeat,
-    /// A leader looks whether a majority still answers.
+    /// A leader checks whether a majority still responds.
     Quorum,
-    /// A handover took too long.
+    /// A leadership transfer timed out.
     Transfer,
     /// Apply more entries.
     Apply,
-    /// Look for requests that wait too long.
+    /// Check for request timeouts.
     Sweep,
-    /// Ask again to be registered.
+    /// Retry the disk registration.
     Register,
 }
 
@@ -292,11 +293,11 @@ pub enum Trace {
         /// The hash of that state.
         hash: u64,
     },
-    /// The node refuses to go on.
+    /// The node halted.
     Halted { reason: String },
-    /// It took on a later term.
+    /// It adopted a later term.
     TermChanged { term: Term },
-    /// It began to ask whether it could win.
+    /// It started a PreVote round.
     PreCampaigned {
         /// The term that it would campaign in.
         term: Term,
@@ -307,14 +308,14 @@ pub enum Trace {
     Voted {
         /// In which term.
         term: Term,
-        /// For whom.
+        /// The candidate.
         candidate: NodeId,
     },
     /// A candidate counted a voter's grant.
     VoteCounted { term: Term, voter: NodeId },
     /// It won an election.
     BecameLeader { term: Term },
-    /// It led and does no longer.
+    /// It stepped down as leader.
     SteppedDown {
         /// The term that it led.
         term: Term,
@@ -326,19 +327,19 @@ pub enum Trace {
         /// The term of the last.
         term: Term,
     },
-    /// Entries were removed because a leader's differ.
+    /// Entries were truncated because they conflict with the leader's.
     Truncated {
         /// From here on.
         from: Index,
     },
-    /// The commit index rose.
+    /// The commit index advanced.
     Committed {
-        /// To here.
+        /// The new commit index.
         index: Index,
         /// The term of the entry there.
         entry_term: Term,
         term: Term,
-        /// Whether the node counted replicas, as a leader, or was told.
+        /// Whether the node committed by counting replicas as leader, rather than learning it from the leader.
         counted: bool,
     },
     /// An entry was applied.
@@ -353,50 +354,50 @@ pub enum Trace {
     },
     /// A snapshot of the state was written.
     SnapshotTaken {
-        /// What it covers, by its label.
+        /// The last entry that it covers.
         last: Position,
         /// A hash of the state that it holds.
         hash: u64,
     },
     /// A leader's snapshot replaced the state.
     SnapshotInstalled {
-        /// What it covers.
+        /// The last entry that it covers.
         last: Position,
         /// A hash of the state afterwards.
         hash: u64,
         /// Whether entries after it were kept.
         kept_suffix: bool,
     },
-    /// A configuration came into force because it was appended.
+    /// A configuration was appended and became active.
     ConfigAppended {
         index: Index,
-        /// Those who vote.
+        /// The voters.
         voters: BTreeSet<NodeId>,
-        /// While two majorities are needed: those who voted before.
+        /// In a joint configuration: the previous voters.
         outgoing: Option<BTreeSet<NodeId>>,
-        /// Those who do not.
+        /// The learners.
         learners: BTreeSet<NodeId>,
     },
-    /// A configuration went out of force because its entry was removed.
+    /// A configuration was rolled back because its entry was truncated.
     ConfigRolledBack {
-        /// Where it was.
+        /// Its index.
         index: Index,
     },
-    /// A client asked for a read.
+    /// A client requested a read.
     ReadInvoked { id: RequestId },
-    /// A read was answered.
+    /// A read was served.
     ReadServed {
         id: RequestId,
-        /// Everything up to here was applied.
+        /// The applied index.
         index: Index,
     },
     /// A client's command was appended.
     Proposed { id: RequestId, at: Position },
-    /// A write was answered as done.
+    /// A write was acknowledged.
     Acked { id: RequestId, index: Index },
-    /// The leader told another node to campaign.
+    /// The leader started a leadership transfer.
     HandedOver { to: NodeId },
-    /// The disk is empty, and another one is known as this node's: it must not vote.
+    /// The disk is empty, but another one is registered for this node, so it must not vote.
     Amnesiac,
 }
 

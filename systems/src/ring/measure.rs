@@ -2,16 +2,16 @@
 
 use super::{CorrectPlacement, Ring};
 
-/// How evenly keys lie on the nodes.
+/// How evenly keys are distributed over the nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Balance {
-    /// The keys of the node that owns most, by the keys that each would own.
+    /// The largest share of one node, relative to an even share.
     pub most: f64,
-    /// The keys of the node that owns least, by the same.
+    /// The smallest share of one node, relative to an even share.
     pub least: f64,
 }
 
-/// How evenly `keys` keys lie on the ring's nodes: 1 is ideal.
+/// Measures how evenly `keys` keys are distributed over the ring's nodes. 1 is ideal.
 pub fn balance(ring: &Ring, keys: u32) -> Balance {
     let mut owned = vec![0_u32; ring.nodes().len()];
     for number in 0..keys {
@@ -31,7 +31,7 @@ pub fn balance(ring: &Ring, keys: u32) -> Balance {
     }
 }
 
-/// The share of `keys` keys that has another owner on another ring.
+/// The fraction of `keys` keys whose owner differs between two rings.
 pub fn moved_share(before: &Ring, after: &Ring, keys: u32) -> f64 {
     let moved = (0..keys).map(|number| format!("key-{number}")).filter(|key| {
         before.replicas(key, 1, &CorrectPlacement) != after.replicas(key, 1, &CorrectPlacement)

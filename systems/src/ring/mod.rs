@@ -17,7 +17,7 @@ use crate::replica::NodeId;
 pub mod measure;
 pub mod rules;
 
-/// The decisions that placement rests on. The provided methods are the [`rules`]; a planted mistake is another answer.
+/// The rules of placement. The provided methods call the correct [`rules`], and a mutant overrides one.
 pub trait Placement {
     /// See [`rules::virtual_nodes`].
     fn virtual_nodes(&self, configured: u16) -> u16 {
@@ -57,7 +57,7 @@ pub trait Placement {
     }
 }
 
-/// Placement as it should be.
+/// The correct placement.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CorrectPlacement;
 
@@ -68,7 +68,7 @@ impl Placement for CorrectPlacement {}
 pub struct RingParameters {
     /// The tokens of each node.
     pub virtual_nodes: u16,
-    /// The bits of a token and of a key's hash: 64, but for tests in which tokens collide.
+    /// The number of bits in a token and in a key's hash: 64, except in tests of token collisions.
     pub bits: u32,
 }
 
@@ -113,7 +113,7 @@ impl Ring {
         }
     }
 
-    /// The ring of these nodes, as it should be.
+    /// The correct ring of these nodes.
     pub fn of(nodes: &[NodeId], shape: RingParameters) -> Self {
         let mut ring = Ring::new(shape, 0);
         for node in nodes {
@@ -172,7 +172,7 @@ impl Ring {
         self.tokens.retain(|token| token.node != node);
     }
 
-    /// Changes the nodes to these, one after the other.
+    /// Adds and removes nodes one by one until the ring has exactly these.
     pub fn become_of(&mut self, nodes: &[NodeId], rules: &impl Placement) {
         for gone in self.nodes.clone() {
             if !nodes.contains(&gone) {
@@ -184,7 +184,7 @@ impl Ring {
         }
     }
 
-    /// The key's place on the ring.
+    /// The key's position on the ring.
     pub fn hash(&self, key: &str) -> u64 {
         digest(&key) & (u64::MAX >> (64 - self.shape.bits.clamp(1, 64)))
     }

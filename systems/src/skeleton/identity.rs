@@ -18,17 +18,17 @@ use serde::{Deserialize, Serialize};
 use crate::context::Context;
 use crate::replica::{NodeId, Replica};
 
-/// Names a disk: drawn when an empty disk is first used.
+/// A disk's ID, chosen at random when an empty disk is first used.
 pub type Disk = u64;
 
-/// The durable identity of this disk, and of those of others.
+/// The durable identity of this node's disk, and the known disks of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// This disk.
     pub disk: Disk,
-    /// Whether it is known to be an initial member's only one.
+    /// Whether it is registered as the only disk of an initial member.
     pub registered: bool,
-    /// The disk of each other initial member that asked to be known.
+    /// The disks that the other initial members have registered here.
     pub known: BTreeMap<NodeId, Disk>,
 }
 
@@ -96,9 +96,9 @@ impl Identity {
 
 /// The parts of a node that registering its disk needs.
 pub(crate) struct RegistrationContext<'a> {
-    /// Its disk, and those that it knows.
+    /// The node's disk, and the disks that it knows.
     pub identity: &'a mut Identity,
-    /// Whom of the others it has heard.
+    /// The progress of its registration.
     pub registration: &'a mut Registration,
     /// The node.
     pub me: NodeId,
@@ -106,7 +106,7 @@ pub(crate) struct RegistrationContext<'a> {
     pub members: &'a BTreeSet<NodeId>,
     /// Whether an empty disk must be registered, or is trusted.
     pub required: bool,
-    /// How long until it asks again.
+    /// The retry interval.
     pub retry: Duration,
 }
 

@@ -3,33 +3,33 @@
 //! A campaign without violations says nothing about code that it never ran. A system declares its marks in one place
 //! and records each when it is reached. The marks that no run reached are reported as untested.
 
-/// A mark, as whoever reports it shows it.
+/// The name and description of a coverage mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// The name: `stale-log-refused`.
     pub name: &'static str,
-    /// What is reached there.
+    /// A description of the code path.
     pub about: &'static str,
 }
 
-/// Marks that were reached, by their places in the system's list; no system has more than 64.
+/// A set of reached marks, by their indexes in the system's list. A system has at most 64.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Marks(u64);
 
 impl Marks {
-    /// With one more.
+    /// Returns the set with one mark added.
     #[must_use]
     pub fn with(self, place: u8) -> Self {
         Marks(self.0 | 1 << (place & 63))
     }
 
-    /// Those in either.
+    /// Returns the union of two sets.
     #[must_use]
     pub fn and(self, other: Marks) -> Self {
         Marks(self.0 | other.0)
     }
 
-    /// Of a system's marks, those that were reached.
+    /// The marks in `all` that were reached.
     pub fn reached_among(self, all: &'static [Mark]) -> impl Iterator<Item = &'static Mark> {
         all.iter()
             .zip(0..64u8)
@@ -38,7 +38,7 @@ impl Marks {
     }
 }
 
-/// Declares a system's marks: an enumeration for its code, and the list for whoever reports them.
+/// Declares a system's marks: an enum for the protocol code, and a list for reports.
 macro_rules! marks {
     ($($variant:ident = $name:literal: $about:literal,)*) => {
         /// A place in the protocol's code.

@@ -7,16 +7,16 @@ use std::cell::Cell;
 use crate::replica::{ConfigError, MutantCounts, MutantInfo};
 use crate::skeleton::marks::Marks;
 
-/// When a message may leave.
+/// When a message may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gate {
     /// Once everything that the node has written is durable.
     Durable,
-    /// At once.
+    /// Immediately.
     Open,
 }
 
-/// The rules of one protocol as one node follows them; `S` is the mistakes that there can be.
+/// The rules of one protocol as one node follows them. `S` is the type of the protocol's mutations.
 #[derive(Clone, Debug)]
 pub struct Rules<S> {
     swap: Option<S>,
@@ -35,7 +35,7 @@ impl<S> Default for Rules<S> {
 }
 
 impl<S: Copy> Rules<S> {
-    /// The correct rules but for one.
+    /// The rules with one of them mutated.
     pub fn with(swap: S) -> Self {
         Rules {
             swap: Some(swap),
@@ -44,7 +44,7 @@ impl<S: Copy> Rules<S> {
         }
     }
 
-    /// How often the swapped rule was asked, and decided otherwise than the correct one.
+    /// How often the mutated rule was reached and changed a decision.
     pub fn counts(&self) -> MutantCounts {
         self.counts.get()
     }
@@ -54,12 +54,12 @@ impl<S: Copy> Rules<S> {
         self.marks.get()
     }
 
-    /// A mark is reached, by its place in the system's list.
+    /// Records that a mark was reached, by its index in the system's list.
     pub(crate) fn reach(&self, place: u8) {
         self.marks.set(self.marks.get().with(place));
     }
 
-    /// Asserts what the correct protocol guarantees; with a mistake planted, anything may happen.
+    /// Asserts a guarantee of the correct protocol. The assertion is skipped if a mutant is active.
     pub(crate) fn ensure(&self, holds: bool, what: &str) {
         debug_assert!(holds || self.swap.is_some(), "{what}");
     }
@@ -77,16 +77,16 @@ impl<S: Copy> Rules<S> {
     }
 }
 
-/// A planted bug: what `list mutants` shows, and the mistake.
+/// A mutant: its description for `list mutants`, and its mutation.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant<S> {
     /// Its description.
     pub info: MutantInfo,
-    /// The mistake.
+    /// The mutation.
     pub swap: S,
 }
 
-/// How many planted bugs these files hold.
+/// The number of mutants in these files.
 pub(crate) const fn count<S>(files: &[&[Mutant<S>]]) -> usize {
     let (mut file, mut count) = (0, 0);
     while file < files.len() {
@@ -112,10 +112,10 @@ pub(crate) const fn infos<S, const N: usize>(files: &[&[Mutant<S>]]) -> [MutantI
     infos
 }
 
-/// A planted bug of `system` by its name, with or without the system's; none for the correct build.
+/// Looks up a mutant of `system` by name, with or without the system prefix. Returns `None` if no name is given.
 ///
 /// # Errors
-/// If the system has no such bug.
+/// If the system has no such mutant.
 pub(crate) fn find<S: Copy>(
     system: &str,
     files: &[&[Mutant<S>]],
@@ -138,13 +138,13 @@ pub(crate) fn find<S: Copy>(
     }
 }
 
-/// The rules of a protocol: for each the function, the name of the mistake that replaces it, and its signature.
+/// Declares a protocol's rules: for each, its function, the `Swap` variant that replaces it, and its signature.
 macro_rules! rules {
     ($($file:ident :: $name:ident = $swap:ident ($($arg:ident: $type:ty),*) -> $out:ty;)*) => {
         /// The rules as one node follows them.
         pub type Rules = $crate::skeleton::rules::Rules<Swap>;
 
-        /// A mistake, and the rule that it replaces.
+        /// A mutation: the rule that it replaces, and the replacement function.
         #[derive(Clone, Copy, Debug)]
         pub enum Swap {
             $(
@@ -154,7 +154,7 @@ macro_rules! rules {
         }
 
         impl Swap {
-            /// The rule's name, with its file's: `elections::may_vote_for`.
+            /// The rule's name, qualified by its module: `elections::may_vote_for`.
             pub fn rule(&self) -> &'static str {
                 match self {
                     $(Swap::$swap(_) => concat!(stringify!($file), "::", stringify!($name)),)*
@@ -179,7 +179,7 @@ macro_rules! rules {
 }
 pub(crate) use rules;
 
-/// A system's planted bugs, from the files that describe them, each of which has its `MUTANTS`.
+/// Collects a system's mutants from the files that declare them, each of which has its own `MUTANTS`.
 macro_rules! mutants {
     ($system:literal: $($file:ident),+ $(,)?) => {
         use super::rules::{Rules, Swap};
@@ -188,19 +188,19 @@ macro_rules! mutants {
 
         const FILES: &[&[Mutant]] = &[$($file::MUTANTS),+];
 
-        /// All planted bugs, as `list mutants` shows them.
+        /// All mutants, as `list mutants` shows them.
         pub const MUTANTS: &[$crate::replica::MutantInfo] =
             &$crate::skeleton::rules::infos::<Swap, { $crate::skeleton::rules::count(FILES) }>(FILES);
 
         #[doc = concat!("Looks up a mutant by name, with or without `", $system, "/`; returns `None` if no name is given.")]
         ///
         /// # Errors
-        /// If there is no such bug.
+        /// If there is no such mutant.
         pub(crate) fn find(name: Option<&str>) -> Result<Option<Swap>, $crate::replica::ConfigError> {
             $crate::skeleton::rules::find($system, FILES, name)
         }
 
-        /// The rules as a node follows them, with a mistake planted if there is one of that name.
+        /// The rules for one node, with the named mutant if there is one.
         pub(crate) fn rules(name: Option<&str>) -> Rules {
             find(name).ok().flatten().map_or_else(Rules::default, Rules::with)
         }
@@ -208,22 +208,22 @@ macro_rules! mutants {
 }
 pub(crate) use mutants;
 
-/// The planted bugs of one file: a row for each, which `list mutants` shows, and the mistake that takes a rule's place.
+/// Declares the mutants of one file: for each, the description that `list mutants` shows, and the mutation.
 ///
 /// ```text
 /// planted_bugs! { "raft":
-///     R46 core Hard "hardstate-fsync-skipped": "lets a vote leave before it is durable",
+///     R46 core Hard "hardstate-fsync-skipped": "sends a vote before it is durable",
 ///         source: "raft-rs #372; paper figure 2",
 ///         test: "append" under "kill,disk-crash" at "vote" with "prevote=off", "snapshot-every=20",
-///         finding: "a vote counted twice (R-I7), two leaders of one term (R-I1)",
+///         finding: "a vote counted twice (R-I7), two leaders in one term (R-I1)",
 ///         mistake: VoteGate(|| Gate::Open);
 /// }
 /// ```
 ///
-/// The first line has the catalogue's id, `core` or `more` (whether any harness should find it), how hard it is to find
-/// ([`Difficulty`](crate::replica::Difficulty)), its name, and what was changed. `test` is what unmasks it: a workload,
-/// the faults, and, where they matter, the moment of the faults and the system's settings. `mistake` is a variant of
-/// the system's `Swap`: the rule, and the function that takes its place.
+/// The first line has the mutant's ID, `core` or `more` (whether any harness should detect it), how hard it is to detect
+/// ([`Difficulty`](crate::replica::Difficulty)), its name, and the change. `test` is the test that exposes it: a workload,
+/// the faults and, if they matter, the trigger point and the system's settings. `mistake` is a variant of the system's
+/// `Swap`, which names the rule and holds the function that replaces it.
 /// [`MutantInfo`](crate::replica::MutantInfo) describes the parts.
 macro_rules! planted_bugs {
     ($system:literal: $(

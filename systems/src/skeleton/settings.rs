@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::replica::ConfigError;
 
-/// One option, for help and documentation.
+/// The description of one setting, for help and documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// Its name.
@@ -18,16 +18,16 @@ pub struct Setting {
     pub help: &'static str,
 }
 
-/// An option, and how its value is read; none for a value that it cannot have.
+/// A setting with its parser, which returns `None` for an invalid value.
 pub(crate) struct TypedSetting<T> {
     pub(crate) setting: Setting,
     pub(crate) read: fn(&str) -> Option<T>,
 }
 
-/// A [`TypedSetting`] by its name, its default, the values that it can have, and its help.
+/// Declares a [`TypedSetting`] by its name, default, valid values and help text.
 ///
-/// The values are `number(MIN, MAX)`, `milliseconds(MIN, MAX)` or `microseconds(MIN, MAX)`, each with a remark after the
-/// maximum if there is more to say; or the words that there are, `words("on" = true, "off" = false)`.
+/// The values are `parse_number(MIN, MAX)`, `parse_milliseconds(MIN, MAX)` or `parse_microseconds(MIN, MAX)`, each with an
+/// optional remark after the maximum, or a list of words: `words("on" = true, "off" = false)`.
 macro_rules! setting {
     ($name:literal, $default:literal, $kind:ident($($values:tt)+), $help:literal $(,)?) => {
         $crate::skeleton::settings::TypedSetting {
@@ -58,28 +58,28 @@ macro_rules! setting {
 }
 pub(crate) use setting;
 
-/// A system's options: the struct `Settings` that holds them, the list `SETTINGS`, and how they are read.
+/// Declares a system's settings: the struct `Settings`, the list `SETTINGS`, and their parser.
 ///
 /// ```text
 /// settings! { "raft":
 ///     heartbeat: Duration = shared::HEARTBEAT;
-///     max_inflight: usize = setting!("max-inflight", 8, number(1, 1024), "The most unanswered appends on the way.");
+///     max_inflight: usize = setting!("max-inflight", 8, parse_number(1, 1024), "The maximum number of appends in flight.");
 /// }
 /// ```
 ///
-/// Each row is a field of `Settings`, its type and its [`setting!`]; those that several systems have stand in
-/// [`shared`]. The system writes `Settings::parse`, which begins with `Settings::read` and refuses values that do not
-/// go together.
+/// Each row has a field of `Settings`, its type and its [`setting!`]. Settings that several systems have are in
+/// [`shared`]. The system implements `Settings::parse`, which calls `Settings::read` and then rejects conflicting
+/// values.
 macro_rules! settings {
     ($system:literal: $($field:ident: $type:ty = $setting:expr;)+) => {
-        /// The options; [`SETTINGS`] says what each does.
+        /// The settings. [`SETTINGS`] describes each.
         #[derive(Clone, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "each field has its help in the table")]
         pub struct Settings {
             $(pub $field: $type,)+
         }
 
-        /// All options, for help.
+        /// The descriptions of all settings.
         pub const SETTINGS: &[$crate::skeleton::settings::Setting] = &[$({
             const TYPED: $crate::skeleton::settings::TypedSetting<$type> = $setting;
             TYPED.setting
@@ -103,7 +103,7 @@ macro_rules! settings {
 }
 pub(crate) use settings;
 
-/// Options that several systems have.
+/// Settings that several systems have.
 pub(crate) mod shared {
     use super::{Duration, TypedSetting};
 
@@ -145,10 +145,10 @@ pub(crate) mod shared {
     );
 }
 
-/// Refuses options that the system does not have.
+/// Rejects settings that the system does not have.
 ///
 /// # Errors
-/// An option that the system does not have, with those that it has.
+/// If a setting is unknown; the error lists the valid names.
 pub(crate) fn refuse_unknown(
     system: &str,
     all: &[Setting],
@@ -164,10 +164,10 @@ pub(crate) fn refuse_unknown(
     }
 }
 
-/// Reads an option's value, or its default if none is given.
+/// Parses a setting's value, or its default if none is given.
 ///
 /// # Errors
-/// A value that the option cannot have, with those that it can.
+/// If the value is invalid; the error gives the valid values.
 pub(crate) fn read<T>(
     system: &str,
     typed: &TypedSetting<T>,

@@ -20,7 +20,7 @@ impl WrittenTxn {
     }
 }
 
-/// The log. Transactions stand in the order of their identifiers.
+/// The log, with transactions in zxid order.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     base: Zxid,
@@ -49,7 +49,7 @@ impl Log {
         self.slots.back().map_or(self.base, WrittenTxn::zxid)
     }
 
-    /// Everything up to here is durable at this node.
+    /// The last durable transaction.
     pub fn durable(&self) -> Zxid {
         self.durable
     }
@@ -89,7 +89,7 @@ impl Log {
         self.slots.range(from..).map(|slot| &slot.txn)
     }
 
-    /// Those of them from which learners are synchronised.
+    /// The transactions after this one that are available for synchronising learners.
     pub fn listed_after(&self, zxid: Zxid) -> impl Iterator<Item = &Shared> {
         let from = self.place_after(zxid);
         let listed = self.slots.range(from..).filter(|slot| slot.listed);
@@ -113,7 +113,7 @@ impl Log {
             .map_or(self.base, WrittenTxn::zxid)
     }
 
-    /// The transaction `count` places before this one, or the last trimmed one if there are not so many.
+    /// The transaction `count` entries before this one, or the last trimmed one if the log is shorter.
     pub fn back_from(&self, zxid: Zxid, count: usize) -> Zxid {
         let place = self.place_after(zxid).checked_sub(1 + count);
         place
@@ -121,7 +121,7 @@ impl Log {
             .map_or(self.base, WrittenTxn::zxid)
     }
 
-    /// Adds a transaction at the end. One that is not later than the last is refused.
+    /// Appends a transaction. Returns false if it is not later than the last one.
     #[must_use]
     pub fn push(&mut self, txn: Shared, lsn: Lsn, listed: bool) -> bool {
         let zxid = txn.zxid;
@@ -133,7 +133,7 @@ impl Log {
         true
     }
 
-    /// Takes out everything after a transaction.
+    /// Removes everything after a transaction.
     pub fn truncate(&mut self, after: Zxid) {
         self.slots.truncate(self.place_after(after));
         self.durable = self.durable.min(self.last());
@@ -148,7 +148,7 @@ impl Log {
         }
     }
 
-    /// Begins anew after `base`, a state that was written at `lsn`.
+    /// Clears the log, which continues after `base`, a state that was written at `lsn`.
     pub fn restart(&mut self, base: Zxid, lsn: Lsn) {
         let durable = self.durable.min(base);
         *self = Log {

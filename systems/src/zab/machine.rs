@@ -72,7 +72,7 @@ impl StateMachine {
         self.whole_from.max(self.applied())
     }
 
-    /// Whether the state is as if each transaction up to the last applied one had been applied once.
+    /// Whether the state is consistent: equal to applying each transaction up to the last applied one exactly once.
     pub fn is_whole(&self) -> bool {
         self.applied() >= self.whole_from
     }

@@ -348,7 +348,7 @@ impl Zab {
         self.epochs
     }
 
-    /// Where the epochs were last written: once that is durable, they are.
+    /// The log position at which the current epochs are durable.
     pub fn epochs_at(&self) -> Lsn {
         self.epochs_at
     }

@@ -11,7 +11,8 @@ use crate::skeleton::settings::{setting, settings, shared};
 pub enum ElectionMethod {
     /// Fast leader election.
     Fast,
-    /// Chance: any server at any time, also several at once. Safety must not depend on it (paper, phase 0).
+    /// A random oracle, which may name any server at any time, or several at once. Safety must not depend on it (paper,
+    /// phase 0).
     Oracle,
 }
 
@@ -20,7 +21,7 @@ pub enum ElectionMethod {
 pub enum ReadMode {
     /// It is linearizable: a sync comes before it.
     Sync,
-    /// It is sequentially consistent: the server answers from its own state.
+    /// It is sequentially consistent: the server reads its local state.
     Local,
 }
 
@@ -62,10 +63,10 @@ settings! { "zab":
 }
 
 impl Settings {
-    /// Reads the options; those that are not given have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown name, a value out of range, or two that do not go together, with what would be right.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         if settings.sync_limit < 2 * settings.tick {

@@ -21,44 +21,44 @@ pub enum Trace {
         applied: Zxid,
         /// A hash of that state.
         hash: u64,
-        /// From which transaction on the state is as if each had been applied once.
+        /// The transaction from which the state is consistent, as if each transaction had been applied once.
         whole_from: Zxid,
     },
-    /// The node refuses to go on.
+    /// The node halted.
     Halted { reason: String },
-    /// It began to look for a leader.
+    /// It started an election.
     Looking {
         round: u64,
         /// The vote that it began with.
         vote: Vote,
     },
-    /// It took on a later round of election.
+    /// It adopted a later election round.
     RoundAdopted {
         round: u64,
-        /// What it has itself.
+        /// The vote for itself.
         vote: Vote,
     },
     /// It voted.
     Voted { round: u64, vote: Vote },
-    /// It was offered a vote and judged whether it is better.
+    /// It compared an offered vote with its current one.
     Compared {
         /// The vote that it was offered.
         offered: Vote,
-        /// The one that it had.
+        /// Its current vote.
         had: Vote,
-        /// Whether it took it.
+        /// Whether it adopted the offered vote.
         taken: bool,
     },
-    /// It looks no further.
+    /// It ended the election.
     Elected {
         round: u64,
         /// The vote that won.
         vote: Vote,
-        /// Who has cast that vote, as far as the node knows.
+        /// The nodes known to have cast that vote.
         voters: BTreeSet<NodeId>,
-        /// It joined those who already follow a leader.
+        /// Whether it joined an existing leader.
         joined: bool,
-        /// The leader itself has said that it leads, or is this node.
+        /// Whether the leader confirmed its leadership, or is this node.
         confirmed: bool,
     },
     /// It leads an epoch that is not established.
@@ -68,9 +68,9 @@ pub enum Trace {
         /// The leader.
         leader: NodeId,
     },
-    /// It agreed to an epoch.
+    /// It accepted an epoch.
     EpochAccepted { epoch: Epoch },
-    /// A leader counted an agreement.
+    /// A leader counted an acceptance of its epoch.
     EpochAckCounted { epoch: Epoch, from: NodeId },
     /// A leader has found its epoch and its initial history.
     Discovered {
@@ -78,7 +78,7 @@ pub enum Trace {
         /// Its history ends here.
         last: Zxid,
     },
-    /// A leader gave up, since somebody else has more.
+    /// A leader stepped down because another node has a more recent history.
     Outdated { by: NodeId },
     /// A leader began to synchronise a learner.
     SyncBegun {
@@ -94,13 +94,13 @@ pub enum Trace {
     Established { epoch: Epoch },
     /// A learner serves.
     Serving { epoch: Epoch },
-    /// It led and does no longer.
+    /// It stepped down as leader.
     SteppedDown {
         /// The epoch that it led.
         epoch: Epoch,
         reason: String,
     },
-    /// It followed and does no longer.
+    /// It left its leader.
     Left {
         /// The leader.
         leader: NodeId,
@@ -115,13 +115,13 @@ pub enum Trace {
         /// The last that was kept.
         after: Zxid,
     },
-    /// More is committed.
+    /// More transactions were committed.
     Committed {
         /// Up to here.
         zxid: Zxid,
         /// In which epoch.
         epoch: Epoch,
-        /// Whether the node counted acknowledgements, as a leader, or was told.
+        /// Whether the node committed by counting acknowledgements as leader, rather than learning it from the leader.
         counted: bool,
     },
     /// A transaction was applied.
@@ -130,21 +130,21 @@ pub enum Trace {
         digest: u64,
         /// A hash of the state afterwards, sessions included.
         hash: u64,
-        /// Whether the state is as if each transaction had been applied once.
+        /// Whether the state is consistent: equal to applying each transaction up to the last applied one exactly once.
         whole: bool,
         /// The session whose request took effect here.
         effect: Option<Session>,
     },
     /// A snapshot was begun.
     SnapshotBegun {
-        /// Everything up to here is in it, and perhaps more.
+        /// The snapshot includes everything up to this transaction, and possibly later ones.
         last: Zxid,
     },
     /// A snapshot was written.
     SnapshotTaken {
         /// Everything up to here is in it.
         last: Zxid,
-        /// Nothing after this.
+        /// It includes nothing after this transaction.
         whole_from: Zxid,
     },
     /// A leader's state replaced the node's.
@@ -153,27 +153,27 @@ pub enum Trace {
         last: Zxid,
         /// A hash of the state afterwards.
         hash: u64,
-        /// Whether the state is as if each transaction had been applied once.
+        /// Whether the state is consistent: equal to applying each transaction up to the last applied one exactly once.
         whole: bool,
     },
-    /// A client's request that changes something was taken.
+    /// A client's write request was accepted.
     Submitted { id: RequestId, session: Option<Session> },
-    /// It was answered, or given up.
+    /// It was completed or abandoned.
     Settled {
         id: RequestId,
-        /// Where it took its place, if the outcome is known.
+        /// Its zxid, if the outcome is known.
         zxid: Option<Zxid>,
-        /// What was applied by then.
+        /// The last applied transaction at that time.
         applied: Zxid,
     },
-    /// A client asked for a linearizable read.
+    /// A client requested a linearizable read.
     ReadInvoked { id: RequestId },
-    /// A read was answered.
+    /// A read was served.
     ReadServed {
         id: RequestId,
         /// Everything up to here was applied.
         applied: Zxid,
-        /// The client's session, and the last that it had seen before, for a read from this node's own state.
+        /// For a local read: the client's session, and the last transaction that it had seen.
         local: Option<(Option<Session>, Zxid)>,
     },
 }
@@ -181,9 +181,9 @@ pub enum Trace {
 /// How a learner is synchronised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SyncMode {
-    /// What it lacks.
+    /// It gets the transactions that it lacks.
     Diff,
-    /// It drops everything after this transaction first.
+    /// It first truncates everything after this transaction.
     Trunc(Zxid),
     /// It gets the whole state.
     Snap,

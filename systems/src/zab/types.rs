@@ -14,11 +14,11 @@ use crate::sessions::SessionState;
 
 pub use super::trace::{SyncMode, Trace};
 
-/// An epoch: at most one leader each that a quorum follows.
+/// An epoch, which has at most one established leader.
 pub type Epoch = u32;
 
-/// The identifier of a transaction: the epoch of the leader that proposed it, and its place among that leader's
-/// proposals, from 1 on. Ordered by epoch first. `(0, 0)` comes before all.
+/// The ID of a transaction: the epoch of the leader that proposed it, and its number among that leader's proposals,
+/// from 1. Ordered by epoch first. `(0, 0)` precedes all transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Zxid {
     /// The epoch.
@@ -33,7 +33,7 @@ impl Zxid {
         Zxid { epoch, counter }
     }
 
-    /// As one number: the epoch in the upper half, the counter in the lower one. It never falls.
+    /// The zxid as one order-preserving number: the epoch in the upper half and the counter in the lower half.
     pub fn position(self) -> u64 {
         u64::from(self.epoch) << 32 | u64::from(self.counter)
     }
@@ -69,22 +69,22 @@ impl fmt::Display for Zxid {
 /// A transaction's change to the state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// These keys hold these values from now on: the same, however often it is applied.
+    /// Sets these keys to these values. This is idempotent.
     Values(Vec<(Arc<str>, Value)>),
-    /// Carry out this command, whatever comes of it at that time. Only a planted mistake writes such a transaction.
+    /// Executes this command against the state at that time. Only a mutant writes such a transaction.
     Operation(Command),
 }
 
-/// A transaction: what a leader made of a request, so that applying it needs no more decisions.
+/// A transaction: the result of a request as the leader computed it, so that applying it needs no decisions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// Its identifier.
     pub zxid: Zxid,
-    /// The server whose client waits, and the name that it gave to the request.
+    /// The server that received the request, and its ID for the request.
     pub origin: (NodeId, u64),
     /// The client's session, if its request takes effect here.
     pub session: Option<Session>,
-    /// The answer to the client.
+    /// The response to the client.
     pub outcome: Result<Reply, Failure>,
     /// The change.
     pub change: Change,
@@ -93,14 +93,14 @@ pub struct Txn {
 /// A transaction as nodes hold it.
 pub type Shared = Arc<Hashed<Txn>>;
 
-/// A vote: whom to elect, and what speaks for it.
+/// A vote: the candidate, and how recent its history is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The leader.
     pub leader: NodeId,
     /// The last transaction in its log.
     pub zxid: Zxid,
-    /// The epoch whose history it has adopted; once it leads an epoch of its own, that.
+    /// The epoch whose history it has adopted, or its own epoch once it leads one.
     pub epoch: Epoch,
 }
 
@@ -115,38 +115,38 @@ pub enum PeerState {
     Leading,
 }
 
-/// A message between nodes. All but votes belong to one session of a learner with its leader, named by a number that
-/// the learner drew; a message of another session is void.
+/// A message between nodes. All except votes belong to a session between a learner and its leader, identified by a
+/// random number that the learner chose. Messages of other sessions are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Message {
     /// A vote.
     Notification {
-        /// The election round that the vote is of.
+        /// The vote's election round.
         round: u64,
         vote: Vote,
-        /// What the sender does.
+        /// The sender's state.
         standing: PeerState,
     },
     /// A learner asks to follow (discovery, step 1).
     FollowerInfo {
         /// The session, new with this message.
         session: u64,
-        /// The last epoch that the learner agreed to.
+        /// The last epoch that the learner accepted.
         accepted: Epoch,
     },
     /// The leader proposes its epoch.
     NewEpoch { session: u64, epoch: Epoch },
-    /// The learner agrees and tells what it has.
+    /// The learner accepts the epoch and reports its history.
     AckEpoch {
         session: u64,
         /// The epoch whose history it has adopted.
         current: Epoch,
         /// The last transaction in its log.
         last: Zxid,
-        /// Before which transactions its log does not reach back.
+        /// The last transaction that it has trimmed.
         base: Zxid,
-        /// It had not agreed to this epoch before: only then does it count.
+        /// Whether it had not accepted this epoch before. Only then does the acceptance count.
         fresh: bool,
     },
     /// Synchronisation: what follows continues the learner's log.
@@ -163,7 +163,7 @@ pub enum Message {
         session: u64,
         /// Everything up to this transaction is in the state.
         last: Zxid,
-        /// Nothing after this one is.
+        /// It includes nothing after this transaction.
         whole_from: Zxid,
         /// Keys.
         keys: Vec<(Arc<str>, Versioned)>,
@@ -193,25 +193,25 @@ pub enum Message {
     UpToDate { session: u64 },
     /// A round of heartbeats.
     Ping { session: u64, round: u64 },
-    /// The answer.
+    /// The response.
     Pong { session: u64, round: u64 },
-    /// A client's request that changes something, for the leader to order.
+    /// A client's write request, forwarded for the leader to order.
     Forward {
         session: u64,
-        /// Names the request.
+        /// The request's ID.
         ticket: u64,
         /// The request: larger than any other message.
         request: Box<Request>,
     },
-    /// The leader does not take it: surely not applied.
+    /// The leader rejected the request, which was definitely not applied.
     Refused { session: u64, ticket: u64 },
-    /// What is committed by now? Answered once a quorum has confirmed that the leader still leads.
+    /// Requests the last committed transaction. The leader responds once a quorum has confirmed its leadership.
     Sync {
         session: u64,
-        /// Names the question.
+        /// The request's ID.
         ticket: u64,
     },
-    /// The answer.
+    /// The response.
     Synced {
         session: u64,
         ticket: u64,
@@ -265,23 +265,23 @@ impl Message {
     }
 }
 
-/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replaying the records in order restores the durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The two epochs.
     Epochs(Epochs),
     /// A transaction, at the end of the log.
     Txn(Shared),
-    /// Take every transaction after this one out of the log.
+    /// Removes every transaction after this one.
     Remove {
-        /// The last that stays.
+        /// The last transaction that is kept.
         after: Zxid,
     },
-    /// The log begins anew after this transaction, with these.
+    /// Replaces the log with these transactions.
     Restart {
-        /// What is covered by the snapshot that was written right before.
+        /// The last transaction covered by the snapshot that was written just before.
         base: Zxid,
-        /// What follows it.
+        /// The transactions after it.
         txns: Vec<Shared>,
     },
 }
@@ -289,7 +289,7 @@ pub enum Record {
 /// The two epochs that a node keeps (Medeiros 2012, §3.2).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Epochs {
-    /// The last epoch that it agreed to.
+    /// The last epoch that it accepted.
     pub accepted: Epoch,
     /// The last epoch whose initial history it adopted.
     pub current: Epoch,
@@ -298,18 +298,18 @@ pub struct Epochs {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
-    /// A quorum agrees: look no further.
+    /// A quorum agrees and no better vote arrived: end the election.
     Finalize,
-    /// Nothing was heard: vote again.
+    /// No notification arrived: resend the vote.
     Notify,
     /// Discovery and synchronisation took too long.
     Init,
-    /// A heartbeat of the leader, or a look at whether it was heard.
+    /// The leader sends a heartbeat, or a learner checks that it received one.
     Tick,
     /// Apply more transactions.
     Apply,
     /// Write more of a snapshot.
     Snapshot,
-    /// Look for requests that wait too long.
+    /// Check for request timeouts.
     Sweep,
 }

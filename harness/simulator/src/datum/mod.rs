@@ -19,7 +19,7 @@ const MAX_LISTED_ITEMS: usize = 8;
 /// A step or a message, or a part of one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Datum {
-    /// A value without parts, as it is shown: `7`, `n2`, the ballot `3.n1`.
+    /// A scalar in its text form: `7`, `n2`, the ballot `3.n1`.
     Atom(String),
     /// A struct, a variant or a tuple, with its fields.
     Record(Name, Vec<(Name, Datum)>),
@@ -28,7 +28,7 @@ pub enum Datum {
 }
 
 impl Datum {
-    /// Takes a value apart.
+    /// Converts any serialisable value.
     pub fn new(value: &(impl Serialize + ?Sized)) -> Self {
         let datum = value.serialize(serializer::ToDatum::default());
         datum.unwrap_or_else(|_| Datum::Atom("?".to_owned()))
@@ -62,7 +62,7 @@ impl Datum {
         }
     }
 
-    /// The first innermost value of this name.
+    /// The first leaf value with this field name.
     pub fn field(&self, name: &str) -> Option<&str> {
         self.leaves()
             .into_iter()

@@ -32,20 +32,20 @@ use cluster::DirectedCluster;
 pub use parse::ScheduleError;
 use perjury_checker::Verdict;
 
-/// A schedule, and the cluster that it is for.
+/// A directed schedule and the cluster that it runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// What it is about: the comment that it begins with.
+    /// The description, from the file's leading comment.
     pub about: String,
     /// The system.
     pub system: String,
-    /// Nodes.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many of them, the first ones, are members from the start.
+    /// The number of initial members, which are the first nodes.
     pub members: u16,
     /// The system's settings.
     pub settings: BTreeMap<String, String>,
-    /// The planted bugs that it convicts, by their whole names; none for a control, which nobody must fail.
+    /// The full names of the mutants that it detects. Empty for a control schedule, which must always pass.
     pub convicts: Vec<String>,
     steps: Vec<(usize, Directive)>,
 }
@@ -100,17 +100,17 @@ enum Directive {
 /// The outcome of a schedule.
 #[derive(Clone, Debug)]
 pub struct ScheduleOutcome {
-    /// Everything that is wrong, what the history proves first.
+    /// All violations, with those of the client history first.
     pub violations: Vec<Violation>,
-    /// The counts of the planted bug.
+    /// How often the mutated rule was reached and changed a decision.
     pub mutant: MutantCounts,
-    /// The story, a sentence a step.
+    /// The trace of the run, one line per step.
     pub story: Vec<String>,
 }
 
 macro_rules! schedules {
     ($($name:literal),* $(,)?) => {
-        /// The schedules that come with the bundled systems: name and text.
+        /// The bundled schedules, as name and text.
         pub const SCHEDULES: &[(&str, &str)] = &[
             $(($name, include_str!(concat!("schedules/", $name, ".txt"))),)*
         ];
@@ -135,10 +135,10 @@ schedules![
     "late-vote",
 ];
 
-/// The bundled schedule of this name.
+/// Looks up a bundled schedule by name.
 ///
 /// # Errors
-/// If there is none; the error lists those that there are.
+/// If the name is unknown; the error lists the valid names.
 pub fn find_bundled(name: &str) -> Result<Schedule, ScheduleError> {
     match SCHEDULES.iter().find(|(known, _)| *known == name) {
         Some((_, text)) => text.parse(),
@@ -165,10 +165,10 @@ impl Schedule {
         }
     }
 
-    /// Plays it to the correct system, or with a bug planted.
+    /// Runs the schedule against the correct system or a mutant.
     ///
     /// # Errors
-    /// If there is no such system, setting or bug, or if the schedule does not come to where it expects to be.
+    /// If the system, a setting or the mutant is unknown, or an expectation in the schedule is not met.
     pub fn play(&self, mutant: Option<&str>) -> Result<ScheduleOutcome, ConfigError> {
         with_system!(&*self.system, R => play::<R>(self, mutant))
             .unwrap_or_else(|| Err(systems::unknown_system(&self.system)))

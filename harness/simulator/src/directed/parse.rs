@@ -11,7 +11,7 @@ use super::{Directive, Schedule};
 /// The most nodes of a schedule.
 const MAX_NODES: u16 = 15;
 
-/// A text that is no schedule, with the line and what would be right.
+/// A parse error in a schedule, with the line number and the expected syntax.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduleError(pub String);
 

@@ -5,17 +5,17 @@ use perjury_systems::replica::ConfigError;
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
 
-/// When what a node writes is durable.
+/// When a node's writes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DiskModel {
-    /// At once: a write and its fsync are one step.
+    /// Immediately: a write and its fsync are one step.
     Instant,
-    /// After an fsync, which is a step of its own; it makes everything durable that was written before it.
+    /// After an fsync, which is a separate step and makes all earlier writes durable.
     Later,
 }
 
-/// A client's single operation. Every operation is another client's and on the same key.
+/// One client operation. Each operation has its own client, and all use the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientOperation {
@@ -47,23 +47,23 @@ impl ClientOperation {
     }
 }
 
-/// The bounds within which everything is tried. Each is a total over all nodes. Whatever they allow may happen at
-/// any moment, to any node, in any order; messages are delivered in any order, late or never.
+/// The bounds of an exploration, each a total over all nodes. Every event that they allow may happen at any time, at
+/// any node and in any order. Messages may be reordered, delayed or lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
     /// Nodes, 1 to 5.
     pub nodes: u16,
-    /// What clients do, at most 4 operations.
+    /// The client operations, at most 4.
     pub operations: Vec<ClientOperation>,
-    /// Election timeouts that run out; no term is higher.
+    /// The number of election timeouts, which also bounds the term.
     pub elections: u8,
-    /// Heartbeat timers that run out.
+    /// The number of heartbeat timer firings.
     pub heartbeats: u8,
-    /// Crashes: a node loses what is not durable but a prefix of it, and starts again.
+    /// The number of crashes. A crashed node keeps a prefix of its unsynced writes and restarts.
     pub crashes: u8,
-    /// Messages that are delivered once more than they were sent.
+    /// The number of duplicated message deliveries.
     pub duplicates: u8,
-    /// Requests that are sent again, to any node, while their outcome is not known.
+    /// The number of client retries, to any node, of requests whose outcome is unknown.
     pub resends: u8,
     /// When writes are durable.
     pub disk: DiskModel,
@@ -91,10 +91,10 @@ impl Default for Bounds {
 }
 
 impl Bounds {
-    /// Checks that the bounds are within what can be counted.
+    /// Checks that the bounds are within the supported limits.
     ///
     /// # Errors
-    /// What is too large, and how large it may be.
+    /// If a bound is too large; the error gives its maximum.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.nodes == 0 || self.nodes > MOST_NODES {
             return Err(ConfigError(format!(

@@ -49,24 +49,24 @@ use tables::{Asymmetric, node_id};
 pub struct Exploration {
     /// The system's name: `raft`.
     pub system: String,
-    /// The planted bug, without the system's name: `double-vote`.
+    /// The mutant, without the system prefix: `double-vote`.
     pub mutant: Option<String>,
-    /// The system's own options.
+    /// The system's settings.
     pub settings: BTreeMap<String, String>,
-    /// How far to go.
+    /// The bounds of the search.
     pub bounds: Bounds,
     /// Treat states that differ only in the names of nodes as one.
     pub symmetry: bool,
-    /// Look only at what clients see, not at the protocol's invariants.
+    /// Check only the client history, not the protocol's invariants.
     #[serde(default)]
     pub black_box: bool,
-    /// Remember what follows from what. Without, everything is computed each time: only for comparing.
+    /// Memoise transitions. Turning this off recomputes each one, which is useful only for comparison.
     pub memo: bool,
     /// When to stop.
     pub limits: Limits,
 }
 
-/// When an exploration stops although there is more.
+/// Resource limits that stop an exploration early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The number of states seen.
@@ -86,7 +86,7 @@ impl Default for Limits {
 }
 
 impl Exploration {
-    /// The correct system within these bounds.
+    /// An exploration of the correct system within these bounds.
     pub fn new(system: &str, bounds: Bounds) -> Self {
         Exploration {
             system: system.to_owned(),
@@ -101,60 +101,60 @@ impl Exploration {
     }
 }
 
-/// How far an exploration is.
+/// The progress of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploreProgress {
     /// Distinct states; with symmetry, those that differ only in the names of nodes count as one.
     pub states: u64,
-    /// Steps taken, those that led to states seen before included.
+    /// Transitions taken, including those to states that were already visited.
     pub steps: u64,
-    /// Steps from the first state to the last one that was left.
+    /// The depth of the last state that was expanded.
     pub depth: u32,
     /// Bytes that are allocated for states and tables.
     pub bytes: u64,
-    /// Distinct parts that the states are made of.
+    /// The numbers of distinct state components.
     pub distinct: DistinctCounts,
 }
 
-/// How many distinct things of each kind there are.
+/// The number of distinct state components of each kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DistinctCounts {
     /// States of one node.
     pub nodes: usize,
     /// Messages.
     pub messages: usize,
-    /// Sets of messages on their way to one node.
+    /// Sets of messages in flight to one node.
     pub inboxes: usize,
     /// Steps of one node that were computed.
     pub steps: usize,
-    /// Pasts of the cluster, as far as invariants ask.
+    /// Cluster histories, as far as invariants need them.
     pub pasts: usize,
-    /// Histories of the clients.
+    /// Client histories.
     pub histories: usize,
 }
 
 /// The result of an exploration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploreResult {
-    /// How far it came.
+    /// The final progress counters.
     #[serde(flatten)]
     pub seen: ExploreProgress,
-    /// Whether everything within the bounds was seen.
+    /// Whether every state within the bounds was visited.
     pub exhausted: bool,
-    /// The number of states if those that differ only in the names of nodes are counted apart.
+    /// The number of states without symmetry reduction.
     pub unfolded: u64,
-    /// A violation with a path of as few steps as any, if there is one.
+    /// A shortest counterexample, if there is one.
     pub violation: Option<ViolationPath>,
 }
 
-/// A violation, and how it comes about.
+/// A violation and the path that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViolationPath {
     /// The property: `R-I1`, or `linearizability`.
     pub property: String,
-    /// The observation.
+    /// A description of the violation.
     pub what: String,
-    /// Every step, in words.
+    /// A description of each step.
     pub steps: Vec<String>,
 }
 
@@ -167,12 +167,12 @@ enum BrokenProperty {
     History(u32),
 }
 
-/// Walks everything within the bounds, until something is broken or a limit is reached. `watch` is told now and then
-/// how far the walk is, and says whether to go on.
+/// Explores all states within the bounds, until it finds a violation or reaches a limit. `watch` is called periodically
+/// with the progress and returns whether to continue.
 ///
 /// # Errors
-/// If the exploration cannot be carried out: an unknown system, setting or mutant, bounds that are too large, a
-/// setting that depends on time, or symmetry where the system has none.
+/// If the system, a setting or the mutant is unknown, a bound is too large, a setting depends on time, or symmetry is
+/// requested for an asymmetric system.
 pub fn explore(
     exploration: &Exploration,
     watch: &mut dyn FnMut(&ExploreProgress) -> bool,

@@ -11,95 +11,95 @@ use perjury_systems::replica::{Cluster, ConfigError, Durable, Lsn, NodeId};
 
 use crate::systems::Simulated;
 
-/// The meaning of a timer where time stands still, and its expiry is a choice like any other.
+/// The purpose of a timer. The explorer does not model time, so firing a timer is a nondeterministic choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerPurpose {
-    /// The node wants to lead: bounded by [`super::Bounds::elections`].
+    /// The node starts an election. Bounded by [`super::Bounds::elections`].
     Election,
-    /// The node tells the others that it leads, and tries again: bounded by [`super::Bounds::heartbeats`].
+    /// The leader sends heartbeats and retransmissions. Bounded by [`super::Bounds::heartbeats`].
     Heartbeat,
 }
 
-/// One step of one node, as it is to be judged.
+/// One step of one node, as input to the invariants.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedStep<'a, R: Simulated> {
     /// The node.
     pub node: NodeId,
-    /// As it is after the step.
+    /// The replica after the step.
     pub replica: &'a R,
     /// The traces of the step.
     pub traces: &'a [R::Trace],
-    /// How far its write-ahead log is durable.
+    /// The durable end of its write-ahead log.
     pub durable: Lsn,
 }
 
-/// A system whose states can be told apart, and whose invariants can be taken apart: into what a node's own past
-/// decides, and the rest.
+/// A system that can be model-checked: its states can be compared, and its invariants split into a per-node part and a
+/// cluster-wide part.
 pub trait Explored: Simulated {
-    /// One node's past, as far as its steps are judged by it.
+    /// The part of one node's history that its invariants need.
     type Own: Clone + fmt::Debug;
-    /// The nodes' joint past, as far as their steps are judged by it.
+    /// The part of the cluster's history that the invariants need.
     type Shared: Clone + fmt::Debug + Hash;
 
-    /// Fills in the settings under which nothing depends on time.
+    /// Adds the settings that make the system independent of time.
     ///
     /// # Errors
-    /// If a setting that was given cannot be explored, with the reason.
+    /// If a given setting cannot be explored.
     fn hold_still(settings: &mut BTreeMap<String, String>) -> Result<(), ConfigError>;
 
-    /// The purpose of a timer; none for one that never runs out while time stands still.
+    /// The purpose of a timer, or `None` if it never fires during exploration.
     fn pace(timer: Self::Timer) -> Option<TimerPurpose>;
 
-    /// Writes everything that tells this node's state from others.
+    /// Writes a fingerprint of this node's state.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     fn write_state(&self, durable: Lsn, out: &mut dyn fmt::Write) -> fmt::Result;
 
-    /// Leaves out the records that later ones make void.
+    /// Removes the records that later ones supersede.
     fn compact(durable: &mut Durable<Self::Record>);
 
-    /// Whether a step that recorded this is judged by the state of other nodes too.
+    /// Whether checking a step with these traces needs the state of other nodes.
     fn looks_around(traces: &[Self::Trace]) -> bool;
 
-    /// A node that has not started.
+    /// The history of a node that has not started.
     fn own() -> Self::Own;
 
-    /// Nodes that have not started.
+    /// The history of a cluster that has not started.
     fn shared(cluster: &Cluster) -> Self::Shared;
 
-    /// The node stopped, losing what was not durable.
+    /// Records that a node stopped and lost its unsynced writes.
     fn stop(own: &mut Self::Own, node: NodeId);
 
-    /// A node stopped, losing what was not durable.
+    /// Records that a node stopped and lost its unsynced writes.
     fn stop_shared(shared: &mut Self::Shared, node: NodeId);
 
-    /// Judges a step by the node's own past.
+    /// Checks a step against the node's own history.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     fn judge_own(own: &mut Self::Own, step: ObservedStep<'_, Self>) -> Result<(), Breach>;
 
-    /// Judges a step by what all nodes did before; `owns` is each node's past.
+    /// Checks a step against the cluster's history. `owns` has each node's history.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     fn judge_shared(
         shared: &mut Self::Shared,
         step: ObservedStep<'_, Self>,
         owns: &[&Self::Own],
     ) -> Result<(), Breach>;
 
-    /// Writes what of a node's past is not in its state.
+    /// Writes the part of a node's history that is not in its state.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     fn write_own(own: &Self::Own, out: &mut dyn fmt::Write) -> fmt::Result;
 
-    /// Writes what other nodes' steps are judged by.
+    /// Writes the part of a node's history that checks of other nodes' steps use.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     fn write_seen(own: &Self::Own, out: &mut dyn fmt::Write) -> fmt::Result;
 }
 

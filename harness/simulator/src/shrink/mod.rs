@@ -14,12 +14,13 @@ use crate::run::{Outcome, RunOptions, Violation, run};
 use crate::script::ScriptedFaultKind;
 use crate::setup::Setup;
 
-/// How much may be spent.
+/// The budget for shrinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrinkBudget {
-    /// Events of all runs at most, before the run is written out, and afterwards again.
+    /// The maximum total number of simulated events. It applies once before the run is converted to a script, and again
+    /// after.
     pub events: u64,
-    /// With how many other noises a rejected change is tried again.
+    /// The number of other scheduling seeds with which a rejected change is retried.
     pub noises: u64,
 }
 
@@ -32,10 +33,10 @@ impl Default for ShrinkBudget {
     }
 }
 
-/// How small a run is.
+/// The size of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RunSize {
-    /// Faults, timed and triggered, and the operator's requests. What heals a fault is not counted.
+    /// Timed faults, triggered faults and operator requests. Healing is not counted.
     pub actions: usize,
     /// Messages that reached a process until the run ended.
     pub delivered: u64,
@@ -67,27 +68,27 @@ impl RunSize {
     }
 }
 
-/// A failing run, made small.
+/// A failing run after shrinking.
 #[derive(Debug)]
 pub struct ShrunkRun {
     /// The run.
     pub setup: Setup,
     /// The outcome.
     pub outcome: Outcome,
-    /// The property that it breaks, as the one that it was made of.
+    /// The violated property, which is the same as in the original run.
     pub property: String,
-    /// How small the run was that it was made of.
+    /// The size of the original run.
     pub before: RunSize,
-    /// How small it is.
+    /// The size after shrinking.
     pub size: RunSize,
-    /// How many runs that took.
+    /// The number of runs that shrinking took.
     pub runs: u64,
-    /// How many events there were in them.
+    /// The total number of events in those runs.
     pub events: u64,
 }
 
-/// Makes a failing run small; `stop` is asked before every run whether to be content with what there is, `progress` is
-/// told whenever the run has become smaller. None if the run does not fail.
+/// Shrinks a failing run. `stop` is polled before each run, and `progress` is called whenever the run gets smaller.
+/// Returns `None` if the run does not fail.
 ///
 /// # Errors
 /// If the setup cannot be run.

@@ -30,7 +30,7 @@ const MAX_TRANSACTION_STEPS: usize = 20;
 /// The most kinds of omitted lines that are counted apart.
 const MAX_KINDS: usize = 5;
 
-/// One sentence of a story.
+/// One line of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence {
     /// When, in nanoseconds since the start.
@@ -52,7 +52,8 @@ impl From<&TranscriptLine> for Sentence {
     }
 }
 
-/// Tells a run in so many sentences at most: what was violated, and then what led there, in order. What is left out is counted.
+/// Describes a run in at most `most` lines: the violations, then the steps that led to them, in order. Omitted steps
+/// are counted.
 ///
 /// # Errors
 /// If the setup cannot be run.
@@ -97,7 +98,7 @@ pub fn story(setup: &Setup, invariants: bool, most: usize) -> Result<Vec<Sentenc
     Ok(story)
 }
 
-/// The steps that prove a breach, of the lines of a run up to it.
+/// Selects the steps that prove an invariant violation from the transcript up to it.
 pub fn prove_breach(system: &str, lines: &[TranscriptLine], breach: &Breach) -> Vec<Sentence> {
     let places = select_steps(system, lines, breach);
     places

@@ -13,7 +13,7 @@ const MAX_STEPS: usize = 8;
 /// Of these, the most that are of the breaking event.
 const MAX_BREACH_STEPS: usize = 3;
 
-/// The most steps before the breach that are looked at.
+/// The maximum number of steps before the violation that are examined.
 pub const MAX_LOOKBACK: usize = 100_000;
 
 /// A value that more steps name says nothing of any one of them.

@@ -2,29 +2,29 @@
 
 use crate::world::TriggeredFault;
 
-/// The parts of a run that are drawn, besides the plan. What is not is as in the base.
+/// The parts of a run that are randomised, besides the fault plan. The others come from the base setup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Draws {
     /// The number of nodes.
     pub nodes: bool,
-    /// The workload, its shape, concurrency and rate.
+    /// The workload, with its parameters, concurrency and rate.
     pub workload: bool,
-    /// The length of the main phase, and how dense faults are.
+    /// The length of the main phase, and the fault rate.
     pub pace: bool,
-    /// The system's settings (those that the base gives stay).
+    /// The system's settings, except those that the base setup sets.
     pub settings: bool,
-    /// The weather.
+    /// The network and disk profile.
     pub weather: bool,
-    /// Faults that strike at events.
+    /// Event-triggered faults.
     pub triggers: bool,
-    /// Whether a majority has to serve alone in the end.
+    /// Whether a majority must be available on its own at the end.
     pub trial: bool,
-    /// How slow the world is as a whole, if workload, pace, settings and weather are drawn too.
+    /// The slowness factor. Applies only if workload, pace, settings and profile are randomised too.
     pub slowness: bool,
 }
 
 impl Draws {
-    /// Draw everything.
+    /// Randomise everything.
     pub const ALL: Draws = Draws {
         nodes: true,
         workload: true,
@@ -35,7 +35,7 @@ impl Draws {
         trial: true,
         slowness: true,
     };
-    /// Draw nothing but the plan.
+    /// Randomise only the fault plan.
     pub const NONE: Draws = Draws {
         nodes: false,
         workload: false,

@@ -25,50 +25,50 @@ pub use drawing::{Budget, Cost, Draws};
 
 /// A system whose invariants are known.
 pub trait Simulated: Replica {
-    /// Settings with which a run is easier to follow, and as legal as long as no disk is emptied.
+    /// Settings that make a run easier to follow, and are safe as long as no disk is wiped.
     const SIMPLER: &'static [(&'static str, &'static str)] = &[];
 
-    /// Whether any majority of the nodes promises to serve every key soon.
+    /// Whether the system guarantees that any majority of the nodes soon serves every key.
     fn majority_serves(_: &Cluster) -> bool {
         true
     }
 
-    /// Whether a cluster claims to survive that a node loses what its disk held.
+    /// Whether the cluster claims to survive the loss of one node's disk.
     fn survives_a_lost_disk(_: &Cluster) -> bool {
         true
     }
 
-    /// Watches a cluster that has not started.
+    /// Creates the invariants for a cluster that has not started.
     fn invariants(cluster: &Cluster) -> Box<dyn Invariants<Self>>;
 
     /// The timer that directed schedules call by this name: `election`, `heartbeat`.
     fn timer(name: &str) -> Option<Self::Timer>;
 }
 
-/// A system that campaigns draw runs of.
+/// A system for which campaigns can generate runs.
 pub trait Drawn: Simulated {
-    /// The choices that campaigns draw for the system.
+    /// The options from which campaigns choose for the system.
     const DRAWING: DrawTable;
     /// The system's budgets.
     const BUDGETS: &'static [Budget] = &[];
 
-    /// Whether the cluster's settings promise all that a workload checks, besides what its registers promise.
+    /// Whether the cluster's settings guarantee everything that a workload checks, beyond the consistency of registers.
     fn can_pass(_: &Cluster, _workload: &str) -> bool {
         true
     }
 
-    /// Adapts a drawn run to the system, within what the campaign leaves to chance. Says whether it may be slowed down.
+    /// Adapts the randomised parts of a generated run to the system. Returns whether the run may be slowed down.
     fn adapt(_: &mut Setup, _: Draws) -> bool {
         true
     }
 }
 
-/// The choices that campaigns draw for a system.
+/// The options from which campaigns choose for the system.
 #[derive(Clone, Copy, Debug)]
 pub struct DrawTable {
-    /// The workloads, those that are drawn more often more than once.
+    /// The workloads. Repeating one increases its probability.
     pub workloads: &'static [&'static str],
-    /// The steps, as their traces are called, at which something may strike: three at least.
+    /// The names of the recorded steps that can trigger a fault. There must be at least three.
     pub steps: &'static [&'static str],
     /// Moments of one kind at which something strikes again and again, one kind at least.
     pub(crate) moments: &'static [Moment],
@@ -88,8 +88,8 @@ pub(crate) fn simpler_settings(system: &str) -> &'static [(&'static str, &'stati
     with_system!(system, R => R::SIMPLER).unwrap_or_default()
 }
 
-/// A system's promise about registers under these settings, in the checkers' terms. One that is not bundled is held to
-/// linearizability.
+/// A system's consistency model for registers under these settings, in the checkers' terms. A system that is not
+/// bundled is checked for linearizability.
 pub fn promise_for(system: &str, cluster: &Cluster) -> judged::Promise {
     with_system!(system, R => promise_of::<R>(cluster)).unwrap_or_default()
 }
@@ -104,7 +104,7 @@ pub(crate) fn promise_of<R: Replica>(cluster: &Cluster) -> judged::Promise {
     }
 }
 
-/// How long a cluster may take to agree once nothing is written any more, in milliseconds; 0 if its system names no time.
+/// How long a cluster may take to converge after the last write, in milliseconds. 0 if the system gives no bound.
 pub fn agrees_within_ms(system: &str, cluster: &Cluster) -> u64 {
     with_system!(system, R => agrees_within_ms_as::<R>(cluster)).unwrap_or_default()
 }
@@ -114,10 +114,10 @@ pub(crate) fn agrees_within_ms_as<R: Replica>(cluster: &Cluster) -> u64 {
     R::agrees_within(cluster).map_or(0, |within| within.as_millis() as u64)
 }
 
-/// The choices that campaigns draw for the system.
+/// The options from which campaigns choose for the system.
 ///
 /// # Errors
-/// If there is no such system; the error lists those that there are.
+/// If the system is unknown; the error lists the valid names.
 pub fn draw_table(system: &str) -> Result<DrawTable, ConfigError> {
     with_system!(system, R => R::DRAWING).ok_or_else(|| unknown_system(system))
 }

@@ -31,15 +31,15 @@ const LOST_PRIORITY_WAIT: u64 = 250 * MILLISECOND;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scheduler {
-    /// The links' latencies.
+    /// Messages arrive according to the links' latencies.
     #[default]
     Timed,
-    /// Chance: of everything that is under way, each message is as likely as any other to arrive next (waiting times
-    /// are exponential with one mean).
+    /// Every message in flight is equally likely to arrive next: delays are exponentially distributed with a common mean.
     Random,
-    /// Priorities of causal chains of messages, of which as many as are given here fall to the lowest at random messages
-    /// (Ozkan et al., Randomized Testing of Distributed Systems with Probabilistic Guarantees, OOPSLA 2018). A priority
-    /// is a wait here and not an absolute precedence, since timers go on meanwhile.
+    /// Probabilistic concurrency testing: causal chains of messages have priorities, and at this many random messages a
+    /// chain drops to the lowest priority (Ozkan et al., Randomized Testing of Distributed Systems with Probabilistic
+    /// Guarantees, OOPSLA 2018). A priority is implemented as a delay, not as strict precedence, because timers keep
+    /// running.
     Pct(u32),
 }
 
@@ -76,7 +76,7 @@ impl fmt::Display for Scheduler {
 }
 
 impl Scheduler {
-    /// Whether it is the one that is meant where nothing is said.
+    /// Whether this is the default scheduler.
     pub fn is_timed(&self) -> bool {
         *self == Scheduler::Timed
     }

@@ -10,9 +10,9 @@ const MICROSECOND: u64 = 1_000;
 /// The parts of a script that took effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScriptEffects {
-    /// For each delivery, whether it reached a process that ran.
+    /// For each delivery, whether it reached a running process.
     pub deliveries: Vec<bool>,
-    /// For each timer, whether it went off.
+    /// For each timer, whether it fired.
     pub timers: Vec<bool>,
 }
 
@@ -133,14 +133,14 @@ impl ScriptPlayer {
     }
 }
 
-/// The events between the nodes, in order: what a script is made of. Times are in nanoseconds.
+/// The recorded events from which a script is built, in order. Times are in nanoseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
     /// When each message arrived: time, sender, receiver, name, number among those of that name on that link.
     pub arrivals: Vec<(u64, Node, Node, &'static str, u32)>,
-    /// When whose timers went off.
+    /// The time and node of each timer firing.
     pub timers: Vec<(u64, Node)>,
-    /// What befell machines, but for triggers.
+    /// The machine faults, except triggered ones.
     pub faults: Vec<(u64, Node, ScriptedFaultKind)>,
     sent: Vec<(usize, usize, &'static str, u32)>,
 }

@@ -23,15 +23,15 @@ pub struct TranscriptLine {
     pub event: u64,
     /// When, in nanoseconds since the start.
     pub at_ns: u64,
-    /// Where.
+    /// The node.
     pub node: Node,
     /// The topic.
     pub topic: Topic,
-    /// The message or the event in words; empty for a step.
+    /// A description of the message or event. Empty for a step.
     pub text: String,
     /// The step, if that is the topic.
     pub step: Option<Datum>,
-    /// A step in its protocol's own words, if the protocol has any.
+    /// The protocol's own description of the step, if it has one.
     pub narration: Option<Narration>,
 }
 
@@ -46,11 +46,11 @@ pub enum Topic {
     Received(Node),
     /// An fsync ended.
     Synced,
-    /// Timers, connections, requests and answers.
+    /// Timers, connections, requests and responses.
     Work,
     /// The protocol recorded a step.
     Step,
-    /// Something broke, or came back.
+    /// A fault was injected or healed.
     Fault,
 }
 

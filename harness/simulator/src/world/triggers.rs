@@ -13,31 +13,31 @@ use crate::datum::variant_name;
 /// Faults of triggers have numbers of their own, above those of plans.
 const TRIGGER_FAULTS: u32 = 1 << 31;
 
-/// A fault that strikes when a node does something: `kill n2 before its 3rd vote`.
+/// A fault that fires when a node does something: `kill n2 before its 3rd vote`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
-    /// The node whose action counts; none for whoever does it.
+    /// The node to watch, or `None` for any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Node>,
-    /// The action that sets it off.
+    /// The action that fires the trigger.
     pub on: TriggerOn,
-    /// How often it may do so first, counted from when the trigger is armed.
+    /// The number of matching actions to skip after the trigger is armed.
     #[serde(default)]
     pub skip: u32,
-    /// When the trigger is armed, in milliseconds since the main phase began. It strikes once.
+    /// When the trigger is armed, in milliseconds since the main phase began. It fires once.
     #[serde(default)]
     pub after_ms: u64,
     /// The fault that follows.
     pub strike: TriggeredFault,
-    /// The nodes that a cut leaves on the struck node's side.
+    /// For a partition: the nodes that stay connected to the affected node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<Node>,
-    /// After how long it is healed, in milliseconds.
+    /// The time until the fault is healed, in milliseconds.
     pub heal_ms: u64,
 }
 
-/// The action of a node that sets a trigger off.
+/// The action of a node that fires a trigger.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TriggerOn {
@@ -49,7 +49,7 @@ pub enum TriggerOn {
     Send,
     /// It sends a message of this name, such as `VoteReply` of Raft.
     Message(String),
-    /// It answers a client.
+    /// It responds to a client.
     Reply,
     /// It records a step of this name, such as `Voted`, `BecameLeader` or `Committed` of Raft.
     Step(String),
@@ -73,24 +73,25 @@ impl TriggerOn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TriggeredFault {
-    /// Kill it before it is done; what was written but not durable is lost.
+    /// Kill the node just before the action. Its unsynced writes are lost.
     KillBefore,
-    /// Kill it right after it is done; of what was written but not durable, a random prefix survives.
+    /// Kill it right after the action. A random prefix of its unsynced writes survives.
     KillAfter,
-    /// Kill it right after, and damage a durable record in the middle of its log. Healing restores the record. One
-    /// node at a time: where another one's log is damaged, nothing more than a kill.
+    /// Kill it right after, and corrupt a durable record in the middle of its log. Healing restores the record. If
+    /// another node's log is already corrupt, this is only a kill.
     Rot,
-    /// Kill it right after, and empty its disk for good. One node a run: after that, nothing more than a kill.
+    /// Kill it right after, and wipe its disk permanently. At most one node per run is wiped; after that, this is only
+    /// a kill.
     Wipe,
-    /// Let its next fsync fail, which stops it: of what was written but not durable, a random prefix survives.
+    /// Fail its next fsync, which stops it. A random prefix of its unsynced writes survives.
     FailSync,
-    /// Let its disk be full: its next write stops it, and so does the first one after a restart, until that is healed.
+    /// Fill its disk. Until this is healed, its next write stops it, and so does the first write after a restart.
     FillDisk,
-    /// Freeze it right after.
+    /// Pause it right after.
     Pause,
-    /// Cut it off before it is done, from all others or from all but those beside it: what it would send next is lost.
+    /// Partition it from all other nodes, except those in `beside`, just before the action. Its next message is lost.
     CutOff,
-    /// Cut off, in the same way, whoever leads at that moment; the node itself, if nobody does.
+    /// Partition the current leader in the same way, or the node itself if there is no leader.
     CutOffLeader,
 }
 

@@ -11,35 +11,35 @@ use perjury_systems::replica::{Lsn, NodeId, Replica};
 
 use super::RollingHash;
 
-/// A run, to be done again by others. Times are in nanoseconds since the start.
+/// A run recorded for a lockstep replay. Times are in nanoseconds since the start.
 #[derive(Debug, Default)]
 pub struct TurnLog {
     /// The events with their times, in order.
     pub events: Vec<(u64, LockstepEvent)>,
-    /// The part that real processes cannot repeat.
+    /// The reason why real processes cannot repeat the run, if there is one.
     pub obstacle: Option<&'static str>,
     /// Attempts that a node has answered, and whose client was not told yet.
     replied: BTreeSet<u64>,
 }
 
-/// One thing that happens.
+/// An event of a recorded run.
 #[derive(Debug)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum LockstepEvent {
-    /// A node does something.
+    /// A node takes a turn.
     Turn(Turn),
-    /// A node's process is killed, if it runs; of the writes that were not durable, the first so many survive.
+    /// A node's process is killed, if it is running.
     Kill {
         node: Node,
-        /// How many writes.
+        /// The number of unsynced writes that survive, oldest first.
         keeps: u64,
     },
-    /// The disk of a node that does not run is emptied.
+    /// The disk of a stopped node is wiped.
     Wipe { node: Node },
-    /// The runner is told something.
+    /// The runner receives an input.
     Input {
         input: Input,
-        /// Whether it is the answer of a node.
+        /// Whether the input is a node's response.
         replied: bool,
     },
 }
@@ -51,17 +51,17 @@ pub struct Turn {
     pub node: Node,
     /// The readings of its monotonic and its wall clock.
     pub clocks: Clocks,
-    /// Why it does something.
+    /// The event that starts the turn.
     pub what: TurnKind,
-    /// Of what it wants done only the first so many things are done, since it is killed in the middle; none for all.
+    /// If the node is killed during the turn, the number of outputs that were executed before.
     pub done: Option<u64>,
-    /// A hash of all that it wants done and of the state that it is in then ([`effect_hash`]).
+    /// A hash of the turn's outputs and the resulting state ([`effect_hash`]).
     pub effect: u64,
-    /// It panics.
+    /// Whether the node panics.
     pub dies: bool,
 }
 
-/// Why a node does something.
+/// The event that starts a turn.
 #[derive(Debug)]
 pub enum TurnKind {
     /// It starts.
@@ -72,19 +72,19 @@ pub enum TurnKind {
         from: Node,
         /// Its name.
         name: &'static str,
-        /// Which message of this name from this sender to this receiver it is, counted from 1.
+        /// Its index among the messages of this name on this link, counted from 1.
         nth: u32,
     },
-    /// A timer runs out.
+    /// A timer fires.
     Timers,
-    /// What it wrote is durable up to here.
+    /// Its writes became durable up to a position.
     Durable {
         /// The last position.
         lsn: Lsn,
     },
-    /// It is asked something.
+    /// A request arrives.
     Request {
-        /// The runner's attempt, or a number that no attempt has.
+        /// The ID of the runner's attempt, or a number that no attempt uses.
         ticket: u64,
         /// The request.
         request: Request,
@@ -130,7 +130,7 @@ impl TurnLog {
     }
 }
 
-/// A hash of all that a node wants done and of the state that it is in. The same in every environment.
+/// A hash of a node's outputs and state. It is the same in every environment.
 pub fn effect_hash<R: Replica>(outputs: &[Output<R>], replica: &R) -> u64 {
     let mut hash = RollingHash::default();
     for output in outputs {

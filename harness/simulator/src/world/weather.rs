@@ -2,66 +2,65 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The conditions of a run. Those that delay, lose, double, hold back, clog or stall anything hold while there are
-/// faults: a cluster finds its first leader in peace, and recovers in peace.
+/// The network and disk profile of a run. Its delays, losses, duplicates, reordering, clogs and stalls apply only while
+/// faults are injected, so the first election and the final recovery are undisturbed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Weather {
-    /// How many times as long as usual everything takes that is not said here: what faults, the operator and whoever
-    /// puts the cluster on trial wait for.
+    /// The factor for all durations that are not listed here: the waits of faults, of the operator and of the quorum trial.
     pub slowness: u32,
-    /// The least latency of a packet, in microseconds.
+    /// The minimum latency of a packet, in microseconds.
     pub latency_us: u64,
-    /// The mean further delay, in microseconds; about exponential.
+    /// The mean additional delay, in microseconds. Approximately exponential.
     pub jitter_us: u64,
-    /// Links differ: the slowest is this many times as slow as the fastest.
+    /// The ratio of the slowest link's latency to the fastest link's.
     pub spread: u32,
-    /// Links, in a hundred, on which that has a heavy tail instead.
+    /// The percentage of links whose additional delay is heavy-tailed instead.
     pub heavy_percent: u32,
-    /// Nodes talk over connections, which deliver in order or break, whether the system needs them or not.
+    /// Whether nodes use connections, which deliver in order or break, even if the system does not need them.
     pub connections: bool,
-    /// Packets lost, in a million.
+    /// Lost packets, per million.
     pub loss_ppm: u32,
-    /// Packets that arrive twice, in a million.
+    /// Duplicated packets, per million.
     pub duplicate_ppm: u32,
-    /// Packets held back while later ones pass, in a million.
+    /// Reordered packets, per million.
     pub reorder_ppm: u32,
-    /// The longest that such a packet is held back, in milliseconds.
+    /// The maximum delay of a reordered packet, in milliseconds.
     pub reorder_ms: u32,
-    /// Packets of which a copy comes much later, in a million.
+    /// Packets that are duplicated much later, per million.
     pub echo_ppm: u32,
-    /// The longest that such a copy is under way, in milliseconds.
+    /// The maximum delay of such a duplicate, in milliseconds.
     pub echo_ms: u32,
-    /// Mean time between clogs, in milliseconds; 0 for none. A clog delays everything on some links until it is
-    /// gone; links are clogged and become free one by one, in random order.
+    /// The mean time between clogs, in milliseconds, or 0 for none. A clog holds back all packets on some links. Links
+    /// are clogged and released one by one, in random order.
     pub clog_every_ms: u32,
-    /// The longest that a link is clogged, in milliseconds.
+    /// The maximum duration of a link's clog, in milliseconds.
     pub clog_ms: u32,
-    /// The least duration of an fsync, in microseconds.
+    /// The minimum duration of an fsync, in microseconds.
     pub fsync_us: u64,
-    /// The mean further delay, in microseconds; heavy-tailed.
+    /// The mean additional duration, in microseconds. Heavy-tailed.
     pub fsync_jitter_us: u64,
-    /// Fsyncs that stall, in a million.
+    /// Stalled fsyncs, per million.
     pub stall_ppm: u32,
     /// The longest stall, in milliseconds.
     pub stall_ms: u32,
-    /// Clocks' rates are off by at most this much, in parts per million.
+    /// The maximum clock drift, in parts per million.
     pub drift_ppm: u32,
-    /// Wall clocks are ahead or behind by at most this much, in milliseconds.
+    /// The maximum offset of wall clocks in either direction, in milliseconds.
     pub offset_ms: u32,
-    /// The mean latency of a client's request or answer, in microseconds.
+    /// The mean latency of a client request or response, in microseconds.
     pub client_us: u64,
-    /// Clients' requests and answers lost, in a million each.
+    /// Lost client requests per million, and likewise lost responses.
     pub client_loss_ppm: u32,
-    /// Mean time between two requests of an operator to hand leadership over, in milliseconds; 0 for none.
+    /// The mean time between an operator's leadership transfers, in milliseconds, or 0 for none.
     pub transfer_every_ms: u32,
     /// How long a process takes to start, in milliseconds.
     pub boot_ms: u32,
 }
 
 impl Weather {
-    /// Machines side by side: a third of a millisecond between nodes, fsyncs of half a millisecond, clocks that are
-    /// a little off, nothing lost.
+    /// The mild profile of a local network: a third of a millisecond between nodes, fsyncs of half a millisecond,
+    /// slight clock skew and no loss.
     pub const FAIR: Weather = Weather {
         slowness: 1,
         latency_us: 150,

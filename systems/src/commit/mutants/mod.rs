@@ -12,7 +12,7 @@ pub mod three_phase;
 pub mod two_phase;
 
 impl Scheme {
-    /// Its planted bugs.
+    /// The scheme's mutants.
     pub const fn mutants(self) -> &'static [MutantInfo] {
         match self {
             Scheme::TwoPhase => two_phase::MUTANTS,

@@ -1,48 +1,52 @@
 //! The rules of producers, brokers and consumers of events.
 
-/// Is an event published before its transaction commits? No: it may never happen (Richardson, Microservices Patterns, 2018,
-/// §3.3).
+/// Whether an event is published before its transaction commits. It is not, because the transaction may abort
+/// (Richardson, Microservices Patterns, 2018, §3.3).
 pub fn publishes_early() -> bool {
     false
 }
 
-/// Is the event written down in the transaction that it tells of? Yes: a crash between two would lose it (Pritchett 2008).
+/// Whether the event is written in the same transaction as the change that it describes. It is, or a crash in between
+/// would lose it (Pritchett 2008).
 pub fn event_is_written() -> bool {
     true
 }
 
-/// Is an event kept until the broker has it? Yes (Pritchett 2008).
+/// Whether an event is kept until the broker acknowledges it. It is (Pritchett 2008).
 pub fn awaits_broker() -> bool {
     true
 }
 
-/// Does the relay publish an event whose row stands before one that it has published? Yes: its transaction committed later.
+/// Whether the relay publishes an event whose row precedes one that it has already published. It does, because that
+/// transaction committed later.
 pub fn polls(stands_before: bool) -> bool {
     let _ = stands_before;
     true
 }
 
-/// Does the broker deliver one event of a producer after the other? Yes: in the order in which they happened.
+/// Whether the broker delivers a producer's events one at a time. It does, to keep their order.
 pub fn delivers_one_by_one() -> bool {
     true
 }
 
-/// Does a consumer remember what it has applied? Yes: events are delivered at least once (Helland 2007, idempotence).
+/// Whether a consumer remembers the events that it has applied. It does, because delivery is at least once (Helland
+/// 2007, idempotence).
 pub fn remembers() -> bool {
     true
 }
 
-/// Is it one record what an event does, and that it is applied? Yes: a crash between two would lose one of them.
+/// Whether an event's effect and its applied marker are one record. They are, or a crash in between would lose one of them.
 pub fn inbox_is_atomic() -> bool {
     true
 }
 
-/// Is an event that may not happen hidden from consumers? Yes (RocketMQ, half messages).
+/// Whether an undecided event is hidden from consumers. It is (RocketMQ, half messages).
 pub fn half_is_hidden() -> bool {
     true
 }
 
-/// Does an event happen of which the producer does not know yet? No: it is asked again (RocketMQ, check-back).
+/// Whether an event is delivered while its producer is undecided. It is not: the broker checks back again (RocketMQ,
+/// check-back).
 pub fn undecided_happens() -> bool {
     false
 }

@@ -1,25 +1,26 @@
 //! The rules of services that are called at least once and in any order.
 
-/// Does a service take back what it was never asked for, if it is told what that was? No (Seata, empty rollback).
+/// Whether a service undoes an operation that it never executed, if the rollback describes it. It does not (Seata,
+/// empty rollback).
 pub fn takes_back_what_it_never_did(told_what: bool) -> bool {
     let _ = told_what;
     false
 }
 
-/// Does a service that is told to take back what it never did refuse to do it from then on? Yes: the request may still be
-/// under way (Seata, suspension; #3997).
+/// Whether a service rejects an operation that arrives after its rollback. It does, because the request may still be in
+/// flight (Seata, suspension; #3997).
 pub fn bars() -> bool {
     true
 }
 
-/// Is the money frozen that a transaction needs? Yes: others may spend only what is left (Helland 2007, tentative
-/// operations; Seata).
+/// Whether the money that a transaction needs is reserved. It is, so others can spend only the rest (Helland 2007,
+/// tentative operations; Seata).
 pub fn freezes() -> bool {
     true
 }
 
-/// Is it one record what becomes of the rows, and that it is done? Yes: between two a crash could come, and it would be done
-/// again (Seata #6374, #3997).
+/// Whether the row changes and the completion marker are one record. They are, or a crash in between would cause the
+/// changes to be applied again (Seata #6374, #3997).
 pub fn fence_is_atomic() -> bool {
     true
 }

@@ -4,41 +4,41 @@
 
 use std::time::Duration;
 
-/// Has a node failed? If it does not answer here, and enough members say the same: who can reach it must not declare it dead,
-/// and who cannot may be the one that is cut off (Redis).
+/// Whether a node has failed: it does not respond to this node, and enough members report the same. A node that can
+/// reach it must not declare it dead, and one that cannot may itself be partitioned (Redis).
 pub fn has_failed(suspected: bool, reports: usize, quorum: usize) -> bool {
     suspected && reports >= quorum
 }
 
-/// How many members have to suspect a node? More than half of all, whether they answer or not: of two sides of a partition
-/// one at most has so many.
+/// The number of members that must suspect a node: a majority of all members, reachable or not. At most one side of a
+/// partition has one.
 pub fn quorum(members: usize, reachable: usize) -> usize {
     let _ = reachable;
     members / 2 + 1
 }
 
-/// Does a member's report count besides one that it made before? No: what is counted is members.
+/// Whether a member's repeated report counts again. It does not: the quorum counts members.
 pub fn counts_again(reported_before: bool) -> bool {
     !reported_before
 }
 
-/// Does a report of this age still count? Only a recent one: short blips at different times are no failure (Redis,
-/// `CLUSTER_FAIL_REPORT_VALIDITY_MULT`).
+/// Whether a report of this age still counts. Only recent ones do, because brief outages at different times are not a
+/// failure (Redis, `CLUSTER_FAIL_REPORT_VALIDITY_MULT`).
 pub fn is_valid(age: Duration, window: Duration) -> bool {
     age <= window
 }
 
-/// Whether a node that declares a failure tells everybody: yes, since few others have the reports to see it (Redis).
+/// Whether a node broadcasts a failure that it declares. It does, because few others have enough reports (Redis).
 pub fn broadcasts_failure() -> bool {
     true
 }
 
-/// Whether a gossip section names all suspects: yes, or in a large cluster reports expire before there are enough.
+/// Whether a gossip section lists all suspects. It does, or in a large cluster reports would expire before there are enough.
 pub fn names_suspects() -> bool {
     true
 }
 
-/// Whether a node refutes an accusation: if it is about its current incarnation. Older ones are refuted already, and
+/// Whether a node refutes a suspicion: only one about its current incarnation. Older ones are already refuted, and
 /// newer ones cannot exist (SWIM §4.2).
 pub fn refutes(accused: u32, own: u32) -> bool {
     accused == own

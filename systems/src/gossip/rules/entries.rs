@@ -4,47 +4,46 @@ use std::time::Duration;
 
 use crate::api::Tag;
 
-/// Does a node take another one's version? Only a newer one: then it does not matter in which order, and how often, it hears
-/// of versions. Node and life decide between equal counters, so that all nodes decide alike (Demers §1.1).
+/// Whether a node accepts another node's version: only a newer one, so that the order and number of deliveries do not
+/// matter. Node and incarnation break ties, so all nodes decide alike (Demers §1.1).
 pub fn takes(theirs: Tag, mine: Option<Tag>) -> bool {
     mine.is_none_or(|mine| theirs > mine)
 }
 
-/// The counter of a new version, if the greatest that the node has heard of is `clock`: above it, and so above what the key
-/// held (Lamport, Time, clocks, and the ordering of events, 1978).
+/// The counter of a new version: greater than `clock`, the greatest that the node has seen, and so greater than the
+/// key's current one (Lamport, Time, clocks, and the ordering of events, 1978).
 pub fn counter(clock: u64, held: Option<u64>) -> u64 {
     let _ = held;
     clock + 1
 }
 
-/// Is a removal held like a value? Yes, as a death certificate: else a node that has not heard of it brings the value back
-/// (Demers §2).
+/// Whether a delete leaves a tombstone (a death certificate). It does, or a node that missed the delete would bring the
+/// value back (Demers §2).
 pub fn remembers_removals() -> bool {
     true
 }
 
-/// Is a removal of this age still remembered? For as long as is set, which has to be longer than a node may be away
-/// (Demers §2.1).
+/// Whether a tombstone of this age is kept. The retention period must be longer than any node's absence (Demers §2.1).
 pub fn keeps_removal(age: Duration, retention: Duration) -> bool {
     age < retention
 }
 
-/// Whether an entry is accepted: only with the right checksum, since gossip spreads damage as well as anything else.
+/// Whether an entry is accepted: only with a valid checksum, because gossip would spread a corrupt entry like any other.
 pub fn accepts(intact: bool) -> bool {
     intact
 }
 
-/// Whether a node answers a compare-and-set from its own state: never, since another node could grant the same one.
+/// Whether a node decides a compare-and-set from its local state. It does not, because another node could grant the same one.
 pub fn compares_locally() -> bool {
     false
 }
 
-/// Is a record replayed at a start? Every one behind the snapshot.
+/// Whether a record is replayed at startup: only if it comes after the snapshot.
 pub fn replays(record: u64, snapshot: u64) -> bool {
     record > snapshot
 }
 
-/// Does a snapshot hold an entry? Yes, whichever node wrote it: clients may have read it here.
+/// Whether a snapshot includes an entry. It does whichever node wrote it, because clients may have read it here.
 pub fn snapshot_holds(written_here: bool) -> bool {
     let _ = written_here;
     true

@@ -1,25 +1,26 @@
 //! The rules of exchanges.
 
-/// Which of so many others does a node talk to, if this one was drawn? That one: each with the same chance (Demers §1.2).
+/// The peer to contact, given a random index: exactly that one, so all are equally likely (Demers §1.2).
 pub fn peer(drawn: usize, peers: usize) -> usize {
     let _ = peers;
     drawn
 }
 
-/// Does an answer to a rumour count towards its end? Only that of one who had known it: that it was told says nothing of how
-/// many know it (Demers §1.4, feedback against blind).
+/// Whether a response counts towards ending a rumour: only if the peer already knew it. The number of sends says
+/// nothing about how many nodes know it (Demers §1.4, feedback against blind).
 pub fn tires(knew: bool) -> bool {
     knew
 }
 
-/// Is a key compared with other nodes, whether its rumour is over or not? Always: that is for those whom the rumour missed
-/// (Demers §1.5).
+/// Whether a key takes part in anti-entropy. It does even after its rumour has ended, to reach the nodes that the
+/// rumour missed (Demers §1.5).
 pub fn is_compared(cooled: bool) -> bool {
     let _ = cooled;
     true
 }
 
-/// Does a node send what the other one wants, once they have compared? Yes: only then do both hold the same (Demers §1.3).
+/// Whether a node sends the entries that its peer requests in an exchange. It does, so that both end up with the same
+/// entries (Demers §1.3).
 pub fn answers_wants() -> bool {
     true
 }

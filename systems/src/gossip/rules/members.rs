@@ -2,8 +2,8 @@
 
 use crate::gossip::members::{Admission, SlotClaim};
 
-/// Whether a node takes what another roster says of a member: if it is newer, whether MEET or gossip brought it. A
-/// forgotten admission is newer than the same one in force, which makes it a blacklist.
+/// Whether a node accepts another roster's entry for a member: if it is newer, whether it came by MEET or gossip. A
+/// forgotten admission is newer than the same active one, so it acts as a blacklist.
 pub fn takes_admission(theirs: Admission, mine: Option<Admission>, _by_meet: bool) -> bool {
     Some(theirs) > mine
 }
@@ -13,7 +13,7 @@ pub fn takes_claim(theirs: SlotClaim, mine: SlotClaim) -> bool {
     (theirs.epoch, mine.node) > (mine.epoch, theirs.node)
 }
 
-/// Whether a sender is listened to: only a known one, or a reused address would merge two clusters.
+/// Whether a sender's gossip is accepted: only if the sender is known, or a reused address would merge two clusters.
 pub fn trusts(known: bool) -> bool {
     known
 }

@@ -32,7 +32,7 @@ mod siblings;
 
 pub use recorded::{RecordedSteps, TraceJudge};
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
 pub struct Invariants {
     facts: RecordedSteps,
@@ -92,7 +92,7 @@ impl invariants::Invariants<Nwr> for Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         let settings = Settings::parse(&cluster.settings).unwrap_or_default();
         Invariants {

@@ -34,7 +34,7 @@ pub struct RecordedSteps {
 }
 
 impl RecordedSteps {
-    /// Nothing was recorded yet.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(settings: Settings) -> Self {
         RecordedSteps {
             settings,
@@ -49,7 +49,7 @@ impl RecordedSteps {
         self.settings.versions != Versioning::Vector
     }
 
-    /// What a node holds may have been lost with the end of its log.
+    /// Records that a node stopped, and may have lost the end of its log.
     pub fn on_stopped(&mut self, node: NodeId) {
         self.held.remove(&node);
     }
@@ -59,10 +59,10 @@ impl RecordedSteps {
         self.held.remove(&node);
     }
 
-    /// Takes in what a node recorded.
+    /// Checks the next trace of a node.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     pub fn observe(&mut self, node: NodeId, trace: &Trace) -> Result<(), Breach> {
         let breach = |name: (&'static str, &'static str)| move |what: String| Breach::new(name, node, what);
         match trace {
@@ -249,13 +249,13 @@ fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Judges the recorded traces of processes: the newest version of a node may be lost with a kill, so Q-I1 is judged within an
+/// Checks the traces of real processes. A kill may lose a node's newest version, so Q-I1 is checked only within an
 /// incarnation.
 #[derive(Clone, Debug)]
 pub struct TraceJudge(RecordedSteps);
 
 impl TraceJudge {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         TraceJudge(RecordedSteps::new(
             Settings::parse(&cluster.settings).unwrap_or_default(),

@@ -3,86 +3,86 @@
 /// The reply of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaReply {
-    /// What it holds.
+    /// Its versions of the key.
     Answer,
-    /// That it does not answer: another view, or not ready.
+    /// A rejection: it has another view, or is not ready.
     Refusal,
-    /// Nothing yet, though it was asked some time ago.
+    /// No response for some time.
     Silence,
 }
 
-/// When an acknowledgement may leave.
+/// When an acknowledgement may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckGate {
     /// Once what it acknowledges is durable.
     Durable,
-    /// At once.
+    /// Immediately.
     AtOnce,
 }
 
-/// The answer to a write that too few replicas are known to have stored.
+/// The response to a write that too few replicas are known to have stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartialWriteAnswer {
     /// It may take effect, now or later.
     Unknown,
-    /// It surely takes no effect.
+    /// It definitely failed.
     Refused,
     /// It succeeded.
     Done,
 }
 
-/// The replicas that have answered.
+/// The numbers of replicas that have responded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Respondents {
-    /// Of the key's replicas, in this epoch.
+    /// The key's current replicas that responded in this epoch.
     pub of: usize,
-    /// Of those that it had before, in this epoch; as many as of the others when the ring does not change.
+    /// The key's previous replicas that responded in this epoch. Equal to `of` unless the ring is changing.
     pub before: usize,
-    /// Anybody, in any epoch.
+    /// All nodes that responded, in any epoch.
     pub anybody: usize,
-    /// How many have to.
+    /// The quorum size.
     pub need: usize,
 }
 
-/// Do any `w` and any `r` of `n` replicas have one in common? Only if together they are more than `n` (Gifford §2).
+/// Whether any `w` and any `r` of `n` replicas intersect: only if `w + r > n` (Gifford §2).
 pub fn intersect(w: usize, r: usize, n: usize) -> bool {
     w + r > n
 }
 
-/// Have enough replicas answered? Enough of the key's replicas under one view; while the ring changes, also enough of those
-/// that it had before: quorums of two rings need not meet.
+/// Whether a quorum of the key's replicas has responded under one view. During a ring change, a quorum of its previous
+/// replicas is needed too, because the quorums of two rings need not intersect.
 pub fn is_met(met: Respondents) -> bool {
     met.of >= met.need && met.before >= met.need
 }
 
-/// Does a replica count that was counted before? No: what is counted is replicas, not answers.
+/// Whether a replica's repeated response counts again. It does not: the quorum counts replicas.
 pub fn counts_again(counted_before: bool) -> bool {
     !counted_before
 }
 
-/// Does this count as an answer to a read? Only what a replica says that it holds: an error is not "not found".
+/// Whether a reply counts towards a read quorum: only one that reports the replica's versions. An error is not "not found".
 pub fn counts_as_answer(heard: ReplicaReply) -> bool {
     heard == ReplicaReply::Answer
 }
 
-/// Does a replica count for a write as soon as it was sent there? No: once it says that it stored it.
+/// Whether a replica counts for a write as soon as the write is sent. It counts only after it acknowledges.
 pub fn counts_when_sent() -> bool {
     false
 }
 
-/// Does a stand-in outside the key's replicas count for a write? Only in a sloppy quorum (Dynamo §4.6), which need not meet
-/// any read quorum.
+/// Whether a fallback node outside the key's replicas counts for a write: only in a sloppy quorum (Dynamo §4.6), which
+/// need not intersect any read quorum.
 pub fn counts_stand_in(sloppy: bool) -> bool {
     sloppy
 }
 
-/// When may a replica acknowledge a write? Once it is durable.
+/// When a replica may acknowledge a write: once it is durable.
 pub fn ack_gate() -> AckGate {
     AckGate::Durable
 }
 
-/// What is a client told of a write that did not reach its quorum in time? That nobody knows, once any replica may have
-/// stored it: any later read, repair or hint may spread it.
+/// The response to a write that missed its quorum. The outcome is unknown if any replica may have stored it, because a
+/// later read, repair or hint can spread it.
 pub fn short_of_quorum(may_be_stored: bool) -> PartialWriteAnswer {
     if may_be_stored {
         PartialWriteAnswer::Unknown
@@ -91,35 +91,35 @@ pub fn short_of_quorum(may_be_stored: bool) -> PartialWriteAnswer {
     }
 }
 
-/// How many replicas have to answer a request? As many as its client wishes, or else as many as usual.
+/// The quorum size of a request: the one that the client asked for, or else the default.
 pub fn needed(wished: Option<usize>, usual: usize) -> usize {
     wished.unwrap_or(usual)
 }
 
-/// Does a view that names a node as one that lost its disk bring it everything anew? Not if it answers already: then it asked
-/// for that view before the last one brought it everything, and the request was long under way.
+/// Whether a view that lists a node as having lost its disk makes it fetch all its data again. It does not if the node
+/// is already ready: its request was then delayed, and an earlier view has restored the data.
 pub fn is_renewed(named: bool, answers: bool) -> bool {
     named && !answers
 }
 
-/// Does a replica serve a request of this epoch? Only of its own: under another view the key may have other replicas.
+/// Whether a replica serves a request of this epoch: only its own, because the key may have other replicas in another view.
 pub fn accepts_epoch(theirs: u64, mine: u64) -> bool {
     theirs == mine
 }
 
-/// Are reads served by a key's new replicas while the ring changes? No: they may not have the data yet.
+/// Whether a key's new replicas serve reads during a ring change. They do not, because they may lack the data.
 pub fn reads_from_new(changing: bool) -> bool {
     let _ = changing;
     false
 }
 
-/// May a change of the ring end? Once every member holds what it has to.
+/// Whether a ring change may end: once every member has fetched its data.
 pub fn may_finish_change(all_synced: bool) -> bool {
     all_synced
 }
 
-/// Must a member fetch what it has to hold under a new view? Yes, also one that was a member before: when others leave, it
-/// takes over some of their keys.
+/// Whether a member must fetch its keys for a new view. Existing members must too, because they take over keys from
+/// members that leave.
 pub fn must_pull(joins: bool) -> bool {
     let _ = joins;
     true

@@ -3,7 +3,7 @@
 use super::super::types::Clock;
 use crate::api::Tag;
 
-/// How two versions stand to each other.
+/// The causal order of two versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CausalOrder {
     /// The first is included in the second.
@@ -12,24 +12,24 @@ pub enum CausalOrder {
     After,
     /// They are the same.
     Same,
-    /// Neither knows of the other.
+    /// Neither includes the other.
     Concurrent,
 }
 
-/// Which of so many answers does a read return? The newest of them, wherever it stands (ABD).
+/// The index of the response that a read returns: the newest (ABD).
 pub fn selects(newest: usize, answers: usize) -> usize {
     let _ = answers;
     newest
 }
 
-/// Does a version take the place of the one held? Only a newer one; the tag's node and life decide between equal counters
-/// (ABD with several writers: tags are totally ordered).
+/// Whether a version replaces the stored one: only if it is newer. The tag's node and incarnation break ties (ABD with
+/// several writers: tags are totally ordered).
 pub fn applies(new: Tag, held: Tag) -> bool {
     new > held
 }
 
-/// Does a writer ask a read quorum for the newest version first? Yes: its own must be newer than every write that completed
-/// before (ABD with several writers).
+/// Whether a writer first queries a read quorum for the newest version. It does, because its version must be newer than
+/// every completed write (ABD with several writers).
 pub fn asks_before_writing() -> bool {
     true
 }
@@ -40,13 +40,13 @@ pub fn counter(greatest: u64, wall_us: u64) -> u64 {
     greatest + 1
 }
 
-/// Which life does an actor of version vectors bear? The node's present one: it counts from the beginning, since it may have
-/// forgotten what it counted before.
+/// The incarnation in a version-vector actor: the node's current one. Each incarnation counts from the start, because
+/// the node may have lost its earlier counter.
 pub fn actor_life(life: u32) -> u32 {
     life
 }
 
-/// How do two versions stand to each other? One includes the other if it includes every actor's writes as far (Parker et
+/// Compares two version vectors. One includes the other if it has at least the same count for every actor (Parker et
 /// al., Detection of mutual inconsistency in distributed systems, 1983).
 pub fn order(one: &Clock, other: &Clock) -> CausalOrder {
     let within = |a: &Clock, b: &Clock| a.iter().all(|(actor, count)| b.get(actor) >= Some(count));
@@ -58,8 +58,8 @@ pub fn order(one: &Clock, other: &Clock) -> CausalOrder {
     }
 }
 
-/// Does a version stay beside one that does not know of it? Yes: both were acknowledged, and neither was meant to take the
-/// other's place (Dynamo §4.4).
+/// Whether a concurrent version is kept as a sibling. It is, because both were acknowledged and neither was meant to
+/// replace the other (Dynamo §4.4).
 pub fn keeps_sibling(newer: bool) -> bool {
     let _ = newer;
     true

@@ -24,7 +24,7 @@ struct Commitments {
 /// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value.
 type Said = (Key, Ballot, Option<u64>);
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
 pub struct Invariants {
     acceptors: BTreeSet<NodeId>,
@@ -83,7 +83,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started; `acceptors` are its members.
+    /// Creates the checker for a cluster of `acceptors` that has not started.
     pub fn new(acceptors: &[NodeId]) -> Self {
         Invariants {
             acceptors: acceptors.iter().copied().collect(),
@@ -232,7 +232,7 @@ impl Invariants {
     }
 }
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     requested: BTreeSet<(Key, u64)>,

@@ -99,7 +99,7 @@ impl Instance {
         self.chosen.as_ref()
     }
 
-    /// The ballot under way.
+    /// The ballot in progress.
     pub fn attempt(&self) -> Option<&OpenBallot> {
         self.attempt.as_ref()
     }
@@ -204,7 +204,7 @@ impl BasicPaxos {
         &self.instances
     }
 
-    /// Whether its disk is known to the others, so that it may vote.
+    /// Whether its disk is registered, so that it may vote.
     pub fn is_registered(&self) -> bool {
         self.identity.registered
     }

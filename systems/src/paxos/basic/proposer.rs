@@ -18,21 +18,21 @@ const ROUNDS_OF_A_DISK_BITS: u32 = 16;
 /// How often the longest back-off doubles.
 const MAX_DOUBLINGS: u32 = 5;
 
-/// A ballot under way.
+/// A ballot in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenBallot {
     /// The ballot.
     pub ballot: Ballot,
-    /// How far it is.
+    /// Its phase.
     pub phase: BallotPhase,
     refused: BTreeSet<NodeId>,
     deadline: Duration,
 }
 
-/// How far a ballot is.
+/// The phase of a ballot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BallotPhase {
-    /// Waits for promises; those that came, in order.
+    /// Waiting for promises. Holds those received so far, in order.
     Preparing(Vec<(NodeId, Option<Vote>)>),
     /// Waits for votes.
     Accepting(Offer),

@@ -18,10 +18,10 @@ settings! { "basic-paxos":
 }
 
 impl Settings {
-    /// Reads the options that were given; those that were not have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option or a value out of range, with what would be right.
+    /// If a setting is unknown or a value is out of range. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         Settings::read(given)
     }

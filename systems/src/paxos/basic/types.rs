@@ -13,16 +13,17 @@ use crate::skeleton::identity::{Disk, Identity};
 /// The register that an instance decides.
 pub type Key = Arc<str>;
 
-/// A value, and who wants it. Two clients that want equal values want different proposals: only one of them wrote.
+/// A value and the client that proposes it. Equal values from two clients are different proposals, because only one of
+/// the writes succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The client's session, or one that was drawn for this request.
+    /// The client's session, or a random one for this request.
     pub by: Session,
     /// The value.
     pub value: Value,
 }
 
-/// A proposal as it travels.
+/// A shared, hashed proposal, as sent in messages.
 pub type Offer = Arc<Hashed<Proposal>>;
 
 /// A vote: the ballot in which an acceptor accepted a proposal.
@@ -36,7 +37,7 @@ pub enum Message {
     Prepare {
         key: Key,
         ballot: Ballot,
-        /// What the proposer would like to propose; no acceptor makes use of it.
+        /// The value that the proposer would like to propose. Correct acceptors ignore it.
         wish: Option<Offer>,
     },
     /// Phase 1b: the promise, with the vote cast last.
@@ -47,12 +48,12 @@ pub enum Message {
         /// What the acceptor accepted last, if anything.
         accepted: Option<Vote>,
     },
-    /// The ballot is refused: a higher one is promised.
+    /// The ballot is rejected because a higher one was promised.
     Nack {
         key: Key,
-        /// The ballot that is refused.
+        /// The rejected ballot.
         ballot: Ballot,
-        /// The one that is promised.
+        /// The promised ballot.
         promised: Ballot,
     },
     /// Phase 2a: accept this.
@@ -62,31 +63,31 @@ pub enum Message {
         /// The value.
         offer: Offer,
     },
-    /// Phase 2b: accepted, said to all learners.
+    /// Phase 2b: accepted. Sent to all learners.
     Accepted {
         key: Key,
         ballot: Ballot,
         /// The value.
         offer: Offer,
     },
-    /// This is chosen.
+    /// Announces the chosen value.
     Chosen {
         key: Key,
         /// A ballot in which it was chosen.
         ballot: Ballot,
         offer: Offer,
     },
-    /// An empty disk asks to be known as this node's.
+    /// Registers an empty disk as this node's.
     Register { disk: Disk },
-    /// The answer.
+    /// The response.
     RegisterReply {
         disk: Disk,
-        /// No other disk was known as that node's before.
+        /// Whether this is the first disk registered for that node.
         first: bool,
     },
 }
 
-/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replaying the records in order restores the durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum Record {
@@ -96,7 +97,7 @@ pub enum Record {
     Promised { key: Key, ballot: Ballot },
     /// An acceptor's vote, which is a promise too.
     Accepted { key: Key, ballot: Ballot, offer: Offer },
-    /// What a learner knows to be chosen.
+    /// A value that the learner knows to be chosen.
     Chosen {
         key: Key,
         /// A ballot in which it was chosen.
@@ -110,9 +111,9 @@ pub enum Record {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
-    /// Look for ballots that got nowhere, back-offs that are over, and clients that wait too long.
+    /// Check for stalled ballots, expired backoffs and client timeouts.
     Retry,
-    /// Ask again to be registered.
+    /// Retry the disk registration.
     Register,
 }
 
@@ -125,7 +126,7 @@ pub enum Trace {
         /// How many registers it knows.
         keys: u64,
     },
-    /// A client wants this value.
+    /// A client requested this value.
     Requested { key: Key, value: u64 },
     /// A proposer began a ballot.
     Began { key: Key, ballot: Ballot },
@@ -133,7 +134,7 @@ pub enum Trace {
     Promised {
         key: Key,
         ballot: Ballot,
-        /// Once this is durable the promise is.
+        /// The log position at which the promise is durable.
         at: Lsn,
     },
     /// A proposer counted a promise.
@@ -150,7 +151,7 @@ pub enum Trace {
         key: Key,
         ballot: Ballot,
         value: u64,
-        /// Once this is durable the vote is.
+        /// The log position at which the vote is durable.
         at: Lsn,
     },
     /// A learner heard of a vote.
@@ -161,26 +162,26 @@ pub enum Trace {
         /// The acceptor.
         acceptor: NodeId,
     },
-    /// A learner knows what is chosen.
+    /// A learner learned the chosen value.
     Learned { key: Key, value: u64 },
-    /// A proposer gave a ballot up, since a higher one is promised or nobody answers.
+    /// A proposer abandoned a ballot, because a higher one was promised or it timed out.
     GaveUp { key: Key, ballot: Ballot },
-    /// A read was answered.
+    /// A read was served.
     ReadServed {
         id: RequestId,
         key: Key,
         /// The proposal that was read; none if the register is unwritten.
         value: Option<u64>,
     },
-    /// A write was answered as done.
+    /// A write was acknowledged.
     Acked { id: RequestId, key: Key },
-    /// The whole state was written anew.
+    /// A snapshot was written.
     SnapshotTaken {
         /// How many registers it knows.
         keys: u64,
     },
-    /// The disk is empty, and another one is known as this node's: it must not vote.
+    /// The disk is empty, but another one is registered for this node, so it must not vote.
     Amnesiac,
-    /// The node refuses to go on.
+    /// The node halted.
     Halted { reason: String },
 }

@@ -14,14 +14,14 @@ use crate::skeleton::identity::Disk;
 pub struct Config {
     /// The acceptors.
     pub voters: BTreeSet<NodeId>,
-    /// Those who only learn.
+    /// The non-voting members.
     pub learners: BTreeSet<NodeId>,
-    /// The disks of the nodes that joined later; a node whose disk is another one has forgotten its promises.
+    /// The disks of the nodes that joined later. A node with a different disk has lost its promises.
     pub disks: BTreeMap<NodeId, Disk>,
 }
 
 impl Config {
-    /// The members from the start.
+    /// The initial configuration.
     pub fn initial(members: &[NodeId]) -> Self {
         Config {
             voters: members.iter().copied().collect(),
@@ -34,7 +34,7 @@ impl Config {
         some.len() > self.voters.len() / 2 && self.agrees_by(|node| some.contains(&node))
     }
 
-    /// Whether a majority of the acceptors does so.
+    /// Whether `does` holds for a majority of the acceptors.
     pub fn agrees_by(&self, does: impl Fn(NodeId) -> bool) -> bool {
         self.voters.iter().filter(|node| does(**node)).count() > self.voters.len() / 2
     }
@@ -45,40 +45,40 @@ impl Config {
     }
 }
 
-/// The configurations, each with the first slot that it decides, oldest first. The first is always in force already.
+/// The configurations, each with the first slot that it governs, oldest first. The first is always already in effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configs(VecDeque<(Slot, Config)>);
 
 impl Configs {
-    /// Only the configuration from the start.
+    /// A history with only the initial configuration.
     pub fn new(initial: Config) -> Self {
         Configs(VecDeque::from([(0, initial)]))
     }
 
-    /// The configuration that decides a slot.
+    /// The configuration that governs a slot.
     pub fn for_slot(&self, slot: Slot) -> &Config {
         let found = self.0.iter().rev().find(|(from, _)| *from <= slot);
         &found.unwrap_or(&self.0[0]).1
     }
 
-    /// The last one, and the first slot that it decides.
+    /// The latest configuration and the first slot that it governs.
     pub fn latest(&self) -> (Slot, &Config) {
         let (from, config) = &self.0[self.0.len() - 1];
         (*from, config)
     }
 
-    /// Those that decide a slot from this one on.
+    /// The configurations that govern this slot or later ones.
     pub fn in_force_from(&self, slot: Slot) -> impl Iterator<Item = &Config> {
         let first = self.0.iter().rposition(|(from, _)| *from <= slot).unwrap_or(0);
         self.0.range(first..).map(|(_, config)| config)
     }
 
-    /// From `effective` on, these are the members.
+    /// Adds a configuration that takes effect at slot `effective`.
     pub fn push(&mut self, effective: Slot, config: Config) {
         self.0.push_back((effective, config));
     }
 
-    /// Slots up to `executed` need no configuration any more.
+    /// Drops the configurations that govern only slots up to `executed`.
     pub fn trim(&mut self, executed: Slot) {
         while self.0.len() > 1 && self.0[1].0 <= executed + 1 {
             self.0.pop_front();

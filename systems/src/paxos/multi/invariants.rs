@@ -114,7 +114,7 @@ impl Commitments {
 /// An acceptor's statement, which counts once it is durable: a promise, or a vote for a value in a slot.
 type Said = (Ballot, Option<(Slot, u64)>);
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug)]
 pub struct Invariants {
     alpha: Slot,
@@ -169,7 +169,7 @@ impl invariants::Invariants<Paxos> for Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started.
+    /// Creates the checker for a cluster that has not started.
     pub fn new(cluster: &Cluster) -> Self {
         let alpha = Settings::parse(&cluster.settings).map_or(1, |settings| settings.alpha);
         Invariants {
@@ -390,7 +390,7 @@ impl Invariants {
     }
 }
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     executions: Executions,

@@ -307,7 +307,7 @@ impl Paxos {
         &self.accepted
     }
 
-    /// Up to here votes are forgotten.
+    /// The last slot whose vote was trimmed.
     pub fn trimmed(&self) -> Slot {
         self.trimmed
     }

@@ -14,14 +14,14 @@ pub enum ReadMode {
     Quorum,
     /// A read takes a slot, as a write does.
     Slot,
-    /// The leader reads alone, as long as a quorum of acceptors keeps others from leading (Paxos Made Live §5.2).
+    /// The leader reads locally while a quorum of acceptors prevents others from leading (Paxos Made Live §5.2).
     Lease,
-    /// Every replica reads alone; a write waits for all that may (as Ceph's monitors do).
+    /// Every replica reads locally, and a write waits for all lease holders (as in Ceph's monitors).
     Replicas,
 }
 
 impl ReadMode {
-    /// Whether it rests on clocks.
+    /// Whether it depends on clocks.
     pub fn has_leases(self) -> bool {
         matches!(self, ReadMode::Lease | ReadMode::Replicas)
     }
@@ -55,17 +55,17 @@ settings! { "paxos":
     register_disks: bool = shared::IDENTITY;
 }
 
-/// By how much clocks may drift from each other: as far as leases bear it, where reads rest on leases.
+/// The maximum clock drift that leases tolerate, if reads use leases.
 pub fn drift_limit_ppm(given: &BTreeMap<String, String>) -> Option<u32> {
     let settings = Settings::parse(given).ok()?;
     settings.reads.has_leases().then_some(settings.lease_drift_ppm)
 }
 
 impl Settings {
-    /// Reads the options that were given; those that were not have their defaults.
+    /// Parses the given settings, with defaults for the others.
     ///
     /// # Errors
-    /// An unknown option, a value out of range, or options that contradict each other, with what would be right.
+    /// If a setting is unknown, a value is out of range, or settings conflict. The error says what is expected.
     pub fn parse(given: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let settings = Settings::read(given)?;
         if settings.election_timeout < 2 * settings.heartbeat {

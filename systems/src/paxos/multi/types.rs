@@ -13,32 +13,32 @@ use crate::paxos::Ballot;
 use crate::replica::{Lsn, NodeId, RequestId};
 use crate::skeleton::identity::{Disk, Identity};
 
-/// A place in the log, counted from 1: one instance of Paxos.
+/// An index in the log, counted from 1. Each slot is one instance of Paxos.
 pub type Slot = u64;
 
 /// The value of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Decree {
-    /// Nothing: it fills a gap.
+    /// A no-op, which fills a gap.
     Noop,
     /// A client's command.
     Command {
         /// The request.
         request: Request,
-        /// Tells it from another one that asks the same: whoever finds it chosen knows whether it is its own.
+        /// Distinguishes it from an equal request, so that a proposer can recognise its own command when it is chosen.
         token: u64,
     },
-    /// The members, from some slots later on; nothing, if others were decided since those that it was made from. Where
-    /// leaders fail, a decree of an earlier one may be chosen after one of a later one.
+    /// A new configuration, which takes effect some slots later. It is ignored if another was chosen since the one that
+    /// it is based on, because after a leader failure an earlier leader's decree may be chosen after a later leader's.
     Config {
         /// The members.
         config: Config,
-        /// The first slot that those decide whom it was made from.
+        /// The first slot of the configuration that it is based on.
         follows: Slot,
     },
 }
 
-/// A decree as it travels.
+/// A shared, hashed decree, as sent in messages.
 pub type Value = Arc<Hashed<Decree>>;
 
 impl From<Decree> for Value {
@@ -47,19 +47,19 @@ impl From<Decree> for Value {
     }
 }
 
-/// A reading of a node's own clock, with its incarnation: clocks begin anew with each.
+/// A reading of a node's clock, with its incarnation, because the clock restarts with the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// A number drawn when the node started.
+    /// A random number chosen at startup.
     pub incarnation: u64,
     /// The time.
     pub at: Duration,
 }
 
-/// A lease to read with.
+/// A read lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseGrant {
-    /// It counts from what the receiver's own clock showed then.
+    /// The reading of the receiver's own clock from which the lease counts.
     pub anchor: ClockReading,
     /// No later slot is chosen: the receiver may not read before it has executed this one.
     pub chosen: Slot,
@@ -72,25 +72,25 @@ pub enum Message {
     /// Phase 1a, for every slot from one on: promise not to accept anything below this ballot.
     Prepare {
         ballot: Ballot,
-        /// The first slot of which the sender does not know what is chosen.
+        /// The first slot whose chosen value the sender does not know.
         from: Slot,
-        /// The disk by which its configuration knows the receiver.
+        /// The disk that the sender's configuration expects the receiver to have.
         disk: Option<Disk>,
-        /// The leader asked for this: its lease is over.
+        /// Whether the leader requested this ballot, and so has given up its lease.
         transfer: bool,
     },
     /// Phase 1b: promised, with every vote from the slot on.
     Promise {
         ballot: Ballot,
-        /// Up to here everything is chosen, and the votes are forgotten.
+        /// All slots up to this one are chosen, and their votes are trimmed.
         trimmed: Slot,
         votes: Vec<(Slot, Ballot, Value)>,
     },
-    /// The ballot is refused: a higher one is promised.
+    /// The ballot is rejected because a higher one was promised.
     Nack {
-        /// The ballot that is refused.
+        /// The rejected ballot.
         ballot: Ballot,
-        /// The one that is promised.
+        /// The promised ballot.
         promised: Ballot,
     },
     /// Phase 2a: accept these.
@@ -105,9 +105,9 @@ pub enum Message {
     },
     /// Phase 2b: accepted.
     Accepted { ballot: Ballot, slots: Vec<Slot> },
-    /// Everything up to here is chosen; whoever accepted it in this ballot knows what.
+    /// All slots up to this one are chosen. A node that accepted them in this ballot knows their values.
     Commit {
-        /// The ballot of the leader that says so.
+        /// The sending leader's ballot.
         ballot: Ballot,
         commit: Slot,
     },
@@ -116,59 +116,59 @@ pub enum Message {
         ballot: Ballot,
         /// As in [`Message::Commit`].
         commit: Slot,
-        /// Counts its heartbeats; the answer repeats it.
+        /// The heartbeat's number, which the response repeats.
         round: u64,
-        /// A lease to read with.
+        /// A read lease.
         grant: Option<LeaseGrant>,
     },
-    /// The answer.
+    /// The response.
     HeartbeatReply {
         ballot: Ballot,
         round: u64,
         /// The sender's own clock.
         clock: ClockReading,
-        /// What it has executed.
+        /// The last slot that it executed.
         executed: Slot,
         disk: Disk,
-        /// Whether it may vote as a member from the start.
+        /// Whether its disk is registered, so that it may vote as an initial member.
         registered: bool,
     },
-    /// What is chosen from this slot on?
+    /// Requests the chosen values from this slot on.
     Fetch {
         from: Slot,
-        /// The snapshot that is arriving, by its last slot, and the byte that is wanted next.
+        /// The last slot of the snapshot being received, and the offset of the next byte needed.
         snapshot: Option<(Slot, u64)>,
     },
-    /// These are chosen.
+    /// Chosen values.
     Decided {
         /// The first one's slot.
         first: Slot,
-        /// One after the other.
+        /// The values of consecutive slots.
         values: Vec<Value>,
     },
-    /// A piece of a snapshot.
+    /// A chunk of a snapshot.
     Snapshot {
         /// The last slot that it covers.
         last: Slot,
-        /// Where the piece begins, in bytes.
+        /// The chunk's offset, in bytes.
         offset: u64,
         data: Vec<u8>,
         /// Whether it is the last one.
         done: bool,
     },
-    /// Lead now: the leader hands over.
+    /// Transfers leadership: the receiver should start a ballot now.
     TakeOver { ballot: Ballot },
-    /// An empty disk asks to be known as this node's.
+    /// Registers an empty disk as this node's.
     Register { disk: Disk },
-    /// The answer.
+    /// The response.
     RegisterReply {
         disk: Disk,
-        /// No other disk was known as that node's before.
+        /// Whether this is the first disk registered for that node.
         first: bool,
     },
 }
 
-/// A record of the write-ahead log. Replayed in order, it gives back what was durable.
+/// A record of the write-ahead log. Replaying the records in order restores the durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The acceptor's promise, for all slots.
@@ -189,15 +189,15 @@ pub enum Record {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Timer {
-    /// No leader was heard: try to lead.
+    /// The election timeout: start a ballot.
     Election,
     /// A leader's heartbeat.
     Heartbeat,
-    /// Look for requests that wait too long.
+    /// Check for request timeouts.
     Sweep,
-    /// Ask again for what is missing.
+    /// Request missing slots again.
     Fetch,
-    /// Ask again to be registered.
+    /// Retry the disk registration.
     Register,
 }
 
@@ -207,16 +207,16 @@ pub enum Timer {
 pub enum Trace {
     /// The node started.
     Recovered {
-        /// What its snapshot covers.
+        /// The last slot that its snapshot covers.
         executed: Slot,
         /// The hash of that state.
         hash: u64,
     },
-    /// The node refuses to go on.
+    /// The node halted.
     Halted { reason: String },
-    /// A client's command came to a leader.
+    /// A leader received a client's command.
     Requested { value: u64 },
-    /// A node wants to lead.
+    /// A node started a ballot.
     Prepared {
         ballot: Ballot,
         /// From this slot on.
@@ -225,27 +225,27 @@ pub enum Trace {
     /// An acceptor promised.
     Promised {
         ballot: Ballot,
-        /// Once this is durable the promise is.
+        /// The log position at which the promise is durable.
         at: Lsn,
     },
-    /// An acceptor answered a Prepare.
+    /// An acceptor responded to a Prepare.
     Reported {
         ballot: Ballot,
         /// From this slot on.
         from: Slot,
-        /// What it says that it has forgotten.
+        /// The last slot that it reports as trimmed.
         trimmed: Slot,
     },
     /// A quorum has promised.
     BecameLeader { ballot: Ballot },
-    /// A leader gave its place up.
+    /// A leader stepped down.
     SteppedDown { ballot: Ballot },
     /// A leader proposed.
     Proposed {
         slot: Slot,
         ballot: Ballot,
         value: u64,
-        /// Whether it says which command, or that there is none.
+        /// Whether the decree is a no-op.
         noop: bool,
     },
     /// An acceptor accepted.
@@ -253,10 +253,10 @@ pub enum Trace {
         slot: Slot,
         ballot: Ballot,
         value: u64,
-        /// Once this is durable the vote is.
+        /// The log position at which the vote is durable.
         at: Lsn,
     },
-    /// A node knows what is chosen.
+    /// A node learned a chosen value.
     Learned { slot: Slot, value: u64 },
     /// A decree was executed.
     Executed {
@@ -270,18 +270,18 @@ pub enum Trace {
     /// A decree that sets the members was executed.
     ConfigExecuted {
         slot: Slot,
-        /// From this slot on they are the members.
+        /// The slot at which the configuration takes effect.
         effective: Slot,
-        /// Those who vote.
+        /// The voters.
         voters: BTreeSet<NodeId>,
     },
-    /// A snapshot of the state was written, and the log in front of it trimmed.
+    /// A snapshot was written, and the log before it trimmed.
     SnapshotTaken {
         /// The last slot that it covers.
         last: Slot,
         /// A hash of the state.
         hash: u64,
-        /// Up to here votes are forgotten.
+        /// The last slot whose vote was trimmed.
         trimmed: Slot,
     },
     /// Another node's snapshot replaced the state.
@@ -291,21 +291,21 @@ pub enum Trace {
         /// A hash of the state.
         hash: u64,
     },
-    /// A client asked for a read.
+    /// A client requested a read.
     ReadInvoked { id: RequestId },
-    /// A read was answered.
+    /// A read was served.
     ReadServed {
         id: RequestId,
-        /// Everything up to here was executed.
+        /// The last executed slot.
         slot: Slot,
         /// The ballot whose lease allowed it, if one did.
         lease: Option<Ballot>,
     },
-    /// A write was answered as done.
+    /// A write was acknowledged.
     Acked { id: RequestId, slot: Slot },
-    /// The leader told another node to lead.
+    /// The leader transferred its leadership.
     HandedOver { to: NodeId },
-    /// The disk is empty, and another one is known as this node's: it must not vote.
+    /// The disk is empty, but another one is registered for this node, so it must not vote.
     Amnesiac,
 }
 

@@ -29,7 +29,7 @@ pub struct CommittedEntry {
     pub digest: u64,
     /// The term of the leader that committed it first.
     pub commit_term: Term,
-    /// The configuration under which it was.
+    /// The configuration under which it was committed.
     pub config: Arc<Config>,
 }
 
@@ -49,18 +49,18 @@ impl Hash for CommittedLog {
 }
 
 impl CommittedLog {
-    /// The committed entry at a place.
+    /// The committed entry at an index.
     pub fn get(&self, index: Index) -> Option<&CommittedEntry> {
         let offset = usize::try_from(index.checked_sub(1)?).ok()?;
         self.entries.get(offset)?.as_ref()
     }
 
-    /// The last place that is committed.
+    /// The last committed index.
     pub fn last(&self) -> Index {
         self.entries.len() as u64
     }
 
-    /// The committed entries after a place.
+    /// The committed entries after an index.
     pub fn committed_after(&self, index: Index) -> impl Iterator<Item = (Index, &CommittedEntry)> {
         let offset =
             usize::try_from(index).map_or(self.entries.len(), |offset| offset.min(self.entries.len()));

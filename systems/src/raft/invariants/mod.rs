@@ -125,7 +125,7 @@ impl ObservedNode {
     }
 }
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
     views: NodeMap<ObservedNode>,
@@ -237,7 +237,7 @@ impl invariants::Invariants<Raft> for Invariants {
 }
 
 impl Invariants {
-    /// A cluster that has not started; `initial` are its members from the start.
+    /// Creates the checker for a cluster that has not started, with the `initial` members.
     pub fn new(initial: &[NodeId]) -> Self {
         Invariants {
             configuration: configuration::Configuration::new(Config::initial(initial)),

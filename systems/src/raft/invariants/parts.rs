@@ -14,7 +14,7 @@ use crate::raft::Raft;
 use crate::raft::types::Trace;
 use crate::replica::{Lsn, NodeId};
 
-/// One node's past.
+/// The part of one node's history that its invariants need.
 #[derive(Clone, Debug, Default)]
 pub struct NodeHistory {
     views: NodeMap<ObservedNode>,
@@ -22,7 +22,7 @@ pub struct NodeHistory {
     monotone: monotone::Monotone,
 }
 
-/// The nodes' joint past.
+/// The part of the cluster's history that the invariants need.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ClusterHistory {
     oracle: committed_log::CommittedLog,
@@ -36,16 +36,16 @@ pub struct ClusterHistory {
     effects: effects::Effects,
 }
 
-/// One step of one node, as it is to be judged.
+/// One step of one node, as input to the invariants.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedStep<'a> {
     /// The node.
     pub node: NodeId,
-    /// As it is after the step.
+    /// The replica after the step.
     pub raft: &'a Raft,
     /// The traces of the step.
     pub traces: &'a [Trace],
-    /// How far its write-ahead log is durable.
+    /// The durable end of its write-ahead log.
     pub durable: Lsn,
 }
 
@@ -68,7 +68,7 @@ fn build_breach(node: NodeId, name: (&'static str, &'static str)) -> impl Fn(Str
 }
 
 impl NodeHistory {
-    /// The node stopped, losing what was not durable.
+    /// Records that a node stopped and lost its unsynced writes.
     pub fn on_stopped(&mut self, node: NodeId) {
         if let Some(view) = self.views.get_mut(node) {
             view.running = false;
@@ -77,10 +77,10 @@ impl NodeHistory {
         self.monotone.on_stopped(node);
     }
 
-    /// Judges a step by the node's own past.
+    /// Checks a step against the node's own history.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     pub fn observe(&mut self, observed: ObservedStep<'_>) -> Result<(), Breach> {
         let (node, lost) = (observed.node, NodeMap::default());
         let step = observed.step(ObservedNodes::Kept(&self.views), &lost);
@@ -99,20 +99,20 @@ impl NodeHistory {
         Ok(())
     }
 
-    /// Writes what is not written in the node's own state.
+    /// Writes the part of the history that is not in the node's own state.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     pub fn write_state(&self, out: &mut dyn fmt::Write) -> fmt::Result {
         self.views
             .iter()
             .try_for_each(|(node, _)| write!(out, "{:?}", self.votes.of(node)))
     }
 
-    /// Writes what other nodes' steps are judged by: the durable log.
+    /// Writes the part that checks of other nodes' steps use: the durable log.
     ///
     /// # Errors
-    /// Only if `out` refuses.
+    /// Only if writing to `out` fails.
     pub fn write_seen(&self, out: &mut dyn fmt::Write) -> fmt::Result {
         self.views
             .iter()
@@ -121,7 +121,7 @@ impl NodeHistory {
 }
 
 impl ClusterHistory {
-    /// Nodes that have not started; `initial` are the members from the start.
+    /// Creates the checker for a cluster that has not started, with the `initial` members.
     pub fn new(initial: &[NodeId]) -> Self {
         ClusterHistory {
             configuration: configuration::Configuration::new(Config::initial(initial)),
@@ -129,15 +129,15 @@ impl ClusterHistory {
         }
     }
 
-    /// A node stopped, losing what was not durable.
+    /// Records that a node stopped and lost its unsynced writes.
     pub fn on_stopped(&mut self, node: NodeId) {
         self.reads.on_stopped(node);
     }
 
-    /// Judges a step by what all nodes did before; `owns` is each node's past, the one's that stepped included.
+    /// Checks a step against the cluster's history. `owns` has each node's history, including that of the stepping node.
     ///
     /// # Errors
-    /// The first invariant found broken.
+    /// The first invariant violation found.
     pub fn observe<'a>(
         &mut self,
         observed: ObservedStep<'_>,
@@ -177,7 +177,7 @@ impl ClusterHistory {
             .map_err(build_breach(node, effects::NAME))
     }
 
-    /// Whether the durable logs of other nodes take part in judging a step with these traces.
+    /// Whether checking a step with these traces needs the durable logs of other nodes.
     pub fn looks_around(traces: &[Trace]) -> bool {
         traces.iter().any(|trace| {
             matches!(

@@ -8,7 +8,7 @@ use crate::invariants::{Breach, Judge};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     election_safety: election_safety::ElectionSafety,
@@ -78,10 +78,10 @@ impl Judge<Trace> for TraceJudge {
 }
 
 impl TraceJudge {
-    /// Takes in a node's status, in the order in which that node gave them; traces in between are not needed.
+    /// Checks a node's next status. The traces between two statuses are not needed.
     ///
     /// # Errors
-    /// R-I7 if the node's term fell without a restart, or R-I8 if it applied more than it knows to be committed.
+    /// R-I7 if the node's term decreased without a restart, or R-I8 if its applied index exceeds its commit index.
     pub fn status(&mut self, status: &Status) -> Result<(), Breach> {
         let node = status.node;
         let earlier = self.terms.insert(node, status.term).unwrap_or(0);

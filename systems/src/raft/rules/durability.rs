@@ -5,7 +5,7 @@ use crate::replica::{Lsn, NodeId};
 
 pub use crate::skeleton::rules::Gate;
 
-/// How entries are taken out of the log on disk.
+/// How entries are removed from the log on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Removal {
     /// All at once, by one record.
@@ -14,60 +14,60 @@ pub enum Removal {
     FrontToBack,
 }
 
-/// What of a vote is written down? All of it: `votedFor` is persistent state (figure 2).
+/// The vote that is persisted: the actual one, because `votedFor` is persistent state (figure 2).
 pub fn durable_vote(vote: Option<NodeId>) -> Option<NodeId> {
     vote
 }
 
-/// The term and vote after a restart: those that were written down, and not what the log suggests (figure 2).
+/// The term and vote after a restart: the persisted ones, not values derived from the log (figure 2).
 pub fn recovered_hard_state(stored: HardState, last_entry_term: Term) -> HardState {
     let _ = last_entry_term;
     stored
 }
 
-/// When may a vote leave? When it is durable: "updated on stable storage before responding to RPCs" (figure 2).
+/// When a vote may be sent: once it is durable, "updated on stable storage before responding to RPCs" (figure 2).
 pub fn vote_gate() -> Gate {
     Gate::Durable
 }
 
-/// When may a follower acknowledge entries? When they are durable (figure 2).
+/// When a follower may acknowledge entries: once they are durable (figure 2).
 pub fn append_ack_gate() -> Gate {
     Gate::Durable
 }
 
-/// Up to where does a leader count itself? As far as its own disk has got: it may write in parallel with sending,
-/// and only then count (thesis §10.2.1).
+/// The index up to which a leader counts itself: its durable index. It may write in parallel with sending, but counts
+/// only completed writes (thesis §10.2.1).
 pub fn leader_holds(durable: Index, last: Index) -> Index {
     let _ = last;
     durable
 }
 
-/// How is a conflicting suffix removed? So that a crash in the middle leaves no hole: "delete the existing entry
-/// and all that follow it" (figure 2) is one step.
+/// How a conflicting suffix is removed: atomically, so that a crash leaves no hole. "Delete the existing entry and all
+/// that follow it" (figure 2) is one step.
 pub fn removal() -> Removal {
     Removal::Atomic
 }
 
-/// What must be durable before the log in front of a snapshot is dropped? The snapshot, and what was written again
-/// behind it (paper §7: "once a server completes writing a snapshot, it may delete all log entries").
+/// The position that must be durable before the log that a snapshot covers is dropped: the snapshot and the records
+/// rewritten after it (paper §7: "once a server completes writing a snapshot, it may delete all log entries").
 pub fn release_after(written: Lsn) -> Lsn {
     written
 }
 
-/// Does a node that starts leave out what it had removed from its log? Yes: it conflicted with a leader's log, and something
-/// else may stand there now (figure 2, AppendEntries 3).
+/// Whether a starting node replays its truncations. It does, because those entries conflicted with a leader's log and
+/// may have been replaced (figure 2, AppendEntries 3).
 pub fn replays_removals() -> bool {
     true
 }
 
-/// Does a node that starts take a record only if its checksum is right? Yes: a write that a crash tore may have its whole
-/// length, with what was on the disk before in its second half (Pillai et al., OSDI 2014).
+/// Whether a starting node verifies the checksums of its records. It does, because a torn write can have its full
+/// length with old disk contents in its second half (Pillai et al., OSDI 2014).
 pub fn checks_records() -> bool {
     true
 }
 
-/// May a node start with a log that is damaged in the middle, by ending it there? No: what came after was
-/// acknowledged (Alagappan et al., Protocol-Aware Recovery, FAST 2018).
+/// Whether a node may start by truncating a log that is corrupt in the middle. It may not, because the later records
+/// were acknowledged (Alagappan et al., Protocol-Aware Recovery, FAST 2018).
 pub fn may_start_from_damaged_log() -> bool {
     false
 }

@@ -1,17 +1,17 @@
 //! The rules for a node that knows no leader. It serves nothing, giving up availability for consistency (Gilbert and
 //! Lynch, 2002).
 
-/// Whether it acknowledges a write on its own: no, the majority will never hear of it.
+/// Whether it acknowledges a write locally. It does not, because the majority would never receive it.
 pub fn writes_alone() -> bool {
     false
 }
 
-/// Whether it answers a read with "not found": no, that would be a claim about the key.
+/// Whether it responds to a read with "not found". It does not, because that is a claim about the key.
 pub fn reads_as_empty() -> bool {
     false
 }
 
-/// Whether it goes on refusing writes once there is a leader again: no.
+/// Whether it keeps rejecting writes once there is a leader again. It does not.
 pub fn stays_read_only() -> bool {
     false
 }

@@ -4,33 +4,34 @@ use std::time::Duration;
 
 use super::super::types::Index;
 
-/// May a node answer from its state without asking anybody? No: it may lag, or have been deposed (paper §8).
+/// Whether a node may serve a read from local state without confirmation. It may not, because it may lag or have been
+/// deposed (paper §8).
 pub fn may_read_locally(leader: bool) -> bool {
     let _ = leader;
     false
 }
 
-/// May a leader take its commit index as a read index? Once an entry of its own term is committed; before, it does
-/// not know which entries are (paper §8, thesis §6.4).
+/// Whether a leader may use its commit index as a read index: once an entry of its own term is committed. Until then it
+/// does not know which entries are (paper §8, thesis §6.4).
 pub fn may_take_read_index(own_term_committed: bool) -> bool {
     own_term_committed
 }
 
-/// Which round does an answer to a heartbeat confirm? The one that it answers, not one begun later: the leader
-/// must hear from a majority *after* the read came (thesis §6.4).
+/// The round that a heartbeat response confirms: the one that it responds to, not a later one. The leader must hear
+/// from a majority *after* the read arrived (thesis §6.4).
 pub fn confirmed_round(answered: u64, latest: u64) -> u64 {
     let _ = latest;
     answered
 }
 
-/// May a read with this read index be answered? Once the state includes it (thesis §6.4).
+/// Whether a read may be served: once its read index is applied (thesis §6.4).
 pub fn may_answer_read(applied: Index, read_index: Index) -> bool {
     applied >= read_index
 }
 
-/// How long after it began does a confirmed round keep other leaders away? For the shortest election timeout, less
-/// what two clocks may differ in rate (thesis §6.4.1): a voter whose clock is fast by `drift_ppm` waits too short a
-/// time, and a leader whose clock is slow by as much measures too short a one.
+/// The length of the lease from a confirmed round: the minimum election timeout minus the possible drift between two
+/// clocks (thesis §6.4.1). A voter whose clock is fast by `drift_ppm` waits too briefly, and a leader whose clock is
+/// equally slow underestimates the elapsed time.
 pub fn lease_length(election_timeout: Duration, drift_ppm: u32) -> Duration {
     const MILLION: u128 = 1_000_000;
     let drift = u128::from(drift_ppm).min(MILLION);
@@ -38,20 +39,20 @@ pub fn lease_length(election_timeout: Duration, drift_ppm: u32) -> Duration {
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// From when does a lease count? From when the round's heartbeats were *sent* (thesis §6.4.1).
+/// The start of a lease: the time at which the round's heartbeats were *sent* (thesis §6.4.1).
 pub fn lease_start(sent: Duration, answered: Duration) -> Duration {
     let _ = answered;
     sent
 }
 
-/// How much of a lease has passed? What the clock says, which runs while the process does not.
+/// The elapsed part of a lease: by the clock, which keeps running while the process is paused.
 pub fn lease_elapsed(by_clock: Duration, by_ticks: Duration) -> Duration {
     let _ = by_ticks;
     by_clock
 }
 
-/// May a leader rely on its lease after it told another node to campaign? No: that election does not wait for the
-/// lease to end (thesis §6.4.1).
+/// Whether a leader may use its lease after starting a leadership transfer. It may not, because that election does not
+/// wait for the lease to expire (thesis §6.4.1).
 pub fn lease_holds(handed_over: bool) -> bool {
     !handed_over
 }

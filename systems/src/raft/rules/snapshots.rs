@@ -2,18 +2,19 @@
 
 use super::super::types::{Index, Term};
 
-/// Does a snapshot hold the clients' sessions, if there are any? Yes: they are part of the state (thesis §6.3).
+/// Whether a snapshot includes the client sessions, if there are any. It does, because they are part of the state
+/// (thesis §6.3).
 pub fn keeps_sessions(any: bool) -> bool {
     any
 }
 
-/// Does a snapshot hold "the latest configuration in the log as of last included index" (paper §7), where that is
-/// not the one that the cluster began with? Yes: the entry that set it is dropped with the log.
+/// Whether a snapshot includes "the latest configuration in the log as of last included index" (paper §7) if that is
+/// not the initial one. It does, because the configuration's entry is dropped with the log.
 pub fn snapshot_holds_config(differs_from_initial: bool) -> bool {
     differs_from_initial
 }
 
-/// By which index is a snapshot labelled? By that of the last entry applied to it (paper §7).
+/// The index in a snapshot's label: that of the last applied entry (paper §7).
 pub fn snapshot_label(applied: Index, commit: Index) -> Index {
     let _ = commit;
     applied
@@ -24,20 +25,20 @@ pub fn snapshot_label_term(entry_term: Term) -> Term {
     entry_term
 }
 
-/// Is a snapshot that a leader sends installed? Only if it covers more than what is committed here: otherwise it is
-/// a late or repeated message, and would take the state back (paper §7; thesis §5.3).
+/// Whether a leader's snapshot is installed: only if it is ahead of the local commit index. Otherwise it is late or
+/// duplicated, and would roll the state back (paper §7; thesis §5.3).
 pub fn installs_snapshot(last: Index, commit: Index) -> bool {
     last > commit
 }
 
-/// Is the log behind a snapshot kept? If the entry that the snapshot ends with is there: "retain log entries
-/// following it" (figure 13, rule 6); they may be acknowledged.
+/// Whether the entries after a snapshot are kept: if the log has the snapshot's last entry, "retain log entries
+/// following it" (figure 13, rule 6). They may be acknowledged.
 pub fn keeps_suffix(has_last_included: bool) -> bool {
     has_last_included
 }
 
-/// Does a follower that needs `next` need a snapshot from a leader whose log was compacted through `base`? If that
-/// entry is gone (paper §7).
+/// Whether a follower that needs `next` must get a snapshot: if the leader has compacted that entry, its log being
+/// compacted through `base` (paper §7).
 pub fn needs_snapshot(next: Index, base: Index) -> bool {
     next <= base
 }

@@ -60,7 +60,7 @@ pub(crate) struct ObservedNode {
     pub(crate) running: bool,
 }
 
-/// Watches a cluster.
+/// Checks a cluster's invariants.
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
     views: NodeMap<ObservedNode>,

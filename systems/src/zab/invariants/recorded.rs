@@ -10,7 +10,7 @@ use crate::invariants::{Breach, Judge};
 use crate::replica::NodeId;
 use crate::zab::types::{Epochs, Trace, Zxid};
 
-/// Judges recorded traces.
+/// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceJudge {
     epochs: epochs::EpochLeaders,

@@ -2,7 +2,7 @@
 
 use super::super::types::Zxid;
 
-/// How far a write has got at the server whose client waits.
+/// The progress of a write at the server that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteStage {
     /// It is committed.
@@ -11,30 +11,30 @@ pub enum WriteStage {
     Applied,
 }
 
-/// Does an answer to a sync wait until a quorum confirms that the leader still leads? Yes: else a leader that was
-/// replaced answers with what it knows (ZOOKEEPER-1675).
+/// Whether a sync waits for a quorum to confirm the leader. It does, or a deposed leader could return stale state
+/// (ZOOKEEPER-1675).
 pub fn sync_waits() -> bool {
     true
 }
 
-/// May a server read its own state for a client that has seen so much? If it has that, too: "a client … will never see
-/// an older view", whichever server it moves to (ZooKeeper's single system image).
+/// Whether a server may serve a local read: only if it has applied everything that the client has `seen`. "A client …
+/// will never see an older view", whichever server it moves to (ZooKeeper's single system image).
 pub fn is_recent_enough(applied: Zxid, seen: Zxid) -> bool {
     applied >= seen
 }
 
-/// Does a read wait for an earlier write of the same session that is not applied yet? Yes: a client's requests are
-/// carried out in the order in which it sent them (§2.3, FIFO client order).
+/// Whether a read waits for an earlier, unapplied write of its session. It does, because a client's requests execute in
+/// the order sent (§2.3, FIFO client order).
 pub fn waits_for_own_write(open: bool) -> bool {
     open
 }
 
-/// May a server answer a write? When it has applied it itself: the client's next read must see it.
+/// Whether a server may acknowledge a write: once it has applied it, so that the client's next read sees it.
 pub fn may_answer(stage: WriteStage) -> bool {
     stage == WriteStage::Applied
 }
 
-/// Does the leader look whether a request was carried out before? Always, whoever passed it on.
+/// Whether the leader deduplicates a request. It always does, even a forwarded one.
 pub fn remembers_sessions(forwarded: bool) -> bool {
     let _ = forwarded;
     true

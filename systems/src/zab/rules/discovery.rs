@@ -2,51 +2,51 @@
 
 use super::super::types::{Epoch, Zxid};
 
-/// How far a leader has got.
+/// The progress of a new leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderProgress {
-    /// A quorum has agreed to its epoch.
+    /// A quorum has accepted its epoch.
     Discovered,
     /// A quorum has adopted its history.
     Established,
 }
 
-/// Does this server count in a quorum of an election, of epochs, of adopted histories? Only those that vote:
-/// "observers … do not participate in the voting" (ZooKeeper Observers guide).
+/// Whether a server counts in the quorums of election, discovery and synchronisation: only a voter. "Observers … do not
+/// participate in the voting" (ZooKeeper Observers guide).
 pub fn has_a_say(voter: bool) -> bool {
     voter
 }
 
-/// How many of so many voters are a quorum? More than half, so that any two have one in common (paper §III).
+/// The size of a quorum: more than half of the voters, so that any two intersect (paper §III).
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Is an epoch new to a server that has agreed to this one? If it is later (paper, steps l.1.1 and f.1.2: "such that e'
-/// is later than any e").
+/// Whether an epoch is new to a server: if it is later than the `accepted` one (paper, steps l.1.1 and f.1.2: "such
+/// that e' is later than any e").
 pub fn is_new(epoch: Epoch, accepted: Epoch) -> bool {
     epoch > accepted
 }
 
-/// Does an agreement to an epoch count? Only the first of each server: what it agreed to before, it agreed to for
-/// another leader (paper, step f.1.2).
+/// Whether a server's acceptance of an epoch counts: only its first, because an earlier one was for another leader
+/// (paper, step f.1.2).
 pub fn ack_counts(fresh: bool) -> bool {
     fresh
 }
 
-/// Is the epoch that a server agrees to written down? Yes: it must never agree to an earlier one, also after a restart
-/// (paper, step f.1.2: "f sets f.p to e'", non-volatile).
+/// Whether the accepted epoch is persisted. It is, so that the server never accepts an earlier one, even after a
+/// restart (paper, step f.1.2: "f sets f.p to e'", non-volatile).
 pub fn writes_accepted() -> bool {
     true
 }
 
-/// Must a leader give up because of what a follower has? If that is later than its own: its history is the one that
-/// all will adopt (paper, step l.1.2: no f' has a later epoch, or the same with a later transaction).
+/// Whether a leader must step down because of a follower's history: if it is more recent than its own, which all would
+/// adopt (paper, step l.1.2: no f' has a later epoch, or the same with a later transaction).
 pub fn must_abort(theirs: (Epoch, Zxid), mine: (Epoch, Zxid)) -> bool {
     theirs > mine
 }
 
-/// May a leader commit its history and serve? Once a quorum has adopted it (paper, step l.2.2).
+/// Whether a leader may commit its history and serve: once a quorum has adopted it (paper, step l.2.2).
 pub fn may_serve(progress: LeaderProgress) -> bool {
     progress == LeaderProgress::Established
 }

@@ -2,14 +2,14 @@
 
 use crate::paxos::Ballot;
 
-/// How many votes make a value chosen? Those of a majority (Paxos Made Simple §2.2).
+/// The number of votes that make a value chosen: a majority (Paxos Made Simple §2.2).
 pub fn learner_needs(majority: usize, acceptors: usize) -> usize {
     let _ = acceptors;
     majority
 }
 
-/// Do two votes for the same value count together? If they are in the same ballot: "a proposal … has been accepted by
-/// a majority", not a value (Paxos Made Simple §2.2).
+/// Whether two votes for the same value count together: only in the same ballot. It is "a proposal", not a value, that
+/// must be "accepted by a majority" (Paxos Made Simple §2.2).
 pub fn count_together(one: Ballot, other: Ballot) -> bool {
     one == other
 }
