@@ -1,4 +1,4 @@
-//! Checks a file that anything recorded: `cargo run -p perjury-checker --example check_file -- FILE MODEL`.
+//! Checks a history file: `cargo run -p perjury-checker --example check_file -- FILE MODEL`.
 
 use std::error::Error;
 use std::fs::File;
@@ -10,7 +10,7 @@ use perjury_checker::{Options, formats};
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [file, model] = &arguments[..] else {
-        return Err("say which FILE, and which MODEL it has to obey, such as cas-register".into());
+        return Err("usage: check_file FILE MODEL, where MODEL is a name such as cas-register".into());
     };
     let question = Question {
         model: Some(model.parse()?),

@@ -1,4 +1,4 @@
-//! Threads share a register that forgets now and then; what they saw is recorded and checked:
+//! Records the operations of threads on a register that sometimes loses writes, and checks the history:
 //! `cargo run -p perjury-checker --example record`.
 
 use std::error::Error;

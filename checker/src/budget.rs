@@ -1,19 +1,19 @@
-//! How much a check may cost before it answers `unknown`.
+//! Resource limits, after which a check returns `unknown`.
 //!
-//! Deciding linearizability is NP-complete in general, so every search runs under a budget: configurations
-//! explored, bytes of memo, and time. States and bytes are charged to each key apart, so that the answer does
-//! not depend on how keys are spread over threads; time is the caller's to measure.
+//! Checking linearizability is NP-complete, so every search has limits on explored states (*configurations*), memory and time.
+//! States and memory are charged per key, so the verdict does not depend on how keys are assigned to threads. The caller
+//! supplies the clock.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Limits of a check. Cloning shares the clock.
+/// The limits of a check. Clones share the clock.
 #[derive(Clone)]
 pub struct Budget {
-    /// Configurations that the search of one key may explore.
+    /// The maximum number of configurations that the search of one key explores.
     pub states: u64,
-    /// Bytes that the memo of one key's search may hold.
+    /// The maximum memory that the search of one key uses, in bytes.
     pub bytes: u64,
     expired: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
     /// The time since the check began, where the caller measures it.
@@ -29,7 +29,7 @@ struct MemoryLimit {
 }
 
 impl Budget {
-    /// No limit at all.
+    /// Creates a budget without limits.
     pub fn unlimited() -> Self {
         Budget {
             states: u64::MAX,
@@ -40,28 +40,28 @@ impl Budget {
         }
     }
 
-    /// The same budget with another limit on configurations.
+    /// Sets the limit on configurations per key.
     #[must_use]
     pub fn with_states(mut self, states: u64) -> Self {
         self.states = states;
         self
     }
 
-    /// The same budget with another limit on memory, in bytes.
+    /// Sets the limit on memory per key, in bytes.
     #[must_use]
     pub fn with_bytes(mut self, bytes: u64) -> Self {
         self.bytes = bytes;
         self
     }
 
-    /// The same budget, spent as soon as `expired` answers true. It is asked now and then, from any thread.
+    /// Ends the check once `expired` returns true. It is polled periodically, from any thread.
     #[must_use]
     pub fn until(mut self, expired: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.expired = Some(Arc::new(expired));
         self
     }
 
-    /// The same budget, spent when `elapsed` (since the check began) exceeds `limit`.
+    /// Ends the check once `elapsed`, the time since the check began, exceeds `limit`.
     #[must_use]
     pub fn within(self, limit: Duration, elapsed: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         let clock: Arc<dyn Fn() -> Duration + Send + Sync> = Arc::new(elapsed);
@@ -72,8 +72,8 @@ impl Budget {
         }
     }
 
-    /// The same budget, spent as well when the process holds more than `limit` bytes; `held` measures that, now and then,
-    /// from any thread.
+    /// Also ends the check once the process uses more than `limit` bytes. `held` returns the current usage, and is polled
+    /// periodically from any thread.
     #[must_use]
     pub fn within_memory(mut self, limit: u64, held: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         self.memory = Some(MemoryLimit {
@@ -99,7 +99,7 @@ impl Budget {
         }
     }
 
-    /// Whether the time is up, or the memory.
+    /// Whether the time limit or the process's memory limit has been reached.
     pub fn expired(&self) -> bool {
         self.exhausted_limit().is_some()
     }
@@ -115,7 +115,7 @@ impl Budget {
 }
 
 impl Default for Budget {
-    /// Fifty million configurations and one gibibyte a key, no time limit.
+    /// Fifty million configurations and 1 GiB per key, and no time limit.
     fn default() -> Self {
         Budget {
             states: 50_000_000,
@@ -151,9 +151,9 @@ pub enum Spent {
 impl fmt::Display for Spent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Spent::States(limit) => write!(f, "the limit of {limit} configurations was reached"),
+            Spent::States(limit) => write!(f, "the limit of {limit} search states was reached"),
             Spent::Bytes(limit) => write!(f, "the limit of {} MiB of memory was reached", limit >> 20),
-            Spent::Time => f.write_str("the time was up"),
+            Spent::Time => f.write_str("the time limit was reached"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The entry point: linearizability, and the weaker properties of the keys that lack it.
+//! The entry point: checks linearizability, then weaker models for the keys that violate it.
 
 use crate::history::History;
 use crate::levels;
@@ -6,10 +6,10 @@ use crate::linearizability::{Options, check_keys, map_in_parallel, partition_by_
 use crate::models::Model;
 use crate::verdict::Finding;
 
-/// Decides whether a history is linearizable for a model, key by key.
+/// Checks whether a history is linearizable with respect to a model, key by key.
 ///
-/// Operations of which nothing can be concluded (reads that failed or never completed, writes that failed) are
-/// left out. A history with an operation that the model does not know is at best `unknown`.
+/// Operations that constrain nothing, such as failed writes and failed or indeterminate reads, are ignored. If the model does
+/// not support an operation, the verdict is at best `unknown`.
 pub fn check<M: Model>(history: &History, model: &M, options: &Options) -> Finding {
     let checked = check_keys(history, model, options);
     if !options.levels || checked.invalid.is_empty() {

@@ -1,16 +1,15 @@
-//! Whether a store whose reads may be old comes together in the end.
+//! Checks that the replicas of an eventually consistent store converge.
 //!
-//! Once nothing is written any more, and time has passed, every node has to return the same of a key; and not a value
-//! that an acknowledged write at the same node has replaced. Of writes at different nodes either may stay.
-//! A removal is a write of nil, so that what was removed must not come back.
+//! Once writes have stopped and enough time has passed, all nodes must return the same value for a key. That value must not
+//! have been replaced by an acknowledged write at the same node. Of writes at different nodes, either may win. A delete counts
+//! as a write of nil, so a deleted value must not reappear.
 //!
 //! ```text
 //!  n1  [─ write 1 ─] [─ write 2 ─]                          [─ read 2 ─]
 //!  n2                                  …time passes…        [─ read 1 ─]     nodes that do not agree
 //! ```
 //!
-//! The reads that count are those that began so long after the last write had ended, and after the last fault, as nodes may
-//! take to agree.
+//! Only reads that began at least the convergence time after the last write and the last fault are checked.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +21,8 @@ use crate::words;
 /// Keys whose violations are shown, at most.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges what is read of each key when nothing has been written or broken for `rest_ns` nanoseconds. Values were written
-/// once each. O(n log n), but for many writes to one key.
+/// Checks the reads that began at least `rest_ns` nanoseconds after the last write and the last fault. Written values must be
+/// unique. Takes O(n log n) unless a key has many writes.
 pub fn check(history: &History, rest_ns: u64) -> Finding {
     let writes = history.operations.iter().filter(|one| !is_read(one));
     let ended = writes.map(|write| write.completion.at.unwrap_or(write.invoked));
@@ -54,10 +53,7 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
         if let Some((operations, why)) = find_violation(&writes, &last) {
             broken += 1;
             if witnesses.len() < MAX_WITNESSES {
-                let mut story: Vec<String> = operations
-                    .iter()
-                    .map(|one| words::describe_operation(one))
-                    .collect();
+                let mut story = words::describe_operations(operations.iter().copied());
                 story.push(words::capitalize(&why));
                 witnesses.push(Witness {
                     key: Some(key.clone()),
@@ -73,18 +69,22 @@ pub fn check(history: &History, rest_ns: u64) -> Finding {
         .first()
         .and_then(|witness: &Witness| witness.story.last());
     let (verdict, sentence) = match first {
-        Some(why) if broken == 1 => (Verdict::Invalid, why.clone()),
         Some(why) => (
             Verdict::Invalid,
-            format!("{why} {} other keys are as wrong.", broken - 1),
+            format!(
+                "Replicas did not converge to the latest write on {}. {why}",
+                words::count(broken, "key")
+            ),
         ),
         None if judged == 0 => {
-            let why = "Not decided: nothing was read long enough after the last write.";
+            let why = "Not decided: no read began long enough after the last write.";
             (Verdict::Unknown, why.to_owned())
         }
         None => {
-            let sentence =
-                format!("In the end all of {judged} reads agreed, and nothing acknowledged was missing.");
+            let sentence = format!(
+                "Replicas converged, and no acknowledged write is missing from {}.",
+                words::count(judged, "final read")
+            );
             (Verdict::Valid, sentence)
         }
     };
@@ -114,7 +114,7 @@ fn find_violation<'h>(
     });
     if let Some((write, read)) = lost {
         let why = format!(
-            "{} returned {} in the end, though {} had replaced that and was acknowledged.",
+            "{} returned {} as the final value, but {} had replaced it and was acknowledged.",
             words::name_operation(read),
             words::short_value(&read.completion.value),
             words::name_operation(write)
@@ -128,7 +128,7 @@ fn find_violation<'h>(
         .find(|read| read.completion.value != last[0].completion.value);
     other.filter(|_| settled).map(|other| {
         let why = format!(
-            "{} returned {} in the end, and {} returned {}: nodes that do not agree.",
+            "{} returned {} as the final value, but {} returned {}.",
             words::name_operation(last[0]),
             words::short_value(&last[0].completion.value),
             words::name_operation(other),

@@ -1,11 +1,11 @@
-//! Whether a failure detector is complete and accurate, judged by the members' lists that clients read.
+//! Checks the completeness and accuracy of a failure detector, from the membership lists that clients read.
 //!
-//! A list is a read of [`MEMBERS_KEY`] that returns `[["alive", 1, 2], ["suspected"], ["failed", 3]]`. No detector can tell
-//! a slow node from a dead one, so lists are held against the [`Outage`]s that are known to have happened:
+//! A membership list is a read of [`MEMBERS_KEY`] that returns `[["alive", 1, 2], ["suspected"], ["failed", 3]]`. No detector
+//! can distinguish a slow node from a dead one, so the lists are compared with the known [`Outage`]s:
 //!
-//! - **Complete:** a node that has been down for longer than the bound, with nothing else broken, is listed as failed.
-//! - **Accurate:** a node is listed as failed, or not at all, only if it was down or cut off from enough others. That excuse
-//!   ends when nothing has been broken for as long as the bound.
+//! - **Completeness:** a node that has been down for longer than the bound, with no other fault active, is listed as failed.
+//! - **Accuracy:** a node is listed as failed, or omitted, only if it was down or partitioned from enough other nodes. This
+//!   allowance ends once no fault has been active for the duration of the bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,21 +13,21 @@ use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// The key under which a node lists the members.
+/// The key whose value is a node's membership list.
 pub const MEMBERS_KEY: &str = "_members";
 
-/// The promises of a failure detector.
+/// The parameters of a failure detector's guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Detector {
-    /// The members are the nodes from 1 to this.
+    /// The number of members, which are numbered from 1.
     pub nodes: u16,
-    /// How many members must miss a node for it to be declared failed.
+    /// The number of members that must lose contact with a node before it is declared failed.
     pub quorum: usize,
-    /// The time to notice a failure everywhere, or its end, in nanoseconds.
+    /// The time within which all members must detect a failure or a recovery, in nanoseconds.
     pub bound_ns: u64,
 }
 
-/// A time in which something was broken, in nanoseconds since the start.
+/// An interval in which a fault was active, in nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outage {
     /// When it began.
@@ -41,9 +41,9 @@ pub struct Outage {
 /// The effect of an outage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// These nodes did not run.
+    /// These nodes were not running.
     Down(BTreeSet<u16>),
-    /// These links were cut, in one direction at least.
+    /// These links were cut in at least one direction.
     Cut(Vec<(u16, u16)>),
     /// Any node may have seemed dead.
     Unknown,
@@ -121,7 +121,7 @@ fn listed_nodes(list: &Operation, headings: &[&str]) -> BTreeSet<u16> {
     nodes
 }
 
-/// Judges the members' lists of a history; none if the outages leave no list of which anything is promised.
+/// Checks the membership lists of a history. Returns `None` if the outages leave no list to which a guarantee applies.
 pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Option<Finding> {
     let mut outages: Vec<&Outage> = outages.iter().collect();
     outages.sort_by_key(|outage| outage.from);
@@ -162,20 +162,27 @@ pub fn check(history: &History, outages: &[Outage], detector: &Detector) -> Opti
         accurate += usize::from(healthy.peek().is_some());
         let living = listed_nodes(list, &["alive", "suspected"]);
         if let Some(node) = healthy.find(|node| !living.contains(node)) {
-            let why =
-                format!("Node n{node} ran and could be reached, and {observer} took it for dead or gone.");
+            let why = format!(
+                "Node n{node} was running and reachable, but {observer} listed it as failed or omitted \
+                 it."
+            );
             return Some(build_finding(why, accurate + complete, Some(list)));
         }
     }
     let bound = words::duration(detector.bound_ns);
     let accuracy = match accurate {
-        0 => "Accuracy was not tested: faults excuse every list.".to_owned(),
-        _ => format!("None of {accurate} members' lists took a reachable node for dead."),
+        0 => "Accuracy was not tested: during every read of the membership, any node could have seemed dead."
+            .to_owned(),
+        _ => format!(
+            "No reachable node was declared failed in {}.",
+            words::count(accurate, "membership list")
+        ),
     };
     let completeness = match complete {
-        0 => format!("Completeness was not tested: no node was down for over {bound} with all else whole."),
+        0 => format!("Completeness was not tested: no node was down for over {bound} without another fault."),
         _ => format!(
-            "All {complete} lists that were read over {bound} after a node went down named it as failed."
+            "Every node that had been down for over {bound} was listed as failed, in {}.",
+            words::count(complete, "list")
         ),
     };
     (accurate + complete > 0)
@@ -195,6 +202,6 @@ fn build_finding(sentence: String, lists: usize, wrong: Option<&Operation>) -> F
     } else {
         Verdict::Valid
     };
-    Finding::new("failure detection", verdict, sentence, "members' lists")
+    Finding::new("failure detection", verdict, sentence, "membership lists")
         .with_evidence(lists as u64, Vec::from_iter(witness))
 }

@@ -1,9 +1,9 @@
-//! Judges a history that others recorded, where it can be read in more than one way.
+//! Checks external histories that have more than one interpretation.
 //!
-//! What a recorder meant is not always written down: whether `null` is what a read found or what nobody kept, whether a
-//! pair begins with a key, whether a queue promised to keep order. Then the history is judged in both ways. One that holds
-//! in the stricter reading holds in the other, too; one that is violated in the laxer is violated in both. Where the two
-//! differ, nothing is decided, and the finding names what would decide it.
+//! A file does not always say whether `null` means an absent key or an unrecorded value, whether a pair starts with a key, or
+//! whether a queue guarantees FIFO order. The history is then checked under both interpretations. If it is valid under the
+//! stricter one, or invalid under the looser one, the choice does not matter. Otherwise the verdict is `unknown`, and the
+//! finding names the option that settles it.
 //!
 //! ```
 //! use perjury_checker::{Options, Verdict, formats, judging::{Question, judge}};
@@ -33,7 +33,7 @@ use crate::recorded::{finals, mark_unknown, queues};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// The user's choices for a check; the rest is told from the history.
+/// The user's choices for a check. Those left as `None` are inferred from the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Question {
     /// The model.
@@ -46,37 +46,37 @@ pub struct Question {
     pub keys: Option<Keys>,
 }
 
-/// A finding, and how the history was read for it.
+/// A finding, with the interpretation of the history that it is based on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
     /// The finding.
     pub finding: Finding,
-    /// The choices that were made for the user.
+    /// The choices that were inferred.
     pub read_as: ReadAs,
 }
 
-/// How a history was read, as far as that was a choice.
+/// The inferred choices for interpreting a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReadAs {
-    /// The format that was recognised.
+    /// The detected format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<&'static str>,
-    /// The model that the operations belong to.
+    /// The detected model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub model: Option<&'static str>,
-    /// `values` if keys were taken out of `[key value]`.
+    /// `values` if keys were extracted from `[key value]` pairs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<&'static str>,
-    /// By what events were put in order: `index` or `time`.
+    /// The field by which events were sorted: `index` or `time`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<String>,
-    /// The meaning that reads of null were given: `absent`, `unknown` or `either`.
+    /// The meaning given to reads of null: `absent`, `unknown` or `either`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nil_read: Option<&'static str>,
-    /// The second of the file's clock from which times are counted.
+    /// The offset subtracted from the file's times, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_origin_s: Option<u64>,
-    /// Whether operations only told their end.
+    /// Whether the file has completions but no invocations.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub completions_only: bool,
 }
@@ -86,17 +86,17 @@ impl fmt::Display for ReadAs {
         let mut told = Vec::new();
         told.extend(self.format.map(|format| format!("format {format}")));
         told.extend(self.model.map(|model| format!("model {model}")));
-        told.extend(self.keys.map(|_| "keys taken out of [key value]".to_owned()));
+        told.extend(self.keys.map(|_| "keys taken from [key value] pairs".to_owned()));
         told.extend(
             self.order
                 .as_ref()
-                .map(|order| format!("events put in order by {order}")),
+                .map(|order| format!("events sorted by {order}")),
         );
         told.extend(self.nil_read.map(|meaning| {
             let meaning = match meaning {
-                "absent" => "nothing was there",
+                "the key was absent" => "nothing was there",
                 "unknown" => "not recorded",
-                _ => "either nothing was there or it was not recorded",
+                _ => "either the key was absent or the value was not recorded",
             };
             format!("a read of null: {meaning}")
         }));
@@ -106,17 +106,17 @@ impl fmt::Display for ReadAs {
         );
         if self.completions_only {
             told.push(
-                "only completions, which may have begun at any time since their process was free".to_owned(),
+                "completions only (each operation may have begun as soon as its process was idle)".to_owned(),
             );
         }
         f.write_str(&told.join(" · "))
     }
 }
 
-/// Judges a history as it was read.
+/// Checks a history under every interpretation that `question` leaves open.
 ///
 /// # Errors
-/// If no model is asked for, and none fits the operations.
+/// Fails if no model is given and none fits the operations.
 pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
     let judgement = judge_by_keys(reading, question, options)?;
     let Some(in_order) = &reading.in_order else {
@@ -132,19 +132,19 @@ pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Resul
     })
 }
 
-/// Combines the findings on both readings of a file whose order is open: `loose` on [`Reading::history`], `strict` on
-/// [`Reading::in_order`]. Where they differ, the result is unknown and names the option that decides.
+/// Combines the findings for a file whose event order is ambiguous: `loose` for [`Reading::history`] and `strict` for
+/// [`Reading::in_order`]. If they differ, the result is `unknown` and names the option that settles it.
 pub fn reconcile_orders(reading: &Reading, loose: Finding, strict: Finding) -> Finding {
     let why = match reading.completions_only {
-        true => "no operation tells when it began",
-        false => "some events have the same time",
+        true => "the history has no invocations",
+        false => "some events have the same timestamp",
     };
     let sentence = match (loose.verdict, strict.verdict) {
         (Verdict::Unknown, Verdict::Valid) => return strict,
         (Verdict::Valid, Verdict::Unknown) => strict.sentence,
         (Verdict::Valid, Verdict::Invalid) => format!(
-            "Not decided: {why}. If they happened in the order in which they stand, this is a violation: {} If they \
-             overlapped, all is well. --in-order says that they did not.",
+            "Not decided: {why}. If the operations overlapped, the history is valid. If they ran in file \
+             order, this is a violation: {} Pass --in-order if they ran in file order.",
             strict.sentence
         ),
         _ => return loose,
@@ -182,8 +182,8 @@ fn judge_by_keys(
     }
     let told = |judgement: &Judgement| judgement.finding.verdict.to_string();
     let sentence = format!(
-        "Not decided: the values are pairs, which may begin with a key. As they stand the history is {}, with the keys taken \
-         out it is {}; --keys field or --keys values decides.",
+        "Not decided: the values are pairs that may start with a key. The history is {} if they are plain \
+         values, and {} if they are [key value] pairs. Pass --keys field or --keys values.",
         told(&whole),
         told(&by_key)
     );
@@ -266,8 +266,8 @@ impl<'a> Interpretation<'a> {
         if finding.verdict == Verdict::Invalid && self.reading.blind > 0 {
             finding.verdict = Verdict::Unknown;
             finding.sentence = format!(
-                "Not decided: {} with an unknown outcome do not tell what they would have written, which may explain \
-                 this: {}",
+                "Not decided: the value to write is missing from {} with an unknown outcome. That may \
+                 explain this violation: {}",
                 words::count(self.reading.blind, "operation"),
                 finding.sentence
             );
@@ -327,12 +327,12 @@ impl<'a> Interpretation<'a> {
                 if finals::check_eventual_counter(self.history, initial).verdict != Verdict::Valid {
                     return None;
                 }
-                let reason = "earlier reads are stale, but the final reads are right; --model counter or --model \
-                              g-counter (eventual consistency) decides";
+                let reason = "earlier reads are stale, but the final reads are correct. Pass --model counter, or \
+                 --model g-counter for eventual consistency";
                 Some(match finals::has_marked_reads(self.history) {
                     true => mark_unknown(finding.clone(), reason),
                     false => with_hint(
-                        "The last reads are right: for eventual consistency, use --model g-counter.",
+                        "The final reads are correct: for eventual consistency, use --model g-counter.",
                     ),
                 })
             }
@@ -363,8 +363,9 @@ impl<'a> Interpretation<'a> {
             return (strict, Some(NilRead::Absent));
         }
         let sentence = format!(
-            "Not decided: it depends on {} of null. If null says that nothing was there, this is a violation: {} If it \
-             says that the value was not recorded, all is well. --nil-read absent or --nil-read unknown decides.",
+            "Not decided: the verdict depends on {} of null. If null means that the value was not \
+             recorded, the history is valid. If it means that the key was absent, this is a violation: {} \
+             Pass --nil-read absent or --nil-read unknown.",
             words::count(silent, "read"),
             strict.sentence
         );
@@ -395,8 +396,8 @@ impl<'a> Interpretation<'a> {
         Finding {
             verdict: Verdict::Unknown,
             sentence: format!(
-                "Not decided: every value came out once, but not in the order in which they went in. {} --model {} or \
-                 --model {weaker} decides.",
+                "Not decided: the history is valid for an unordered queue, but not for a FIFO queue. {} \
+                 Pass --model {} or --model {weaker}.",
                 finding.sentence, self.model
             ),
             levels: Vec::new(),
@@ -433,7 +434,7 @@ fn why_vacuous(history: &History, model: ModelName, nil_read: NilRead) -> Option
     };
     let is_lock = matches!(model, ModelName::Mutex | ModelName::FencedLock | ModelName::Lease);
     if !history.operations.iter().any(observes) {
-        Some("no operation that succeeded observed the state, as a read does")
+        Some("no read or other operation that observes the state succeeded")
     } else if !is_lock && !history.operations.iter().any(has_value) {
         Some("no value was written or read")
     } else {

@@ -1,10 +1,9 @@
-//! Leases: `acquire`, `renew`, `release`; holders exclude each other in time.
+//! Checks mutual exclusion of leases, which support `acquire`, `renew` and `release`.
 //!
-//! A lease is a lock that ends by itself (Gray and Cheriton, 1989). `acquire` and `renew` are granted for a length of
-//! time: the completion's value or, if that is none, the argument, an integer of nanoseconds on the history's clock.
-//! A careful holder counts from the moment at which it asked, since it cannot know when in between it was granted. So
-//! it holds the lease for certain from the completion of the grant until the length has passed since the invocation,
-//! or until it asks to release it, if that is earlier:
+//! A lease is a lock that expires (Gray and Cheriton, 1989). `acquire` and `renew` grant it for a duration in nanoseconds on
+//! the history's clock, taken from the completion's value or else from the argument. A holder cannot know when during its
+//! request the lease was granted, so it must count from the invocation. It definitely holds the lease from the completion until
+//! the duration has passed since the invocation, or until it invokes a release, whichever is earlier:
 //!
 //! ```text
 //!  process 0   [─ acquire 100 ms ─]
@@ -14,9 +13,9 @@
 //!                                                            ├── holds it, too: broken
 //! ```
 //!
-//! The history is broken exactly if two processes hold a lease for certain at the same time. That does not depend on
-//! when in its window the store granted or released it: it held for all of that time whatever the instant was. A
-//! grant whose outcome is unknown binds nobody, since its process does not act on it.
+//! The history is invalid if and only if two processes definitely hold a lease at the same time. This does not depend on when,
+//! within an operation's window, the store granted or released the lease. Indeterminate grants are ignored, because their
+//! processes do not act on them.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +26,7 @@ use crate::words;
 /// The most witnesses that a finding carries.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges every key's lease.
+/// Checks the lease of every key.
 pub fn check(history: &History) -> Finding {
     let mut keys: BTreeMap<Option<&Key>, Lease> = BTreeMap::new();
     let mut unknown = Vec::new();
@@ -42,7 +41,7 @@ pub fn check(history: &History) -> Finding {
     };
     let grants: usize = keys.values().map(|lease| lease.grants.len()).sum();
     if grants > 0 && !history.operations.iter().any(timed) {
-        unknown.push("the history has no times".to_owned());
+        unknown.push("the history has no timestamps".to_owned());
     }
     let (mut violations, mut witnesses) = (0u64, Vec::new());
     for (key, lease) in &mut keys {
@@ -59,14 +58,18 @@ pub fn check(history: &History) -> Finding {
         _ => Verdict::Invalid,
     };
     let sentence = match verdict {
-        Verdict::Valid => format!("No two processes held a lease at the same time in {grants} grants."),
+        Verdict::Valid => format!(
+            "No two processes held a lease at the same time in {}.",
+            words::count(grants, "grant")
+        ),
         Verdict::Unknown => words::describe_undecided(&unknown),
         Verdict::Invalid => {
             let first: Option<&Witness> = witnesses.first();
             let story = first.and_then(|witness| witness.story.last().cloned());
-            let of = if violations == 1 { "time" } else { "times" };
+
             format!(
-                "{violations} {of} a lease was granted while another process held it for certain. {}",
+                "A lease was granted {} while another process still held it. {}",
+                words::count(violations, "time"),
                 story.unwrap_or_default()
             )
         }
@@ -110,12 +113,15 @@ impl<'h> Lease<'h> {
                     (&completion.value, &operation.argument)
                 else {
                     return Err(format!(
-                        "operation {} does not say how long the lease is",
+                        "operation {} does not give the duration of the lease",
                         operation.id
                     ));
                 };
                 let length = u64::try_from(*length).map_err(|_| {
-                    format!("operation {} is for {length} ns, less than nothing", operation.id)
+                    format!(
+                        "operation {} has a negative lease duration of {length} ns",
+                        operation.id
+                    )
                 })?;
                 self.grants.push(Grant {
                     operation,
@@ -130,7 +136,7 @@ impl<'h> Lease<'h> {
                     self.strange = Some(self.strange.map_or(since, |earliest| earliest.min(since)));
                 }
                 return Err(format!(
-                    "operation {} is `{other}`, which a lease does not have",
+                    "operation {} is `{other}`, which is not a lease operation",
                     operation.id
                 ));
             }
@@ -192,23 +198,29 @@ fn explain(key: Option<&Key>, first: &Grant, second: &Grant) -> Witness {
     operations.extend(first.released.into_iter().chain(second.released));
     operations.sort_by_key(|operation| operation.id);
     operations.dedup_by_key(|operation| operation.id);
+    let moments = operations
+        .iter()
+        .flat_map(|one| [Some(one.invoked), one.completion.at])
+        .flatten();
+    let precision = words::Precision::of_times(moments.map(|at| at.time).chain([first.until, second.until]));
     let mut story: Vec<String> = operations
         .iter()
-        .map(|operation| words::describe_operation(operation))
+        .map(|one| precision.describe_operation(one))
         .collect();
     let end = |grant: &Grant| match grant.released {
-        Some(_) => "when it asked to release it",
-        None => "when its length had passed since it asked",
+        Some(_) => "when it invoked the release",
+        None => "the earliest time at which it could expire",
     };
     story.push(format!(
-        "Process {} held the lease from {} until {}, {}; process {} held it from {} until {}: for {} both did.",
+        "Process {} held the lease from {} until {}, {}; process {} held it from {} until {}: an overlap \
+         of {}.",
         first.operation.process,
-        words::format_seconds(first.from),
-        words::format_seconds(first.until),
+        precision.seconds(first.from),
+        precision.seconds(first.until),
         end(first),
         second.operation.process,
-        words::format_seconds(second.from),
-        words::format_seconds(second.until),
+        precision.seconds(second.from),
+        precision.seconds(second.until),
         words::duration(first.until.min(second.until) - second.from),
     ));
     Witness {

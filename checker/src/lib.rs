@@ -1,18 +1,19 @@
-//! Checkers that decide what a history proves.
+//! Consistency checkers for histories of concurrent and distributed systems: linearizability, transaction isolation levels and
+//! weaker consistency models.
 //!
-//! A [`History`] is the only evidence: the operations that clients invoked and how each completed. A checker
-//! decides what it proves and answers with a [`Finding`]: `valid`, `invalid` with a witness, or `unknown` with
-//! the reason. This crate does no I/O and knows nothing of how the history came about.
+//! A [`History`] lists the operations that clients invoked and how each one completed. A checker takes a history and returns a
+//! [`Finding`]: `valid`, `invalid` with a counterexample (a [`Witness`]), or `unknown` with the reason. The crate opens no
+//! files, reads no clock, and does not depend on how the history was recorded.
 //!
-//! # In ten lines
+//! # Checking a register
 //!
-//! Clients of a register: one wrote 7, and a read that began later found nothing.
+//! One client wrote 7, and a read that began later returned nil:
 //!
 //! ```
 //! use perjury_checker::{HistoryBuilder, Options, Outcome, Value, Verdict, check, models::Cell};
 //!
 //! let mut recorder = HistoryBuilder::default();
-//! recorder.invoke(0, 1_000, "write", "x", 7)?; // process, nanoseconds, what, key, argument
+//! recorder.invoke(0, 1_000, "write", "x", 7)?; // process, nanoseconds, function, key, argument
 //! recorder.complete(0, 2_000, Outcome::Ok, 7)?;
 //! recorder.invoke(1, 3_000, "read", "x", Value::Nil)?;
 //! recorder.complete(1, 4_000, Outcome::Ok, Value::Nil)?;
@@ -23,8 +24,10 @@
 //! # Ok::<(), perjury_checker::HistoryError>(())
 //! ```
 //!
-//! A history that anything wrote ([`formats`] says what is understood), from a file's reader just as from these bytes. Two
-//! processes compare and set, from the same value, and both succeed:
+//! # Checking a recorded history
+//!
+//! [`formats`] reads the histories of Jepsen, Knossos, Elle, Porcupine and others from any buffered reader. Here two
+//! compare-and-sets from the same value both succeed:
 //!
 //! ```
 //! use perjury_checker::{Options, Verdict, formats, models::ModelName};
@@ -34,14 +37,17 @@
 //! {:process 0, :type :ok, :f :cas, :value [0 1]}
 //! {:process 1, :type :ok, :f :cas, :value [0 2]}
 //! ";
-//! let parsed = formats::read(file.as_bytes(), None)?; // none: the format is recognised
+//! let parsed = formats::read(file.as_bytes(), None)?; // None: detect the format
 //! let finding = ModelName::CasRegister.check(&parsed.history, &parsed.options, &Options::default());
 //! println!("{}: {}", finding.verdict, finding.sentence);
 //! assert_eq!(finding.verdict, Verdict::Invalid);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! An object of your own takes four small functions; here a register that keeps the greatest value:
+//! # Writing a model
+//!
+//! A custom [`Model`](models::Model) needs a name and four small functions. This one is a register that keeps the largest
+//! value:
 //!
 //! ```
 //! use perjury_checker::models::{Model, Unsupported};
@@ -68,7 +74,7 @@
 //!     fn action(&self, operation: &Operation) -> Result<Option<Did>, Unsupported> {
 //!         let completion = &operation.completion;
 //!         Ok(match (operation.f.name(), completion.outcome, &operation.argument, &completion.value) {
-//!             (_, Outcome::Fail, ..) | ("read", Outcome::Info, ..) => None, // it says nothing
+//!             (_, Outcome::Fail, ..) | ("read", Outcome::Info, ..) => None, // no constraint
 //!             ("raise", _, Value::Int(to), _) => Some(Did::Raise(*to)),
 //!             ("read", _, _, Value::Int(saw)) => Some(Did::Read(*saw)),
 //!             _ => return Err(Unsupported::value(operation)),
@@ -77,7 +83,7 @@
 //!     fn step(&self, state: &i64, action: &Did) -> Option<i64> {
 //!         match action {
 //!             Did::Raise(to) => Some(*to.max(state)),
-//!             Did::Read(saw) => (saw == state).then_some(*state), // none: it cannot have happened here
+//!             Did::Read(saw) => (saw == state).then_some(*state), // None: illegal in this state
 //!         }
 //!     }
 //!     fn describe(&self, state: &i64) -> Value {
@@ -86,7 +92,7 @@
 //! }
 //!
 //! let mut recorder = HistoryBuilder::default();
-//! recorder.invoke(0, 0, "raise", "m", 5)?; // it never completes: it may have happened, or not
+//! recorder.invoke(0, 0, "raise", "m", 5)?; // never completes, so it may or may not take effect
 //! recorder.invoke(1, 1, "read", "m", Value::Nil)?;
 //! recorder.complete(1, 2, Outcome::Ok, 5)?;
 //! recorder.invoke(1, 3, "read", "m", Value::Nil)?;
@@ -96,61 +102,68 @@
 //! # Ok::<(), perjury_checker::HistoryError>(())
 //! ```
 //!
-//! # What linearizability is
+//! # Linearizability
 //!
-//! Operations take time, and they overlap. An object is *linearizable* (Herlihy and Wing, 1990) if each operation
-//! appears to take effect at one instant between its invocation and its completion: then clients cannot tell it
-//! from an object that serves one operation at a time. To check a history is to look for such instants:
+//! An object is *linearizable* (Herlihy and Wing, 1990) if each operation appears to take effect at one instant between its
+//! invocation and its completion. Clients then cannot distinguish it from an object that executes one operation at a time.
+//! Checking a history means searching for such instants:
 //!
 //! ```text
 //!  process 0   [──── write 1 ────]
 //!  process 1      [────── write 2 ──────]
 //!  process 2           [─ read 2 ─]   [─ read 1 ─]       linearizable:
 //!                    ▲    ▲     ▲            ▲
-//!                    2  read 2  1          read 1        2 is written first, although 1 was asked for first
+//!                    2  read 2  1          read 1        2 takes effect first, although 1 was invoked first
 //! ```
 //!
-//! Where operations follow each other in real time, there is no choice, and a result can be a lie:
+//! Operations that do not overlap must take effect in real-time order:
 //!
 //! ```text
 //!  process 0   [─ write 1 ─]   [─ write 2 ─]
 //!  process 1                                  [─ read 1 ─]     not linearizable: a stale read
 //! ```
 //!
-//! An operation whose client never heard of it again may take effect at any later time, or never:
+//! An *indeterminate* operation, such as one that timed out, may take effect at any later time, or never:
 //!
 //! ```text
 //!  process 0   [─ write 1 ─]
 //!  process 1                  [─ write 2 ─ …
-//!  process 2                                [─ read 1 ─]   [─ read 2 ─]     linearizable: 2 took its time
-//!  process 2                                [─ read 2 ─]   [─ read 1 ─]     not: 2 was there, and nobody wrote 1 again
+//!  process 2                                [─ read 1 ─]   [─ read 2 ─]     linearizable: 2 took effect late
+//!  process 2                                [─ read 2 ─]   [─ read 1 ─]     not linearizable: 1 was not written again
 //! ```
 //!
-//! And a compare-and-set that failed is evidence, too: at some instant of its window the value was another one.
+//! A compare-and-set that failed its comparison also constrains the history: at some instant during the operation, the value
+//! differed from the expected one.
 //!
 //! ```text
 //!  process 0   [─ write 1 ─]
-//!  process 1                  [─ cas 1→2 failed ─]      not linearizable: the value was 1 all the time
+//!  process 1                  [─ cas 1→2 failed ─]      not linearizable: the value was 1 throughout
 //! ```
 //!
-//! [`linearizability`] tells by which methods this is decided, when each applies, what it costs and where it comes
-//! from; [`models`] what a model is; [`Witness`] what a violation comes with. A valid history shows its order if
-//! asked ([`Options::linearizations`]), which [`verify`] verifies by the definition above.
+//! [`linearizability`] describes the algorithms, with their conditions, costs and sources. [`models`] describes models, and
+//! [`Witness`] counterexamples. With [`Options::linearizations`], a valid finding includes a linearization, which [`verify`]
+//! checks independently against the definition.
 //!
-//! # What judges what
+//! # Checkers
 //!
-//! | checker | property |
+//! | module | checks |
 //! |---|---|
-//! | [`linearizability`] | registers, lists, key-value, locks, queues, stacks, sets, or any [`models::Model`] |
-//! | [`sets`] | nothing that was added is lost, doubled or made up |
-//! | [`counter`] | every read is within what the increments allow |
-//! | [`quorum`] | registers that are kept by quorums, or read at one replica: regularity, sequential consistency, who took part, how stale reads are |
-//! | [`cap`] | whether a store stayed consistent or available in a partition |
-//! | [`detection`] | members' lists name the nodes that are down, and no others |
-//! | [`convergence`] | nodes that may be behind agree in the end, and nothing acknowledged is missing |
+//! | [`linearizability`] | registers, lists, key-value stores, locks, queues, stacks, sets, or any [`models::Model`] |
+//! | [`transactions`] | isolation levels from read uncommitted to strict serializability; bank transfers; long forks |
+//! | [`levels`] | which weaker models a history that is not linearizable still satisfies |
+//! | [`sets`] | no element is lost, duplicated or read without having been added |
+//! | [`counter`] | every read is within the bounds set by the increments |
+//! | [`replicated`] | sets, lists and counters on replicas that may lag: stale reads as distinct from lost writes |
+//! | [`quorum`] | quorum registers: regularity, sequential consistency, quorum membership and staleness |
+//! | [`cap`] | whether a store stayed consistent or available during a partition |
+//! | [`detection`] | a failure detector is complete and accurate |
+//! | [`convergence`] | replicas eventually agree, and no acknowledged write is missing |
 //! | [`leases`] | no two processes hold a lease at the same time |
-//! | [`unique_ids`] | no id is given out twice |
-//! | [`commitment`] | a transaction over several rows happens wholly or not at all; money is moved, and neither made nor lost |
+//! | [`unique_ids`] | no id is generated twice |
+//! | [`commitment`] | atomic commitment across rows, and conservation of money in transfers |
+//!
+//! [`judging`] checks a history whose meaning is ambiguous, [`budget`] limits the cost of a check, and [`generate`] produces
+//! histories for tests and benchmarks.
 
 pub mod budget;
 pub mod cap;

@@ -1,23 +1,22 @@
-//! The processes that a finding's sentences name, for a program that wants to rename or link them.
+//! Finds the processes that a finding's text mentions, so that a report can rename or link them.
 //!
-//! The released [`Finding`](crate::Finding) holds its sentences as strings. Whoever shows them asks here, and need not know how they
-//! are worded.
+//! A [`Finding`](crate::Finding) stores its text as plain strings. This module spares callers from depending on the wording.
 
-/// A piece of a sentence.
+/// A part of a sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Span<'a> {
-    /// Words that name no process.
+    /// Text that mentions no process.
     Text(&'a str),
-    /// The name of a process: `process 12`.
+    /// A mention of a process: `process 12`.
     Process {
-        /// Its number.
+        /// The process number.
         number: u64,
         /// Whether it begins a sentence.
         capital: bool,
     },
 }
 
-/// Splits a sentence of a checker at the processes that it names.
+/// Splits a sentence from a finding into text and mentions of processes.
 ///
 /// ```
 /// use perjury_checker::mentions::{Span, split_at_processes};

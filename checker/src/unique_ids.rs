@@ -1,4 +1,4 @@
-//! Unique ids: `generate` never gives out the same id twice, whatever the key.
+//! Checks that `generate` never returns the same id twice, on any key.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::words;
 /// The most witnesses that a finding carries.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges all ids that were given out.
+/// Checks all generated ids for duplicates.
 pub fn check(history: &History) -> Finding {
     let mut ids: BTreeMap<&Value, Vec<&Operation>> = BTreeMap::new();
     let mut unknown = None;
@@ -21,10 +21,7 @@ pub fn check(history: &History) -> Finding {
             );
             unknown = unknown.or(Some(reason));
         } else if operation.completion.outcome == Outcome::Ok && operation.completion.value == Value::Nil {
-            let reason = format!(
-                "operation {} does not tell the id that it was given",
-                operation.id
-            );
+            let reason = format!("operation {} succeeded without returning an id", operation.id);
             unknown = unknown.or(Some(reason));
         } else if operation.completion.outcome == Outcome::Ok {
             ids.entry(&operation.completion.value)
@@ -40,19 +37,22 @@ pub fn check(history: &History) -> Finding {
         .collect();
     doubled.sort_by_key(|(_, by)| by[1].id);
     if given == 0 && unknown.is_none() {
-        unknown = Some("no id was given out".to_owned());
+        unknown = Some("no id was generated".to_owned());
     }
     let (verdict, sentence) = match (&doubled[..], unknown) {
-        ([], None) => (Verdict::Valid, format!("All {given} ids are different.")),
+        ([], None) => (
+            Verdict::Valid,
+            format!("No duplicates among {}.", words::count(given, "id")),
+        ),
         ([], Some(reason)) => (Verdict::Unknown, format!("Not decided: {reason}.")),
         ([(id, by), ..], _) => {
             let others = match doubled.len() - 1 {
                 0 => String::new(),
-                1 => ", and so was another".to_owned(),
-                others => format!(", and so were {others} others"),
+                1 => ", and 1 other id is duplicated".to_owned(),
+                others => format!(", and {others} other ids are duplicated"),
             };
             let sentence = format!(
-                "{} was given out {} times{others}.",
+                "The id {} was generated {} times{others}.",
                 words::short_value(id),
                 by.len()
             );
@@ -61,12 +61,9 @@ pub fn check(history: &History) -> Finding {
     };
     let explain = |(id, by): &(&Value, &Vec<&Operation>)| {
         let pair = &by[..2];
-        let mut story: Vec<String> = pair
-            .iter()
-            .map(|operation| words::describe_operation(operation))
-            .collect();
+        let mut story = words::describe_operations(pair.iter().copied());
         story.push(format!(
-            "The id {} was given out {} times, first to processes {} and {}.",
+            "The id {} was generated {} times, first for processes {} and {}.",
             words::short_value(id),
             by.len(),
             pair[0].process,

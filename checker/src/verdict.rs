@@ -1,4 +1,4 @@
-//! Verdicts, findings and witnesses.
+//! The results of a check: verdicts, findings and counterexamples.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, Key, Operation, Value};
 use crate::words;
 
-/// The decision about a property. Merging verdicts takes the greatest: `invalid` over `unknown` over `valid`.
+/// The result for one property. To merge verdicts, take the maximum: `invalid` outranks `unknown`, which outranks `valid`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// The history has the property.
+    /// The history satisfies the property.
     Valid,
     /// Not decided; the finding's sentence gives the reason.
     Unknown,
@@ -30,33 +30,34 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// One property of a history, judged.
+/// The result of checking one property of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// The property: `linearizability`, `set`, `counter`, …
     pub property: String,
     /// The verdict.
     pub verdict: Verdict,
-    /// One sentence for a person: what holds, what was violated, or why it is unknown.
+    /// A summary for people: what holds, what was violated, or why the verdict is unknown. The first sentence can serve as a
+    /// headline. The wording may change between versions.
     pub sentence: String,
-    /// How it was decided: `zones`, `chains`, `search`, …, with the number of keys each.
+    /// The algorithms that decided it, for diagnostics: `zones (18), search (2)`, with the number of keys for each.
     pub method: String,
-    /// Operations that the checker considered.
+    /// The number of operations that were checked.
     pub operations: u64,
-    /// Configurations that a search explored; 0 for methods that do not search.
+    /// The number of states that the search explored; 0 for methods that do not search.
     pub states: u64,
-    /// Evidence for `invalid`, smallest first; other keys or elements that fail follow.
+    /// Counterexamples for an `invalid` verdict, smallest first.
     pub witnesses: Vec<Witness>,
-    /// For `valid`, where it was asked for: a legal order of each key, in the order of the keys' names.
+    /// A linearization of each key, sorted by key. Set for a `valid` verdict if the options request it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub linearizations: Vec<Linearization>,
-    /// For `invalid`, where it was asked for: which weaker properties the history still has.
+    /// The weaker consistency models and whether each holds. Set for an `invalid` verdict if the options request it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub levels: Vec<Level>,
 }
 
 impl Finding {
-    /// A finding without evidence, of a method that does not search.
+    /// Creates a finding with no counterexamples and all counts at zero.
     pub fn new(
         property: impl Into<String>,
         verdict: Verdict,
@@ -76,66 +77,64 @@ impl Finding {
         }
     }
 
-    /// Sets the number of operations that were considered, and the witnesses.
+    /// Sets the number of checked operations and the counterexamples.
     #[must_use]
     pub fn with_evidence(mut self, operations: u64, witnesses: Vec<Witness>) -> Self {
         (self.operations, self.witnesses) = (operations, witnesses);
         self
     }
 
-    /// How bad a violation is: `Not linearizable; still: regular, monotonic reads.` None where nothing was asked.
+    /// Summarises the weaker models that hold: `Not linearizable; still: regular, monotonic reads.` Returns `None` if none were
+    /// checked.
     pub fn still(&self) -> Option<String> {
         let held = match strongest(&self.levels) {
             _ if self.levels.is_empty() => return None,
             Some(held) => held,
             None if self.levels.iter().any(|level| level.verdict == Verdict::Unknown) => {
-                "nothing weaker that could be decided".to_owned()
+                "no weaker model that could be decided".to_owned()
             }
-            None => "none of the weaker properties either".to_owned(),
+            None => "none of the weaker models".to_owned(),
         };
         Some(format!("Not linearizable; still: {held}."))
     }
 }
 
-/// A sub-history that still proves the violation, as small as it can be, and why.
+/// A counterexample: a small part of the history that proves a violation, with an explanation.
 ///
-/// Its operations play two parts. *Evidence* is taken at its word. *Sources* only show where the values come from that
-/// the evidence saw: they count for what they wrote. A value that nobody is shown to have written would be a violation
-/// by itself, though none of the history's; so an operation can only be left out together with those that saw what it
-/// alone wrote. In this sense the witness is minimal: it is illegal, and it becomes legal when any one operation is left
-/// out.
+/// For linearizability, its operations have two roles. *Evidence* operations must take effect with the results that they
+/// reported. *Sources* only show where the values that the evidence saw came from. A read of a value with no visible write
+/// would look like a violation that the history does not have, so a write can only be removed together with the reads that
+/// depend on it. In that sense the counterexample is minimal: it is illegal, and removing any one operation makes it legal.
 ///
-/// And it proves something: its evidence has no legal order even if every other operation of the history may have taken
-/// effect at any instant of its window, or not at all. That asks for more than the witness alone shows where values
-/// repeat, or where a failed compare-and-set only says what the value was not: then an operation may be there because
-/// without it another one, which is not shown, would be an excuse. Where making a witness smaller would have cost too
-/// much, its story says so.
+/// The evidence has no legal order even if every other operation of the history is free to take effect at any instant of its
+/// window, or not at all. If values repeat, or a failed compare-and-set does not report the value that it saw, this can require
+/// operations that seem unnecessary: they rule out an explanation by an operation that is not shown. If shrinking reached its
+/// limit, the explanation says so.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
-    /// The key; none where the model has a single object.
+    /// The key, or `None` if the model has a single object.
     pub key: Option<Key>,
-    /// The operations, in the order of invocation: as few as prove the violation, and those that tell where the
-    /// values come from that these saw. Their `id` and `invoked.index` are those of the whole history.
+    /// The evidence and its sources, in invocation order. Their `id` and `invoked.index` refer to the whole history.
     pub operations: Vec<Operation>,
-    /// The operation that lied: the first whose result no order explains.
+    /// The id of the first operation whose result no order explains.
     pub culprit: Option<usize>,
-    /// A few sentences, in order, that a person can follow.
+    /// The explanation, as a sequence of sentences.
     pub story: Vec<String>,
-    /// The longest legal orders that were found, each with why it cannot go on.
+    /// The longest legal orders that were found, each with the reason why it cannot be extended.
     pub orders: Vec<Order>,
 }
 
-/// A line of a witness's story.
+/// One line of a counterexample's explanation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoryLine<'a> {
-    /// The account of one operation.
+    /// A line that describes one operation.
     Operation(&'a Operation),
-    /// A sentence that argues; [`crate::mentions`] finds the processes in it.
+    /// A line of reasoning. [`crate::mentions`] finds the processes in it.
     Argument(&'a str),
 }
 
 impl Witness {
-    /// A witness that shows no operations.
+    /// Creates a counterexample that has an explanation but no operations.
     pub fn from_story(story: Vec<String>) -> Self {
         Self {
             key: None,
@@ -146,7 +145,7 @@ impl Witness {
         }
     }
 
-    /// Its story, for a program that tells operations in words of its own.
+    /// Returns the lines of the explanation, classified so that a caller can format the operations itself.
     pub fn lines(&self) -> impl Iterator<Item = StoryLine<'_>> {
         let mut untold: VecDeque<&Operation> = self.operations.iter().collect();
         self.story.iter().map(move |sentence| {
@@ -159,7 +158,7 @@ impl Witness {
         })
     }
 
-    /// The longest legal orders in words, a line each: what took effect, and why nothing can be next.
+    /// Describes each of the longest legal orders in one line: what took effect, and why no operation can follow.
     pub fn orders_in_words(&self) -> Vec<String> {
         let name = |id: usize| {
             let operation = self.operations.iter().find(|operation| operation.id == id);
@@ -184,16 +183,15 @@ impl Witness {
     }
 }
 
-/// A legal order of some of a witness's operations, and why no other operation can be next.
+/// A legal order of some operations of a counterexample, with the reasons why it cannot be extended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
-    /// The state that it begins with, where that is not the model's initial one: operations that are not shown
-    /// had left it there.
+    /// The starting state, if operations that are not shown changed it from the model's initial state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<Value>,
-    /// The operations' ids with the state after each, as text.
+    /// The operations in order, each with the resulting state.
     pub steps: Vec<Placed>,
-    /// Each operation that would have to be next, and why it cannot.
+    /// The operations that could come next in real time, each with the reason why it is illegal.
     pub stuck: Vec<Stuck>,
 }
 
@@ -211,36 +209,37 @@ pub struct Placed {
 pub struct Stuck {
     /// The operation's id.
     pub operation: usize,
-    /// Why.
+    /// Why the model rejects it in the current state.
     pub reason: String,
 }
 
-/// A legal order of one key's operations. It holds every operation that constrains the model and happened, and
-/// of those whose outcome is unknown the ones that took effect.
+/// A legal order of one key's operations. It contains every completed operation that constrains the model, and the
+/// indeterminate operations that took effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Linearization {
-    /// The key; none where the model has a single object.
+    /// The key, or `None` if the model has a single object.
     pub key: Option<Key>,
     /// The operations' ids, in the order in which they take effect.
     pub order: Vec<usize>,
 }
 
 impl Linearization {
-    /// The order in words, a line for each operation of the history that it is of.
+    /// Describes the operations in order, one line each. `history` must be the history that was checked.
     pub fn in_words<'a>(&'a self, history: &'a History) -> impl Iterator<Item = String> + 'a {
         let operations = self.order.iter().filter_map(|&id| history.operations.get(id));
-        operations.map(words::describe_operation)
+        let precision = words::Precision::of(operations.clone());
+        operations.map(move |operation| precision.describe_operation(operation))
     }
 }
 
-/// One of the weaker properties, judged.
+/// The result of checking one weaker consistency model.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Level {
-    /// Its name, as the end of a sentence: `sequentially consistent per key`, `regular`, `2-atomic`, …
+    /// The model's name: `sequentially consistent per key`, `regular`, `2-atomic`, …
     pub name: String,
-    /// Whether the history has it.
+    /// Whether the history satisfies the model.
     pub verdict: Verdict,
-    /// Why it has not, or why that is unknown; empty where it has.
+    /// Why the model is violated or undecided. If it holds, this is empty or notes that a smaller *k* may hold too.
     pub reason: String,
 }
 
@@ -254,7 +253,7 @@ const SESSION_GUARANTEES: [&str; 4] = [
     "writes follow reads",
 ];
 
-/// The strongest levels that still hold, in a few words; none if there are none. What others imply is left out.
+/// Lists the strongest models that hold, omitting those that they imply. Returns `None` if no model holds.
 pub fn strongest(levels: &[Level]) -> Option<String> {
     let holds = |name: &str| {
         let mut named = levels.iter().filter(|level| level.name == name);

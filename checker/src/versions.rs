@@ -1,9 +1,9 @@
-//! Registers that tell their versions, in one pass over the versions.
+//! Decides versioned registers in one pass over the versions.
 //!
-//! The operations that tell one version, the write that made it and the reads that saw it, are a *cluster*, and the
-//! versions put the clusters in order. So the order is given, and it only has to be compared with real time, and each
-//! read with its write. A version that was seen but that nobody told to have made is the initial one, or was made by
-//! a write of that value whose outcome is unknown: of several, those that were invoked first are used first.
+//! The write that created a version and the reads that saw it form a *cluster*, and the versions order the clusters. It remains
+//! to compare that order with real time, and each read with its write. A version that was read but has no acknowledged write is
+//! either the initial one, or comes from an indeterminate write of the same value. Such writes are assigned in invocation
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +63,8 @@ fn judge(model: &VersionedRegister, operations: &[&Operation]) -> Answer {
                 core: vec![operation.id],
                 what: format!("{} contradicts itself", words::name_operation(operation)),
                 sentence: format!(
-                    "{} was told that the value differs from {value}, and at once that it is {value}.",
+                    "{} failed because the value was not {value}, but reported {value} as the current \
+                     value.",
                     words::name_operation(operation)
                 ),
             }));
@@ -112,8 +113,8 @@ impl<'h> VersionOperations<'h> {
             let (one, other) = (words::name_operation(other), words::name_operation(write));
             return Err(build_refutation(
                 &[self.writer.unwrap_or(write), write],
-                "one version was made twice".to_owned(),
-                format!("{one} and {other} were told that they made the same version."),
+                "two writes have the same version".to_owned(),
+                format!("{one} and {other} both reported that they created the same version."),
             ));
         }
         self.agrees(write, &value)?;
@@ -130,7 +131,7 @@ impl<'h> VersionOperations<'h> {
             &[other, operation],
             format!("one version has two values, {known} and {value}"),
             format!(
-                "{} and {} tell the same version, but not the same value: {known} and {value}.",
+                "{} and {} report the same version but different values: {known} and {value}.",
                 words::name_operation(other),
                 words::name_operation(operation)
             ),
@@ -145,9 +146,10 @@ impl<'h> VersionOperations<'h> {
                 let other = self.writer.or(self.reads.first().copied()).unwrap_or(denial);
                 return Err(build_refutation(
                     &[other, denial],
-                    format!("{} was told a lie", words::name_operation(denial)),
+                    format!("{} failed wrongly", words::name_operation(denial)),
                     format!(
-                        "{} was told that the value is not {unwanted} in version {version}, but so it is.",
+                        "{} failed because the value was not {unwanted} in version {version}, but that is \
+                         the value of this version.",
                         words::name_operation(denial)
                     ),
                 ));
@@ -257,14 +259,14 @@ fn from_nowhere<'h>(
     });
     let spent = match others {
         0 => String::new(),
-        1 => ", but for the one that made an earlier version".to_owned(),
-        others => format!(", but for the {others} that made earlier versions"),
+        1 => ", other than the write that created an earlier version".to_owned(),
+        others => format!(", other than the {others} writes that created earlier versions"),
     };
     build_refutation(
         &core,
-        format!("{} comes from nowhere", words::name_operation(first)),
+        format!("no write explains {}", words::name_operation(first)),
         format!(
-            "{} saw {value} in version {version}, which no operation can have made {by_then}{spent}.",
+            "{} saw {value} in version {version}, which no operation can have created {by_then}{spent}.",
             words::name_operation(first)
         ),
     )
@@ -297,7 +299,7 @@ fn is_chained(
                     words::name_operation(writer)
                 ),
                 format!(
-                    "{} succeeded, but the value of the version before the one that it made is {value}.",
+                    "{} succeeded, but the preceding version has the value {value}.",
                     words::name_operation(writer)
                 ),
             ));
@@ -325,11 +327,13 @@ fn check_real_time(
             "versions went backwards".to_owned(),
             if told == version {
                 format!(
-                    "{brief} had completed in version {version} before {other} was invoked, which made it."
+                    "{brief} completed with version {version} before {other}, which created that version, \
+                     was invoked."
                 )
             } else {
                 format!(
-                    "{brief} had completed in version {version} before {other} was invoked, yet that one is in version {told}."
+                    "{brief} completed with version {version} before {other} was invoked, but the later \
+                     operation has version {told}."
                 )
             },
         ))

@@ -1,16 +1,16 @@
-//! A store's behaviour during a partition: whether it stayed consistent or available, and what its clients paid.
+//! Classifies a store by its behaviour during a partition: consistent, available, or neither.
 //!
-//! In the CAP theorem (Gilbert and Lynch, 2002) *consistent* is linearizable, and *available* says that every request to a
-//! node that has not failed is answered. A store that is cut in two cannot be both:
+//! In the CAP theorem (Gilbert and Lynch, 2002), *consistent* means linearizable, and *available* means that every request to a
+//! working node gets a response. A partitioned store cannot be both:
 //!
 //! ```text
-//!  n1, n2  ──────────╫────────── n3, n4, n5          clients stay on their sides
-//!  write 7: refused  ║  write 8: ok, read: 8          CP: one side at most is served, and what it sees is linearizable
-//!  write 7: ok       ║  write 8: ok, read: 8          AP: both are, they differ, and agree again once the cut is mended
+//!  n1, n2  ───────────╫────────── n3, n4, n5      clients stay on their sides
+//!  write 7: rejected  ║  write 8: ok, read: 8     CP: at most one side is available, and the history is linearizable
+//!  write 7: ok        ║  write 8: ok, read: 8     AP: both sides are available, diverge, and converge after healing
 //! ```
 //!
-//! [`probe`] judges that from a history in which clients stayed at their nodes through a healthy phase, a partition, and
-//! the time after it ([`Partition`]). What a store promises counts: one that claims more than it keeps is *broken*.
+//! [`probe`] classifies a history in which each client stayed at one node before, during and after a [`Partition`]. A store
+//! that violates its declared guarantee is classified as *broken*.
 
 mod service;
 mod sessions;
@@ -34,28 +34,28 @@ pub use verdict::probe;
 
 pub(crate) use service::is_read;
 
-/// A partition, and the times before and after it, in nanoseconds since the start.
+/// The sides and times of a partition. Times are in nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The nodes that could talk to each other, by their names in the history; the largest side first.
+    /// The groups of connected nodes, largest first, named as in the history.
     pub sides: Vec<BTreeSet<Arc<str>>>,
-    /// When it took hold.
+    /// When the partition took effect.
     pub from: u64,
-    /// When it was mended.
+    /// When it healed.
     pub until: u64,
-    /// When clients had stopped to write. What was invoked later only reads.
+    /// When clients stopped writing. Later operations are all reads.
     pub end: u64,
 }
 
-/// When something was asked.
+/// The phase of a probe in which an operation was invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// Before the partition.
     Healthy,
-    /// While it lasted.
+    /// During the partition.
     Partitioned,
-    /// After it.
+    /// After the partition.
     Healed,
 }
 
@@ -73,17 +73,17 @@ impl fmt::Display for Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// Consistent: of each key one side is served at most, and what it sees is what was promised.
+    /// Consistent: each key is available on at most one side, and the history satisfies the store's guarantee.
     Cp,
-    /// Available: both sides are served; what they wrote comes together afterwards.
+    /// Available: both sides succeed, and their writes converge afterwards.
     Ap,
-    /// One side writes, and both read: what the other one reads may be old.
+    /// One side can write and both can read. Reads on the other side may be stale.
     CpWrites,
-    /// Not available, and either not consistent or not even serving a majority.
+    /// Not available, and either inconsistent or unavailable even on the largest side.
     Neither,
-    /// It breaks what it promises, loses what it acknowledged, or does not come together again.
+    /// The store violates its guarantee, loses acknowledged writes, or does not converge.
     Broken,
-    /// The history does not decide it.
+    /// The history is inconclusive.
     Undecided,
 }
 
@@ -105,25 +105,24 @@ impl fmt::Display for Kind {
 pub struct Probed {
     /// The class of the store.
     pub kind: Kind,
-    /// Why, in a sentence.
+    /// The reason for the classification.
     pub sentence: String,
-    /// The operations that decide it, in words.
+    /// Descriptions of the operations that support it.
     pub operations: Vec<String>,
-    /// How each side was served in each phase.
+    /// The availability and latency of each side in each phase.
     pub stretches: Vec<Stretch>,
-    /// The fate of acknowledged writes.
+    /// What happened to acknowledged writes.
     pub fate: Fate,
-    /// Whether the whole history is linearizable; if not, which weaker properties it still has, such as those of
-    /// sessions.
+    /// Whether the whole history is linearizable and, if not, which weaker models hold.
     pub linearizability: Finding,
     /// The guarantees of each session.
     pub sessions: Vec<Session>,
-    /// How far reads were behind over time.
+    /// The staleness of reads over time.
     pub lags: Vec<Lag>,
 }
 
 impl Probed {
-    /// Calls the store broken if a read missed a write that had been acknowledged for longer than `bound_ns`.
+    /// Classifies the store as broken if a read missed a write that had been acknowledged for longer than `bound_ns`.
     pub fn bound_staleness(&mut self, bound_ns: u64) {
         let stalest = self.sessions.iter().max_by_key(|session| session.staleness_ns);
         if let Some(session) = stalest.filter(|one| one.staleness_ns > bound_ns && self.kind != Kind::Broken)

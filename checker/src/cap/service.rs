@@ -1,4 +1,4 @@
-//! How each side was served: what was answered, how fast, and how old it was.
+//! Measures the availability, latency and staleness of each side of a partition.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 use super::{Partition, Phase, end_time, is_answered, missed_writes, written_value};
 use crate::history::{Function, History, Key, Operation, Outcome};
 
-/// How requests of one kind were served.
+/// Availability and latency of one kind of request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
-    /// How many there were.
+    /// The number of requests.
     pub asked: u64,
-    /// How many of them were answered with what was asked for.
+    /// The number that succeeded. A compare-and-set that failed its comparison counts as a success.
     pub answered: u64,
-    /// How long half of the answers took at most, in nanoseconds.
+    /// The median latency of successful requests, in nanoseconds.
     pub median_ns: u64,
-    /// How long 99 of 100 answers took at most, in nanoseconds.
+    /// The 99th percentile of that latency, in nanoseconds.
     pub slow_ns: u64,
 }
 
 impl Served {
-    /// The share that was answered; 0 where nothing was asked.
+    /// Returns the fraction of requests that succeeded, or 0 if there were none.
     pub fn share(&self) -> f64 {
         self.answered as f64 / self.asked.max(1) as f64
     }
@@ -46,10 +46,10 @@ impl Served {
     }
 }
 
-/// One side in one phase.
+/// The measurements of one side in one phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stretch {
-    /// When.
+    /// The phase.
     pub phase: Phase,
     /// The nodes: `{n1,n2}`.
     pub side: String,
@@ -57,9 +57,9 @@ pub struct Stretch {
     pub reads: Served,
     /// Writes.
     pub writes: Served,
-    /// Of the reads that were answered, those that returned less than was over before they began.
+    /// The number of successful reads that missed a write completed before they began.
     pub stale: u64,
-    /// For how long what they missed had been over, at most, in nanoseconds.
+    /// The longest time from the completion of a write to a read that missed it, in nanoseconds.
     pub behind_ns: u64,
 }
 

@@ -1,7 +1,7 @@
-//! The session guarantees of each client (Terry et al., 1994), across keys, and how far reads lag over time.
+//! Checks each client's session guarantees (Terry et al., 1994) across keys, and measures read lag over time.
 //!
-//! Only an order that every store has to respect is used: nil precedes all values, and one process's writes to a key follow
-//! each other. A read *misses* the writes that come after its value in that order.
+//! It assumes only the order that every store must respect: nil precedes all values, and one process's writes to a key are
+//! ordered. A read *misses* the writes that follow its value in that order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,15 +20,15 @@ const INTERVALS: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Guarantee {
-    /// It misses none of its own writes.
+    /// A session misses none of its own writes.
     ReadYourWrites,
-    /// It misses no write that it has seen.
+    /// A session misses no write that it has already seen.
     MonotonicReads,
-    /// Having seen a write, it misses no earlier one of the same writer.
+    /// After seeing a write, a session misses no earlier write by the same process.
     MonotonicWrites,
-    /// Having seen a write, it misses none that the writer had seen before.
+    /// After seeing a write, a session misses no write that the writer had seen before.
     WritesFollowReads,
-    /// Having seen a write, it misses none that was acknowledged before that one began.
+    /// After seeing a write, a session misses no write that was acknowledged before that write began.
     ConsistentPrefix,
 }
 
@@ -44,27 +44,27 @@ impl fmt::Display for Guarantee {
     }
 }
 
-/// The reads of one process.
+/// The results for one process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// The process.
     pub process: u64,
-    /// Its successful reads.
+    /// The number of successful reads.
     pub reads: u64,
-    /// The guarantees that were broken for it, each with the operations of the first violation.
+    /// The violated guarantees, each with the operations of its first violation.
     pub broken: BTreeMap<Guarantee, Vec<String>>,
-    /// The longest that a write had been acknowledged when a read missed it, in nanoseconds.
+    /// The longest time from the acknowledgement of a write to a read that missed it, in nanoseconds.
     pub staleness_ns: u64,
-    /// That write and that read.
+    /// Descriptions of that write and that read.
     pub stalest: Vec<String>,
 }
 
-/// The soft state of one phase.
+/// The read lag during one phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lag {
     /// The phase.
     pub phase: Phase,
-    /// For each fifth of it, the most acknowledged versions of a key that a read missed.
+    /// For each fifth of the phase, the largest number of acknowledged versions of a key that a read missed.
     pub versions: [u64; INTERVALS],
 }
 
@@ -161,12 +161,7 @@ pub(super) fn judge(history: &History, partition: &Partition) -> (Vec<Session>, 
             let acknowledged =
                 write.completion.outcome == Outcome::Ok && write.returned() < read.invoked.index;
             let tell = |between: Vec<&Operation>| {
-                [*write]
-                    .into_iter()
-                    .chain(between)
-                    .chain([read])
-                    .map(words::describe_operation)
-                    .collect()
+                words::describe_operations([*write].into_iter().chain(between).chain([read]))
             };
             for (guarantee, between) in sightings.obligations(process, write, acknowledged) {
                 session.broken.entry(guarantee).or_insert_with(|| tell(between));

@@ -1,8 +1,8 @@
-//! The fate of writes that were acknowledged before a partition healed.
+//! Determines what happened to the writes that were acknowledged before a partition healed.
 //!
-//! A key is *contested* if both sides wrote it while they could not hear each other. Then a store that served both has to
-//! let go of one side's last write, and that is no loss by its own rules: it is counted apart. The last acknowledged
-//! write to a key that was only written at one node has no such excuse.
+//! A key is *contested* if both sides wrote it during the partition. An available store must then discard one side's last
+//! write, which is counted separately from losses. If a key was written at only one node, its last acknowledged write must
+//! survive.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,23 @@ use super::{Partition, Phase, end_time, missed_writes, written_value};
 use crate::history::{History, Key, Operation, Outcome};
 use crate::words;
 
-/// The fate of writes that were acknowledged before a partition healed, by the last reads of every key.
+/// What happened to the writes acknowledged before a partition healed, according to the final reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fate {
-    /// Keys that were written by then and read in the end.
+    /// The number of keys with such a write and a final read.
     pub keys: u64,
-    /// Of these, keys that both sides had written while they were apart.
+    /// How many of those keys both sides wrote during the partition.
     pub contested: u64,
-    /// Acknowledged writes, the last ones of their sides, that gave way to what the other side had written.
+    /// The number of a side's last acknowledged writes that were overwritten by the other side.
     pub discarded: u64,
-    /// Keys that were only written at one node, and whose last acknowledged write no node returned any more.
+    /// The number of keys written at only one node whose last acknowledged write no node returned.
     pub lost: u64,
-    /// Keys of which nodes still returned different values.
+    /// The number of keys for which nodes still returned different values.
     pub differing: u64,
-    /// How long after the partition all nodes returned what had been acknowledged before its end, in nanoseconds; none if
-    /// they never did.
+    /// The time from healing until all nodes returned the writes acknowledged before it, in nanoseconds. `None` if they never
+    /// did.
     pub agreed_after_ns: Option<u64>,
-    /// A loss or a difference, operation by operation.
+    /// Descriptions of the operations that show a loss or a divergence.
     pub story: Vec<String>,
 }
 
@@ -136,11 +136,7 @@ fn count_discarded(partition: &Partition, writes: &[&Operation], last: &[&Operat
 impl Fate {
     fn record_story(&mut self, one: Option<&Operation>, other: &Operation) {
         if self.story.is_empty() {
-            self.story = one
-                .into_iter()
-                .chain([other])
-                .map(words::describe_operation)
-                .collect();
+            self.story = words::describe_operations(one.into_iter().chain([other]));
         }
     }
 }

@@ -1,13 +1,12 @@
-//! The rules by which a store is called CP, AP, neither or broken.
+//! The rules that classify a store, from what clients saw in the second half of the partition.
 //!
-//! | what clients saw in the second half of the partition | and | verdict |
-//! |---|---|---|
-//! | the largest side could write, and not everybody was served | the whole history is linearizable; or regular, and no key was served on both sides | CP |
-//! | the largest side could not write | | neither |
-//! | at least 99 % of the requests on each side were answered | afterwards nothing acknowledged is missing, and all nodes agree | AP |
-//! | one side could write, both could read | reads are as old as was promised that they may be | CP writes, AP reads |
-//! | some requests on both sides were answered | nothing was promised that this breaks | neither |
-//! | anything | a promise is broken, or a node is not served again after the partition | broken |
+//! - **CP:** the largest side could write, but not every side was available. The whole history is linearizable, or it satisfies
+//!   a guarantee stronger than eventual consistency and no key was available on both sides.
+//! - **AP:** at least 99 % of the requests on each side succeeded. Afterwards all nodes agree and no acknowledged write is
+//!   lost.
+//! - **CP writes, AP reads:** one side could write and both could read, with no more staleness than the guarantee allows.
+//! - **Neither:** the largest side could not write, or both sides were partly available without violating the guarantee.
+//! - **Broken:** the guarantee is violated, or a node does not become available again after the partition.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +26,8 @@ const MIN_AVAILABLE_SHARE: f64 = 0.99;
 /// With fewer requests of a kind on a side nothing is decided.
 const MIN_REQUESTS: u64 = 5;
 
-/// Says what a store is that promises so much, from a history in which clients stayed at their nodes through this
-/// partition. The registers' values were written once each.
+/// Classifies a store with the guarantee `promise`. Each client must have stayed at one node throughout the partition, and
+/// written values must be unique.
 pub fn probe(history: &History, partition: &Partition, promise: Promise, options: &Options) -> Probed {
     let options = Options {
         levels: true,
@@ -48,7 +47,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     let (kind, sentence, operations) = if kept.verdict == Verdict::Invalid {
         let story = kept.witnesses.first().map(|witness| witness.story.clone());
         broken(
-            format!("It breaks its promise: {}", kept.sentence),
+            format!("The store violates its guarantee. {}", kept.sentence),
             story.unwrap_or_default(),
         )
     } else if let Some(operation) = unserved
@@ -56,24 +55,26 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
         .find(|one| one.completion.outcome == Outcome::Fail)
     {
         let node = operation.node.as_deref().unwrap_or("a node");
-        let why = format!("Clients of {node} were not served again after the partition.");
+        let why = format!("{node} did not become available again after the partition.");
         broken(why, vec![words::describe_operation(operation)])
     } else if !fate.is_good() {
         let why = if fate.lost > 0 {
             format!(
-                "The last acknowledged write to {} of {} keys was lost.",
-                fate.lost, fate.keys
+                "The last acknowledged write was lost on {} of {}.",
+                fate.lost,
+                words::count(fate.keys, "key")
             )
         } else {
             format!(
-                "Nodes still returned different values of {} of {} keys in the end.",
-                fate.differing, fate.keys
+                "Nodes did not converge on {} of {}.",
+                fate.differing,
+                words::count(fate.keys, "key")
             )
         };
         broken(why, fate.story.clone())
     } else if let Some(operation) = unserved.first() {
-        let why =
-            "Requests to a node still timed out after the partition: it hangs, or the machine is overloaded.";
+        let why = "Requests to a node still timed out after the partition: the node hangs, or the machine is \
+             overloaded.";
         (
             Kind::Undecided,
             why.to_owned(),
@@ -84,7 +85,7 @@ pub fn probe(history: &History, partition: &Partition, promise: Promise, options
     } else if fate.keys == 0 {
         (
             Kind::Undecided,
-            "No acknowledged write was read back in the end.".to_owned(),
+            "The final reads covered no acknowledged write.".to_owned(),
             Vec::new(),
         )
     } else {
@@ -193,7 +194,7 @@ impl<'h> SettledService<'h> {
         };
         if self.served.len() < 2 || !self.sides().all(enough) {
             return undecided(
-                "Too little was asked on a side of the partition: use more clients or longer phases.",
+                "Too few requests reached one side of the partition: use more clients or longer phases.",
             );
         }
         let linearizable = linearizability.verdict;
@@ -204,22 +205,26 @@ impl<'h> SettledService<'h> {
         };
         let any = |kind: usize| self.served.iter().filter(|side| side[kind].answered > 0).count();
         if any(0) + any(1) == 0 {
-            let why = "Nobody was served, on whichever side.".to_owned();
+            let why = "No side of the partition was available.".to_owned();
             return (Kind::Neither, why, self.find_refusals(self.sides()));
         }
         if self.served[0][1].answered == 0 {
             let why = format!(
-                "Clients of {} could not write, though no side is larger.",
+                "Clients of {} could not write, although no side is larger.",
                 self.partition.side_name(0)
             );
             return (Kind::Neither, why, self.find_refusals([0]));
         }
         if all(0) && all(1) {
             if linearizable == Verdict::Valid {
-                return undecided("Both sides were served, and the history is linearizable: it was not cut.");
+                return undecided(
+                    "Both sides were available and the history is linearizable, so the partition had no \
+                 effect.",
+                );
             }
-            let why = "Both sides were served, though they did not see each other's writes; afterwards all nodes agreed, and \
-                       nothing acknowledged was missing that the other side had not overwritten.";
+            let why = "Both sides stayed available, without seeing each other's writes. Afterwards all nodes \
+             converged, and the only acknowledged writes missing were those that the other side had \
+             overwritten.";
             return (Kind::Ap, why.to_owned(), self.find_missed_write());
         }
         if linearizable == Verdict::Valid || (self.shared == 0 && promise != Promise::Eventual) {
@@ -228,7 +233,7 @@ impl<'h> SettledService<'h> {
         if all(0) && any(1) == 1 {
             let cut = self.sides().filter(|side| self.served[*side][1].answered == 0);
             let why = format!(
-                "Everybody could read, and {} could not write.",
+                "All clients could read, but those of {} could not write.",
                 self.names(cut.clone())
             );
             let mut operations = self.find_refusals(cut);
@@ -242,7 +247,8 @@ impl<'h> SettledService<'h> {
             .map(Served::share)
             .fold(1.0, f64::min);
         let why = format!(
-            "The history is not known to be linearizable, and one side had only {:.0} % of its reads or writes answered.",
+            "The history is not known to be linearizable, and only {:.0} % of one side's reads or writes \
+             succeeded.",
             100.0 * worst
         );
         (
@@ -264,24 +270,24 @@ impl<'h> SettledService<'h> {
         let history = if linearizability.verdict == Verdict::Valid {
             "linearizable"
         } else {
-            "what was promised"
+            "consistent with the store's guarantee"
         };
         let names = |sides: &[usize]| self.names(sides.iter().copied());
         let why = if off.is_empty() {
-            format!("Each key was served on one side only, and the whole history is {history}.")
+            format!("Each key was available on one side only, and the whole history is {history}.")
         } else {
             let again = on.first().and_then(|side| self.again_after(*side));
             let again = again.map_or(String::new(), |after| {
-                format!(", for the first time {} after the cut", words::duration(after))
+                format!(", starting {} after the partition began", words::duration(after))
             });
             let read = off.iter().any(|side| self.served[*side][0].answered > 0);
             let others = if read {
-                "could read some keys and write none"
+                "could read some keys but not write"
             } else {
-                "were not served"
+                "could neither read nor write"
             };
             format!(
-                "Clients of {} could write{again}; those of {} {others}; and the whole history is {history}.",
+                "Clients of {} could write{again}; those of {} {others}. The whole history is {history}.",
                 names(&on),
                 names(&off)
             )
@@ -348,11 +354,7 @@ impl<'h> SettledService<'h> {
                         && self.partition.side_of(later) == Some(side)
                         && missed_by(later).is_empty()
                 });
-                return [write, read]
-                    .into_iter()
-                    .chain(later)
-                    .map(words::describe_operation)
-                    .collect();
+                return words::describe_operations([write, read].into_iter().chain(later));
             }
         }
         Vec::new()

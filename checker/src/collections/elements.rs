@@ -1,4 +1,4 @@
-//! A history of unique values as windows in time.
+//! Represents a history of unique values as time intervals.
 
 use rustc_hash::FxHashMap;
 
@@ -227,26 +227,24 @@ impl<'m> CollectionHistory<'m> {
 fn unheard_of(take: &Operation, value: &Value) -> Refutation {
     Refutation {
         core: vec![take.id],
-        what: format!("{value} came out although nobody put it in"),
-        sentence: format!(
-            "{value} came out, but no operation that can have put it in was ever invoked: a phantom."
-        ),
+        what: format!("{value} was removed but never inserted"),
+        sentence: format!("{value} was removed, but no operation can have inserted it: a phantom value."),
     }
 }
 
 fn duplicate_removal(put: &Operation, one: &Operation, other: &Operation, value: &Value) -> Refutation {
     Refutation {
         core: vec![put.id, one.id, other.id],
-        what: format!("{value} came out twice"),
-        sentence: format!("{value} was put in once and came out twice: a double delivery."),
+        what: format!("{value} was removed twice"),
+        sentence: format!("{value} was inserted once and removed twice: a duplicate delivery."),
     }
 }
 
 fn too_early(put: &Operation, take: &Operation, value: &Value) -> Refutation {
     Refutation {
         core: vec![put.id, take.id],
-        what: format!("{value} came out before it was put in"),
-        sentence: format!("{value} had come out before anyone asked to put it in."),
+        what: format!("{value} was removed before it was inserted"),
+        sentence: format!("{value} was removed before its insertion was invoked."),
     }
 }
 
@@ -307,10 +305,11 @@ fn too_many(moves: &Moves<'_>, value: &Value, last: &Operation, at: u64) -> Refu
         },
         _ => Refutation {
             core: puts.iter().chain(&takes).map(|operation| operation.id).collect(),
-            what: format!("{value} came out too often"),
+            what: format!("{value} was removed more often than it was inserted"),
             sentence: format!(
-                "{value} had come out {} times when at most {in_time} of it can have been put in.",
-                takes.len()
+                "{value} had been removed {} times, with at most {} by then.",
+                takes.len(),
+                crate::words::count(in_time, "insertion")
             ),
         },
     }

@@ -1,4 +1,4 @@
-//! "There was nothing": an instant at which no value must be inside.
+//! Checks removals that found the container empty: each needs an instant at which no value must be present.
 
 use super::elements::{Conflict, Element, EmptyRemoval};
 

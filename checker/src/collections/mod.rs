@@ -1,17 +1,19 @@
-//! Queues, stacks and unordered queues into which every value is put once, in O(n log n).
+//! Decides queues, stacks and unordered queues with unique values in O(n log n).
 //!
-//! Where values are unique, a history gives away which removal took which insertion, and what is left is a question
-//! about windows in time. Leaving a value out, with its insertion and its removal, keeps a legal history legal; so
-//! the few values that cannot be together are a proof by themselves.
+//! With unique values, each removal identifies its insertion, and the problem reduces to one about intervals. Deleting a
+//! value's insertion and removal keeps a legal history legal, so a few conflicting values are a proof by themselves.
 //!
-//! | discipline | legal exactly if, besides no value being taken twice, unheard of, or before it was put in | source |
-//! |---|---|---|
-//! | FIFO queue | no value was put in before another, and taken after it or never | Henzinger, Sezgin and Vafeiadis, 2013 |
-//! | stack | values can be taken away one after the other that surround all that overlaps them | Abdulla et al., 2025; Lee and Mathur, 2025 |
-//! | unordered queue | nothing more | |
+//! No value may be removed twice, before its insertion, or without one. Beyond that, a history is legal if and only if:
 //!
-//! **Empty.** "There was nothing" needs an instant in its window at which no value *must* be inside. A value must be
-//! inside from the end of its insertion to the beginning of its removal. That is enough, for all three:
+//! - **FIFO queue:** no value was inserted before another but removed after it, or never (Henzinger, Sezgin and Vafeiadis,
+//!   2013).
+//! - **Stack:** the values can be eliminated one by one, each enclosing all those that overlap it (Abdulla et al., 2025; Lee
+//!   and Mathur, 2025).
+//! - **Unordered queue:** there is no further condition.
+//!
+//! **Empty results.** A removal that found nothing needs an instant in its window at which no value *must* be present. A value
+//! must be present from the completion of its insertion to the invocation of its removal. This condition is sufficient for all
+//! three containers:
 //!
 //! ```text
 //!  enqueue 1 [───]                 [───] dequeue → 1
@@ -20,10 +22,10 @@
 //!                    dequeue → nothing [──]       legal: after dequeue → 1 may have taken effect
 //! ```
 //!
-//! **Unknown outcomes.** A pending insertion counts exactly if its value was taken. Pending removals may have taken
-//! any value that was never seen to leave. If the history is legal without them, it is legal; if it is not although
-//! *every* such value had a pending removal of its own, it is illegal; and if handing the removals out to the values
-//! in order works, it is legal. Otherwise the question goes to the search, as it does where values repeat.
+//! **Indeterminate operations.** An indeterminate insertion counts if and only if its value was removed. Indeterminate removals
+//! may have taken any value that was not seen to leave. The history is legal if it is legal without them, or when they are
+//! assigned to those values in order. It is illegal if it stays illegal when *every* such value gets its own removal. All other
+//! cases go to the search, as do histories with repeated values.
 
 mod elements;
 mod empty;
@@ -114,12 +116,12 @@ impl CollectionHistory<'_> {
                 (
                     format!("{other} overtook {one}"),
                     format!(
-                        "{one} had been {inside} before anyone asked to have {other} {inside}, yet {other} was {taken} \
-                         {}.",
+                        "{one} was {inside} before the operation that {inside} {other} began, but {other} \
+                         was {taken} {}.",
                         if first.is_never_removed() {
                             format!("and {one} never was")
                         } else {
-                            format!("before anyone asked for {one}")
+                            format!("before the removal of {one} began")
                         }
                     ),
                 )
@@ -129,10 +131,10 @@ impl CollectionHistory<'_> {
                 let names: Vec<String> = elements.iter().take(5).map(name).collect();
                 let names = names.join(", ") + if elements.len() > 5 { ", …" } else { "" };
                 (
-                    format!("process {process} was told that there is nothing although there was"),
+                    format!("a wrong empty result for process {process}"),
                     format!(
-                        "process {process} was told that there was nothing, but at every instant of its window {names} \
-                         had been {inside} and not yet {taken}."
+                        "process {process} got an empty result, but throughout that operation at least \
+                         one value ({names}) had been {inside} and not yet {taken}."
                     ),
                 )
             }
@@ -140,10 +142,10 @@ impl CollectionHistory<'_> {
                 let names: Vec<String> = elements.iter().take(5).map(name).collect();
                 let names = names.join(", ") + if elements.len() > 5 { ", …" } else { "" };
                 (
-                    format!("{names} did not come out last in, first out"),
+                    format!("{names} were not popped in LIFO order"),
                     format!(
-                        "in no order of {names} that agrees with real time is each value that was pushed last popped \
-                         first."
+                        "no order of the operations on {names} is last in, first out and respects real \
+                         time."
                     ),
                 )
             }

@@ -1,9 +1,9 @@
-//! First in, first out: no value overtakes another.
+//! Checks FIFO order: no value overtakes another.
 //!
-//! After Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs" (2013). A value must come before
-//! another if its insertion had completed when the other's was invoked, or its removal when the other's was. Both
-//! are interval orders, and a cycle through the two of them contains one of length two, as in
-//! [zones](crate::linearizability): so it is enough to look at pairs.
+//! It follows Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs" (2013). A value must precede another if
+//! its insertion completed before the other's was invoked, or its removal did. Both relations are interval orders, and any
+//! cycle in their union contains a cycle of length two, as with [zones](crate::linearizability). It is therefore enough to
+//! check pairs.
 
 use super::elements::{Conflict, Element};
 

@@ -1,19 +1,19 @@
-//! Last in, first out: values that surround all that overlaps them are taken away, from the outside in.
+//! Checks LIFO order by eliminating values from the outside in.
 //!
-//! After Abdulla, Atig, Jonsson, Lång, Ngo and Sagonas ("Efficient linearizability monitoring for sets, stacks,
-//! queues and priority queues", 2025) and Lee and Mathur ("Efficient decrease-and-conquer linearizability
-//! monitoring", 2025). The reasons, for a history in which no value is taken before it is put in:
+//! It follows Abdulla, Atig, Jonsson, Lång, Ngo and Sagonas ("Efficient linearizability monitoring for sets, stacks, queues and
+//! priority queues", 2025) and Lee and Mathur ("Efficient decrease-and-conquer linearizability monitoring", 2025). In a history
+//! in which no value is popped before it is pushed:
 //!
-//! 1. A value whose windows share an instant may be pushed and popped at that instant. It disturbs nobody.
-//! 2. At an instant at which no value must be inside the stack may be empty: of the values inside, the topmost may
-//!    leave earlier or come later, and so on down. So the history falls apart there.
-//! 3. Where at every instant some value must be inside, the stack is never empty, so one value is at the bottom all
-//!    the time: its push is first and its pop is last. Any value whose push may be first and whose pop may be last
-//!    will do, since leaving it out keeps a legal history legal, and putting it under a legal history as well.
+//! 1. If a value's push and pop overlap, both can take effect at the same instant, without affecting other values.
+//! 2. At an instant at which no value must be present, the stack can be empty: the top value can be popped earlier or pushed
+//!    later, and so on down. The history splits into independent parts there.
+//! 3. Within a part the stack is never empty, so one value is at the bottom throughout: its push is first and its pop is last.
+//!    Any value whose push can be first and whose pop can be last will do, because removing it from a legal history, or putting
+//!    it under one, preserves legality.
 //!
-//! Taking it away may open gaps, and the parts are treated alike. A value that may be at the bottom of a part may be
-//! so in every smaller part that it is in, so it is looked for once; with trees over the values and over time, all of
-//! it takes O(n log n).
+//! Eliminating that value may split the part further. A value that can be at the bottom of a part can also be at the bottom of
+//! any smaller part that contains it, so each value is found once. With segment trees over values and over time, the total cost
+//! is O(n log n).
 
 use std::collections::BTreeSet;
 

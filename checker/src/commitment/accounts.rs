@@ -1,4 +1,4 @@
-//! Accounts: money is moved, and neither made nor lost.
+//! Checks that transfers between accounts conserve money.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// Judges transfers: `["add", "k0.1", -5], ["add", "k0.2", 5]`. Whoever reads all accounts of a key in one transaction
-/// must find what was paid in, and nobody an account that is overdrawn.
+/// Checks transfers such as `["add", "k0.1", -5], ["add", "k0.2", 5]`. A transaction that reads all accounts of a key must see
+/// the total that was deposited, and no read may see a negative balance.
 ///
-/// `single_rows`: also what reads of single accounts saw counts.
+/// `single_rows` also includes reads of single accounts.
 pub fn transfers(history: &History, single_rows: bool) -> Vec<Finding> {
     vec![check_conserved(history), never_overdrawn(history, single_rows)]
 }
@@ -78,7 +78,7 @@ fn check_conserved(history: &History) -> Finding {
                 Some(0) => continue,
                 sum => {
                     one.f = Function::Increment;
-                    one.argument = sum.map_or(Value::from("something"), Value::Int);
+                    one.argument = sum.map_or(Value::from("an unknown amount"), Value::Int);
                 }
             }
         }
@@ -89,7 +89,7 @@ fn check_conserved(history: &History) -> Finding {
     finding.property = "conservation".to_owned();
     finding.operations = history.operations.len() as u64;
     if finding.verdict == Verdict::Valid {
-        finding.sentence = "Whoever counted all accounts found what was paid in.".to_owned();
+        finding.sentence = "Every read of all accounts returned the total that was deposited.".to_owned();
     }
     for witness in &mut finding.witnesses {
         restore_transactions(witness, &original);
@@ -127,18 +127,20 @@ fn restore_transactions(witness: &mut Witness, original: &BTreeMap<usize, &Opera
         })
         .sum();
     let expected = match before {
-        Some(before) => format!("after {before}, with nothing paid in or out that explains it"),
-        None => format!("of {paid} that were paid in for certain"),
+        Some(before) => {
+            format!("but an earlier read saw {before}, and no deposit or withdrawal explains the difference")
+        }
+        None => format!("which the deposits do not explain (those shown add up to {paid})"),
     };
     for operation in &mut witness.operations {
         if let Some(known) = original.get(&operation.id) {
             *operation = (*known).clone();
         }
     }
-    witness.story = witness.operations.iter().map(words::describe_operation).collect();
+    witness.story = words::describe_operations(&witness.operations);
     let accounts = witness.key.as_deref().unwrap_or_default();
     witness.story.push(format!(
-        "The accounts of {accounts} together held {found}, {expected}."
+        "The accounts of {accounts} held a total of {found}, {expected}."
     ));
 }
 
@@ -168,7 +170,7 @@ fn never_overdrawn(history: &History, single_rows: bool) -> Finding {
         Some(sentence) => (Verdict::Invalid, sentence.clone()),
         None if all.is_empty() => (
             Verdict::Unknown,
-            words::describe_undecided(&["nobody saw what the accounts hold".to_owned()]),
+            words::describe_undecided(&["no account was read successfully".to_owned()]),
         ),
         None => (Verdict::Valid, "No account was ever overdrawn.".to_owned()),
     };

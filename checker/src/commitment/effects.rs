@@ -1,4 +1,4 @@
-//! The effects of transactions on rows, as clients saw them.
+//! Derives the effects of transactions on rows from what clients read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,14 +40,19 @@ impl Property {
     pub(super) fn valid_sentence(self, transactions: usize, looks: usize) -> String {
         match self {
             Property::Atomicity => {
-                format!("Each of {transactions} transactions took effect in all of its rows, or in none.")
+                format!(
+                    "Every transaction took effect in all of its rows or in none ({transactions} checked)."
+                )
             }
             Property::Permanence => {
-                format!("Nothing that one of {looks} reads of rows showed was taken back.")
+                format!(
+                    "No visible effect was undone in {}.",
+                    words::count(looks, "row read")
+                )
             }
-            Property::Validity => "Nothing took effect that a participant had to refuse.".to_owned(),
-            Property::Answers => "What was acknowledged took effect, and what failed did not.".to_owned(),
-            Property::Once => "No row shows a transaction twice.".to_owned(),
+            Property::Validity => "No transaction took effect that a participant had to reject.".to_owned(),
+            Property::Answers => "Acknowledged transactions took effect, and failed ones did not.".to_owned(),
+            Property::Once => "No transaction was applied twice.".to_owned(),
         }
     }
 }
@@ -174,20 +179,18 @@ impl<'h> RowHistories<'h> {
             && (is_told || first.is_some())
         {
             let how = first.map_or("was acknowledged".to_owned(), |look| {
-                format!("is in {}", look.row)
+                format!("took effect in {}", look.row)
             });
-            let end =
-                format!("{named} {how}, though it would overdraw {account}, into which nobody ever paid.");
+            let end = format!(
+                "{named} {how}, although it would overdraw {account}, which never received a deposit."
+            );
             return Some((
                 Property::Validity,
                 build_witness(one.by, first.copied(), None, end),
             ));
         }
         if let (Outcome::Fail, Some(look)) = (one.by.completion.outcome, first) {
-            let end = format!(
-                "{named} failed, as its client was told, and yet {} shows it.",
-                look.row
-            );
+            let end = format!("{named} was reported as failed, but {} contains it.", look.row);
             return Some((Property::Answers, build_witness(one.by, Some(*look), None, end)));
         }
         let told = is_told.then(|| CommitEvidence::Told(one.by.returned()));
@@ -217,7 +220,7 @@ impl<'h> RowHistories<'h> {
                 if earlier.by.returned() < missing.by.invoked.index =>
             {
                 let end = format!(
-                    "{} showed transaction {}, and later did not.",
+                    "{} contained transaction {}, and later did not.",
                     part.row,
                     words::short_value(part.value)
                 );
@@ -225,7 +228,7 @@ impl<'h> RowHistories<'h> {
             }
             _ => {
                 let end = format!(
-                    "{named} was acknowledged, and {} does not show it.",
+                    "{named} was acknowledged, but {} does not contain it.",
                     describe_place(&missing)
                 );
                 (Property::Answers, None, end)
@@ -270,7 +273,7 @@ impl<'h> RowHistories<'h> {
                     && before > there
                 {
                     let end = format!(
-                        "{first} shows transaction {} before {}, and {} the other way round.",
+                        "{first} has transaction {} before {}, but {} has them in the opposite order.",
                         words::short_value(element),
                         words::short_value(earlier),
                         look.row
@@ -299,7 +302,7 @@ impl<'h> RowHistories<'h> {
                 let mut known = BTreeSet::new();
                 let twice = elements.iter().find(|element| !known.insert(*element))?;
                 let end = format!(
-                    "{} shows transaction {} more than once.",
+                    "{} contains transaction {} more than once.",
                     look.row,
                     words::short_value(twice)
                 );
@@ -335,7 +338,7 @@ fn build_witness(
         }
     }
     operations.sort_by_key(|operation| operation.id);
-    let mut story: Vec<String> = operations.iter().map(words::describe_operation).collect();
+    let mut story = words::describe_operations(&operations);
     story.push(end);
     Witness {
         key: by.key.clone(),

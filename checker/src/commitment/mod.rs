@@ -1,24 +1,25 @@
-//! Transactions over several rows, each of which another participant may own: all of it happens, or nothing.
+//! Checks atomic commitment of transactions over several rows, which may belong to different participants.
 //!
 //! ```text
-//! {"f": "txn", "value": [["append", "k0.1", 17], ["append", "k0.3", 17]]}      {"f": "read", "key": "k0.3", "value": [12, 17]}
+//! {"f": "txn", "value": [["append", "k0.1", 17], ["append", "k0.3", 17]]}
+//! {"f": "read", "key": "k0.3", "value": [12, 17]}
 //! ```
 //!
-//! Every transaction appends an element of its own to each of its rows, so that whoever reads a row sees which took effect
-//! there. [`check`] judges what Bernstein, Hadzilacos and Goodman demand of atomic commitment (Concurrency Control and
-//! Recovery in Database Systems, 1987, §7.2), as far as clients can tell:
+//! Every transaction appends a unique element to each of its rows, so a read shows which transactions took effect in that row.
+//! [`check`] covers the conditions of Bernstein, Hadzilacos and Goodman (Concurrency Control and Recovery in Database Systems,
+//! 1987, §7.2) that clients can observe:
 //!
-//! | property | | broken if |
+//! | property | condition | violated if |
 //! |---|---|---|
-//! | `atomicity` | AC1 | a transaction took effect in one of its rows, and a read of another that began later does not show it |
-//! | `permanence` | AC2 | what a row once showed is gone |
-//! | `validity` | AC3 | a transaction took effect, or was acknowledged, though a participant had to refuse it |
-//! | `answers` | AC6 | a transaction that was acknowledged is in none of its rows, or one that failed is in some |
-//! | `exactly once` | | a row shows a transaction more than once |
-//! | `order` | | two transactions that began in the same row are in another order elsewhere ([`in_order`]) |
+//! | `atomicity` | AC1 | a transaction took effect in one row, and a later read of another of its rows lacks it |
+//! | `permanence` | AC2 | an element disappears from a row |
+//! | `validity` | AC3 | a transaction took effect or was acknowledged although a participant had to reject it |
+//! | `answers` | AC6 | an acknowledged transaction is in none of its rows, or a failed one is in some |
+//! | `exactly once` | | a row contains a transaction more than once |
+//! | `order` | | two transactions that began in the same row are in a different order elsewhere ([`in_order`]) |
 //!
-//! A participant has to refuse what would overdraw an account: [`check`] knows that of accounts that nobody ever pays into.
-//! [`transfers`] judges transfers between accounts.
+//! A participant must reject an overdraft. [`check`] can verify this for accounts that never receive a deposit. [`transfers`]
+//! checks transfers between accounts.
 
 mod accounts;
 mod effects;
@@ -92,10 +93,10 @@ pub(crate) fn observations(history: &History, single_rows: bool) -> Vec<RowObser
     looks
 }
 
-/// Judges transactions that append: one finding for each property.
+/// Checks transactions that append to rows, and returns one finding per property.
 ///
-/// `isolated`: nobody sees a transaction half done. Where that is not promised, as of a saga, only what transactions read
-/// counts, and not what reads of single rows saw.
+/// `isolated` says that clients never see a partly applied transaction. Without that guarantee, as in a saga, single-row reads
+/// are ignored and only transactional reads are checked.
 pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
     let effects = RowHistories::new(history, isolated);
     let mut left = effects.find_broken();
@@ -115,13 +116,17 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
                 Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, count)),
                 None if looks == 0 => (
                     Verdict::Unknown,
-                    words::describe_undecided(&["nobody saw what the rows hold".to_owned()]),
+                    words::describe_undecided(&["no row was read successfully".to_owned()]),
                 ),
                 None => (Verdict::Valid, property.valid_sentence(transactions, looks)),
             };
             let sentence = match half_done {
                 1.. if *property == Property::Atomicity && verdict == Verdict::Valid => {
-                    format!("{sentence} Reads of single rows saw {half_done} of them half done, as they may.")
+                    format!(
+                        "{sentence} Single-row reads saw {} partly applied, which is allowed without \
+                     isolation.",
+                        words::count(half_done, "transaction")
+                    )
                 }
                 _ => sentence,
             };
@@ -130,7 +135,7 @@ pub fn check(history: &History, isolated: bool) -> Vec<Finding> {
         .collect()
 }
 
-/// Judges whether what began in one row comes in the same order everywhere, as events do that are delivered in order.
+/// Checks that transactions which began in the same row have the same order in every row, as with ordered event delivery.
 pub fn in_order(history: &History) -> Finding {
     let effects = RowHistories::new(history, false);
     let witnesses = effects.find_disordered();
@@ -138,19 +143,18 @@ pub fn in_order(history: &History) -> Finding {
         Some(sentence) => (Verdict::Invalid, with_count_of_others(sentence, witnesses.len())),
         None if effects.count_looks() == 0 => (
             Verdict::Unknown,
-            words::describe_undecided(&["nobody saw what the rows hold".to_owned()]),
+            words::describe_undecided(&["no row was read successfully".to_owned()]),
         ),
         None => (
             Verdict::Valid,
-            "What began in one row is in the same order everywhere.".to_owned(),
+            "Transactions that began in the same row have the same order in every row.".to_owned(),
         ),
     };
     let witnesses = witnesses.into_iter().take(MAX_WITNESSES).collect();
     build_finding(history, "order", verdict, sentence, witnesses)
 }
 
-/// How many transactions somebody saw half done, or saw and then not any more. Where nothing isolates them that is no
-/// violation, but what it costs.
+/// Counts the transactions that a client saw partly applied or later undone. Without isolation this is a cost, not a violation.
 pub fn half_done(history: &History) -> usize {
     let broken = RowHistories::new(history, true).find_broken();
     let seen = |property: &Property| matches!(property, Property::Atomicity | Property::Permanence);
@@ -159,10 +163,9 @@ pub fn half_done(history: &History) -> usize {
 
 /// The sentence, and how many others there are of which it could be said.
 fn with_count_of_others(sentence: &str, count: usize) -> String {
-    match count.saturating_sub(1) {
-        0 => sentence.to_owned(),
-        1 => format!("{sentence} So it is with another one."),
-        others => format!("{sentence} So it is with {others} others."),
+    match count {
+        0 | 1 => sentence.to_owned(),
+        _ => format!("{sentence} There are {count} such violations."),
     }
 }
 

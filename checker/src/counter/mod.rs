@@ -1,4 +1,4 @@
-//! Counters: `increment` (or `add`) an integer, which may be negative, and `read` the sum.
+//! Checks counters, which support `increment` (or `add`) by a possibly negative integer and a `read` of the sum.
 //!
 //! ```text
 //!  process 0   [─ +1 ok ─]
@@ -7,11 +7,10 @@
 //!  process 3                       [─ read ─]      between 1 and 3
 //! ```
 //!
-//! A read must count every increment that was acknowledged before it began, may count those that were in
-//! flight or whose outcome is unknown, and no others: not those that failed, nor those invoked after it ended.
-//! Two reads that follow each other bound each other in the same way. Where nothing is in flight and nothing
-//! unknown, the bounds meet and the read must be exact. Each increment counts wholly or not at all, so a read between the
-//! bounds must also be the acknowledged sum plus a subset of the others.
+//! A read must include every increment that was acknowledged before it began, and may include concurrent and indeterminate
+//! ones. It must not include increments that failed or were invoked after it completed. Consecutive reads bound each other in
+//! the same way. With no concurrent or indeterminate increments, the bounds meet and the read must be exact. Increments are
+//! atomic, so a read within the bounds must also equal the acknowledged sum plus a subset of the others.
 
 mod subsets;
 
@@ -25,7 +24,7 @@ use crate::words;
 /// The most witnesses that a finding carries.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges every read of every key's counter, which all begin with `initial`.
+/// Checks every read of every key's counter. All counters start at `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
     check_with(history, initial, true)
 }
@@ -89,14 +88,20 @@ fn check_with(history: &History, initial: i64, atomic: bool) -> Finding {
         _ => Verdict::Invalid,
     };
     let sentence = match verdict {
-        Verdict::Valid => format!("All {reads} reads lie within what the increments allow."),
+        Verdict::Valid => format!(
+            "{} within the bounds set by the increments.",
+            words::count_is(reads, "read")
+        ),
         Verdict::Unknown => words::describe_undecided(&unknown),
         Verdict::Invalid => {
             let first = witnesses
                 .first()
                 .and_then(|witness| witness.story.last().cloned())
                 .unwrap_or_default();
-            format!("{violations} of {reads} reads cannot be explained. {first}")
+            format!(
+                "{violations} of {} returned an impossible counter value. {first}",
+                words::count(reads, "read")
+            )
         }
     };
     Finding::new("counter", verdict, sentence, format!("bounds ({})", keys.len()))
@@ -170,7 +175,10 @@ impl<'h> CounterHistory<'h> {
                     Value::Nil => 1,
                     ref other => {
                         self.strange.get_or_insert(operation.invoked.index);
-                        return Err(format!("operation {} increments by {other}", operation.id));
+                        return Err(format!(
+                            "operation {} increments by {other}, which is not an integer",
+                            operation.id
+                        ));
                     }
                 };
                 self.increments.push(Increment { operation, delta });
@@ -180,7 +188,12 @@ impl<'h> CounterHistory<'h> {
                 let value = match operation.completion.value {
                     Value::Int(value) => i128::from(value),
                     Value::Nil => i128::from(initial),
-                    ref other => return Err(format!("operation {} read {other}", operation.id)),
+                    ref other => {
+                        return Err(format!(
+                            "operation {} read {other}, which is not an integer",
+                            operation.id
+                        ));
+                    }
                 };
                 self.reads.push(Read { operation, value });
                 Ok(())
@@ -301,15 +314,15 @@ impl<'h> CounterHistory<'h> {
                 needed.push(increment.operation);
             }
         }
-        let mut story = Vec::new();
+        let earlier = bound.since.map(|(earlier, _)| earlier);
+        let mut story = words::describe_operations(earlier.into_iter().chain([read.operation]));
         let counted = match bound.since {
-            Some((earlier, value)) => {
-                story.push(words::describe_operation(earlier));
-                format!("from the {value} of that read on")
+            Some((_, value)) => {
+                format!("starting from the {value} of the earlier read,")
             }
-            None => format!("from the initial {initial} on"),
+            None => format!("starting from the initial {initial},"),
         };
-        story.push(words::describe_operation(read.operation));
+
         story.push(if too_low {
             format!(
                 "Increments acknowledged {} add up to {total}; {counted} the counter was at least {} when the read \
@@ -328,8 +341,8 @@ impl<'h> CounterHistory<'h> {
             )
         } else {
             format!(
-                "Counting every increment that was asked for by then, {counted}, the counter was at most {}, not \
-                 {}: an increment was applied twice or out of nowhere.",
+                "Even with every increment invoked by then, {counted} the counter was at most {}, not {}: \
+                 an increment was applied twice, or without being requested.",
                 bound.high, read.value,
             )
         });

@@ -1,4 +1,4 @@
-//! Reads that lie between a counter's bounds, but that no subset of the increments adds up to.
+//! Finds reads that are within a counter's bounds but equal no subset sum of the increments.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Times as recorders write them, converted to nanoseconds.
+//! Converts recorded timestamps to nanoseconds.
 
 use jiff::tz::Offset;
 use jiff::{Timestamp, civil};
@@ -94,7 +94,8 @@ fn parse_date(text: &str) -> Option<u64> {
 fn unreadable_time(text: &str, line: u64) -> FormatError {
     FormatError::new(
         line,
-        format!("the time {} cannot be read, or is out of range", quote(text)),
-        "write nanoseconds from 0 up without separators, seconds as 12.5, or 2026-01-31T12:00:00.125Z",
+        format!("the time {} is malformed or out of range", quote(text)),
+        "use non-negative nanoseconds without separators, seconds such as 12.5, or \
+         2026-01-31T12:00:00.125Z",
     )
 }

@@ -1,8 +1,8 @@
-//! The conventions of other recorders, translated into Perjury's.
+//! Translates the conventions of other recorders into Perjury's.
 //!
-//! | written | meant |
+//! | in the file | meaning |
 //! |---|---|
-//! | `write nil`, completed with 5 | a write of 5: what an operation did stands in its completion where the invocation did not know it |
+//! | `write nil`, completed with 5 | a write of 5: the completion supplies an argument that the invocation lacks |
 //! | `[version value]`, `{:value v, :version n}` | a value and the store's version of it |
 //! | `{"old": 1, "new": 2}` | a compare-and-set from 1 to 2 |
 //! | `{:client c, :fence n}` | a fencing token |

@@ -1,11 +1,11 @@
-//! The histories of dbcop: a list of sessions, alone or as the field `data` beside the parameters of the run.
+//! Reads dbcop's histories: a list of sessions, either alone or in the field `data` next to the run's parameters.
 //!
-//! | version | transaction | event | initial value |
-//! |---|---|---|---|
-//! | current | `events`, `committed` | `{"Read": {"variable", "version"}}`, `{"Write": …}` or `["r", variable, version]` | null, and 0 unless 0 is written to that variable |
-//! | OOPSLA 2019 | `events`, `success` | `write`, `variable`, `value`, `success` | 0 |
+//! - **Current version.** A transaction has `events` and `committed`. An event is `{"Read": {"variable", "version"}}`,
+//!   `{"Write": …}` or `["r", variable, version]`. The initial value is null, and also 0 unless 0 is written to that variable.
+//! - **OOPSLA 2019 version.** A transaction has `events` and `success`. An event has `write`, `variable`, `value` and
+//!   `success`. The initial value is 0.
 //!
-//! The 2019 version is usually stored with bincode 1, which has no names: integers and lengths are 64 bits, little-endian.
+//! The 2019 version is usually stored with bincode 1, which has no field names. Integers and lengths are 64-bit little-endian.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;
@@ -48,7 +48,7 @@ pub(super) fn read(mut input: impl BufRead) -> Result<Sessions, FormatError> {
     let mut reader = Reader::default();
     if is_binary(&bytes) {
         reader.read_binary(&mut Binary(&bytes)).ok_or_else(|| {
-            FormatError::new(1, "this history.bincode is damaged or cut short", "copy it again")
+            FormatError::new(1, "this history.bincode is corrupt or truncated", "copy it again")
         })?;
         return Ok(reader.finish());
     }
@@ -94,7 +94,7 @@ impl Reader {
         }
         match scanner.peek() {
             Err(ScanError::End) => Ok(()),
-            _ => Err(ScanError::Malformed("more text follows the history")),
+            _ => Err(ScanError::Malformed("unexpected text after the history")),
         }
     }
 

@@ -1,8 +1,8 @@
-//! The operations that etcd's robustness tests keep of each client: requests and responses with their times.
+//! Reads the per-client operations of etcd's robustness tests: requests and responses with their times.
 //!
-//! A put is a write, a range of one key a read, a transaction what it did; each with the revision that etcd told. A range
-//! over several keys is one read for each key that was found. A key that was put with a lease may be deleted at any time
-//! from then on, or never. Compaction and defragmentation change no value.
+//! A put becomes a write, a single-key range a read, and a transaction the operations that it executed, each with etcd's
+//! revision. A multi-key range becomes one read per key found. A key that was put with a lease may be deleted at any later
+//! time, or never. Compaction and defragmentation change no values.
 
 use std::io::BufRead;
 
@@ -118,8 +118,8 @@ impl<'e> EtcdOperation<'e> {
         parts.ok_or_else(|| {
             FormatError::new(
                 line,
-                "this is no operation of etcd's robustness tests",
-                "each has ClientID, Input, Call, Output and Return",
+                "this is not an operation from etcd's robustness tests",
+                "each operation needs ClientID, Input, Call, Output and Return",
             )
         })
     }

@@ -1,4 +1,4 @@
-//! The bytes of a file as text in UTF-8, and which format they have.
+//! Decodes a file to UTF-8 and detects its format.
 
 use std::io::{self, BufRead, BufReader, Read};
 

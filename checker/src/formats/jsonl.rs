@@ -1,4 +1,4 @@
-//! Perjury's own format: one JSON object a line.
+//! Perjury's own format, JSON Lines.
 
 use crate::history::{Event, EventKind, Process, Value};
 
@@ -10,9 +10,9 @@ pub(super) fn is_of_run(event: &Event, line: &[u8]) -> bool {
     event.node.is_some() && written.trim_ascii_end() == line
 }
 
-/// Marks a line that [`write_event`] or [`FileFormat::write`](super::FileFormat::write) made as the first of a file of Perjury's
-/// own, in which `null` is what a read finds where nothing is, and `precondition-failed` says that a value was compared and
-/// differed. In other files neither is certain.
+/// Marks a line from [`write_event`] or [`FileFormat::write`](super::FileFormat::write) as the first line of a native Perjury
+/// file. In such a file, a read of `null` means that the key was absent, and `precondition-failed` means that a comparison
+/// failed. Readers assume neither of other files.
 pub fn mark_as_own(line: &mut Vec<u8>) {
     let (at, mark): (usize, &[u8]) = match &line[..] {
         [b'{', b'"', ..] => (1, b"\"perjury\":1,"),

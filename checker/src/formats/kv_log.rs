@@ -1,7 +1,7 @@
-//! The key-value logs of Porcupine: `{:process 0, :type :invoke, :f :append, :key "0", :value "x"}`.
+//! Reads Porcupine's key-value logs: `{:process 0, :type :invoke, :f :append, :key "0", :value "x"}`.
 //!
-//! They are EDN, but what is not there reads as an empty text. So what is no such log must not be taken for one: in any
-//! other history, an append to what is absent makes a list, and a read of `nil` may say nothing.
+//! They are EDN, but an absent key reads as the empty string. Detection must therefore be strict: in other histories, an append
+//! to an absent key creates a list, and a read of `nil` may constrain nothing.
 
 use std::io::BufRead;
 
@@ -30,18 +30,18 @@ pub(super) fn read(input: impl BufRead, options: &ReadOptions) -> Result<RawHist
 /// Whether the log can hold the event; otherwise what is odd about it.
 fn can_hold(event: &Event) -> Result<(), Odd> {
     let odd = |what: String| {
-        let mend =
-            "a key-value log holds get, put and append of texts; other histories are of the format edn";
+        let mend = "a key-value log supports get, put and append of strings; use the format edn for other \
+             histories";
         Err((what, mend))
     };
     if event.process == Process::Nemesis {
         return Ok(());
     }
     if !matches!(event.f, Function::Read | Function::Write | Function::Append) {
-        return odd(format!("a key-value log has no `{}`", event.f));
+        return odd(format!("a key-value log does not support `{}`", event.f));
     }
     if event.key.is_none() {
-        return odd("this event lacks its key".to_owned());
+        return odd("this event has no key".to_owned());
     }
     let tells = match event.kind {
         EventKind::Invoke => event.f != Function::Read,
@@ -49,7 +49,10 @@ fn can_hold(event: &Event) -> Result<(), Odd> {
         EventKind::Fail | EventKind::Info => false,
     };
     if tells && !matches!(event.value, Value::Text(_)) {
-        return odd(format!("`{}` of {}, which is no text", event.f, event.value));
+        return odd(format!(
+            "`{}` has the value {}, which is not a string",
+            event.f, event.value
+        ));
     }
     Ok(())
 }

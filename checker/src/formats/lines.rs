@@ -1,4 +1,4 @@
-//! Lines of a text that is read as it comes.
+//! A streaming line reader.
 
 use std::io::{BufRead, ErrorKind};
 

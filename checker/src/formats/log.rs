@@ -1,4 +1,4 @@
-//! The text forms that every run of Jepsen leaves behind: `history.txt`, and the log through all its versions.
+//! Reads Jepsen's text output: `history.txt`, and the log formats of all its versions.
 //!
 //! ```text
 //! 0    :invoke    :write    4
@@ -7,8 +7,8 @@
 //! 2021-…{GMT}    INFO    [jepsen worker 0] jepsen.util: 0    :invoke    :write    4
 //! ```
 //!
-//! An error stands behind the value, or in its place. Other lines of a log are counted in the notes, unless they look
-//! like events: then they are errors.
+//! An error follows the value or replaces it. Other log lines are counted in the notes, unless they look like events, in which
+//! case they are errors.
 
 use std::io::BufRead;
 
@@ -80,7 +80,7 @@ impl LogLine<'_> {
     }
 }
 
-const MEND: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as Jepsen's history.txt has them";
+const MEND: &str = "write events as PROCESS :TYPE :FUNCTION VALUE, as in Jepsen's history.txt";
 
 /// Reads the events of a log. A last line without a line break is left out if it may be half of one.
 ///
@@ -134,11 +134,7 @@ pub(super) fn read(input: impl BufRead) -> Result<RawHistory, FormatError> {
         }
     }
     if let Some(line) = first_unused.filter(|_| sequence.is_empty()) {
-        return Err(FormatError::new(
-            line,
-            "neither this line nor any other is an event",
-            MEND,
-        ));
+        return Err(FormatError::new(line, "no line of the input is an event", MEND));
     }
     let mut raw = RawHistory::of(sequence.finish(&processes)?);
     (raw.torn, raw.certain) = (torn, of_etcd);

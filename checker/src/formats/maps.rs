@@ -1,7 +1,7 @@
-//! A stream of maps, one after the other or in a vector.
+//! Reads a stream of maps, either consecutive or inside a vector.
 //!
-//! The input is read in blocks. A map that a block cuts in two is scanned again with at least twice as much text, so the
-//! work is linear however long a map or a line is.
+//! Input is read in blocks. A map that crosses a block boundary is scanned again with at least twice as much text, so the work
+//! is linear however long a map or a line is.
 
 use std::io::{BufRead, Read};
 
@@ -178,8 +178,8 @@ fn torn_line(rest: &[u8], syntax: Syntax, line: u64) -> Result<u64, FormatError>
         )),
         _ if text.trim_ascii_end().contains(&b'\n') => Err(FormatError::new(
             line,
-            "what begins here never ends",
-            "add the missing bracket or quotation mark, or remove what was cut short",
+            "the value that starts here is never closed",
+            "add the missing bracket or quotation mark, or remove the truncated text",
         )),
         _ => Ok(line),
     }

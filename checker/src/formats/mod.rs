@@ -1,8 +1,6 @@
-//! Histories as they stand in files: Perjury's own, and those of Jepsen, Knossos, Elle, Porcupine, etcd and recorders of
-//! one's own.
+//! Reads and writes history files: those of Perjury, Jepsen, Knossos, Elle, Porcupine, etcd and custom recorders.
 //!
-//! [`read`] takes anything that can be read as it comes, a file, a pipe or a `&[u8]`, and holds no more of it than
-//! the history and one event:
+//! [`read`] streams from any buffered reader, such as a file, a pipe or a `&[u8]`, without loading the text first:
 //!
 //! ```
 //! let log = b"INFO  jepsen.util - 0\t:invoke\t:write\t7
@@ -14,12 +12,12 @@
 //! # Ok::<(), perjury_checker::formats::FormatError>(())
 //! ```
 //!
-//! Whatever is malformed is an error that gives the line and what to do about it. The one exception is a last line
-//! that was cut short, as a recorder that was killed leaves it: it is left out and noted in [`Parsed::torn`]. That
-//! is sound: what the history would have told next is unknown.
+//! Malformed input is an error that gives the line number and a suggested fix. The exception is a truncated last line, as left
+//! by a recorder that was killed: it is skipped and reported in [`Parsed::torn`]. This is sound, because the rest of the
+//! history is unknown either way.
 //!
-//! [`open`] reads a file of others as its recorder meant it, and says what was a choice. A field that is not used and could
-//! change the verdict is an error; [`open_with`] takes other names for fields, and lists the fields that it did not use.
+//! [`open`] also translates the conventions of other recorders, and reports what it had to infer. An unused field that could
+//! change the verdict is an error. [`open_with`] accepts custom field names, and lists the fields that it did not use.
 
 mod clock;
 mod conventions;
@@ -75,23 +73,23 @@ pub use write::Unwritable;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum FileFormat {
-    /// Perjury's own: one JSON object a line.
+    /// Perjury's own format, JSON Lines.
     Jsonl,
-    /// Jepsen's, Knossos's and Elle's EDN: a vector of maps, or one map a line. A read of `nil` says nothing.
-    /// Jepsen's independent keys (`:value [key value]`, reads invoked with `[key nil]`) become keys.
+    /// The EDN of Jepsen, Knossos and Elle: a vector of maps, or one map per line. A read of `nil` constrains nothing. Jepsen's
+    /// independent keys (`:value [key value]`, with reads invoked as `[key nil]`) become keys.
     Edn,
-    /// The same in JSON, as Elle's command line reads it: an array of objects, or one object a line.
+    /// The JSON equivalent that elle-cli reads: an array of objects, or one object per line.
     Json,
-    /// The text forms that runs of Jepsen leave behind: `history.txt` and the log. In the log of its first etcd tests a
-    /// failed compare-and-set had compared and differed; elsewhere it only failed.
+    /// Jepsen's `history.txt` and log. In logs of its first etcd tests, a failed compare-and-set means that the comparison
+    /// failed; elsewhere it only means that the operation had no effect.
     EtcdLog,
-    /// The key-value logs of Porcupine: EDN maps with `:key`, and `:get`, `:put` and `:append` of texts, which begin empty.
+    /// Porcupine's key-value logs: EDN maps with a `:key`, and `:get`, `:put` and `:append` on strings that start empty.
     KvLog,
-    /// JSON with one object an operation, which tells when it began and when it ended.
+    /// JSON with one object per operation, with its start and end times.
     Operations,
     /// The `operations.json` of etcd's robustness tests.
     EtcdOperations,
-    /// A table whose first row names the columns: a row an operation, or a row an event.
+    /// A table with a header row, and one row per operation or event.
     Csv,
     /// The text of Plume, PolySI and AWDIT: `r(key,value,session,txn)` and `w(…)`. It has sessions and no real time.
     Plume,
@@ -114,7 +112,7 @@ impl FileFormat {
         FileFormat::Dbcop,
     ];
 
-    /// The name as it is written on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             FileFormat::Jsonl => "jsonl",
@@ -130,19 +128,17 @@ impl FileFormat {
         }
     }
 
-    /// One line on what it is.
+    /// Returns a one-line description.
     pub fn describe(self) -> &'static str {
         match self {
-            FileFormat::Jsonl => "Perjury's history.jsonl: one JSON object a line",
-            FileFormat::Edn => "EDN of Jepsen, Knossos and Elle: a vector of maps, or one map a line",
-            FileFormat::Json => "JSON of Elle and elle-cli: an array of objects, or one object a line",
-            FileFormat::EtcdLog => "Jepsen's history.txt and its log, of any version",
-            FileFormat::KvLog => "the key-value logs of Porcupine: one EDN map with a key a line",
-            FileFormat::Operations => "JSON with one object an operation, which has its begin and its end",
+            FileFormat::Jsonl => "Perjury's history.jsonl (JSON Lines)",
+            FileFormat::Edn => "EDN of Jepsen, Knossos and Elle: a vector of maps, or one map per line",
+            FileFormat::Json => "JSON of Elle and elle-cli: an array of objects, or one object per line",
+            FileFormat::EtcdLog => "Jepsen's history.txt or log, from any version",
+            FileFormat::KvLog => "Porcupine's key-value logs: one EDN map per line",
+            FileFormat::Operations => "JSON with one object per operation, with start and end times",
             FileFormat::EtcdOperations => "operations.json of etcd's robustness tests",
-            FileFormat::Csv => {
-                "a table with a row an operation or an event, as spreadsheets and data frames save it"
-            }
+            FileFormat::Csv => "a CSV or TSV table with one row per operation or event",
             FileFormat::Plume => {
                 "transactions of Plume, PolySI and AWDIT: r(key,value,session,txn), without real time"
             }
@@ -152,7 +148,7 @@ impl FileFormat {
         }
     }
 
-    /// Tells the format from the beginning of a text; none if it is none of ours.
+    /// Detects the format from the beginning of a text.
     pub fn detect(text: &str) -> Option<FileFormat> {
         Self::detect_with(text, &ReadOptions::default())
     }
@@ -208,10 +204,10 @@ impl FileFormat {
         }
     }
 
-    /// Reads a history, as it comes.
+    /// Reads a history in this format.
     ///
     /// # Errors
-    /// The first line that is malformed, or the one at which the input failed.
+    /// Returns the first malformed line, or the line at which reading failed.
     pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
         reading::parse_events(self, self.read_raw(input, &ReadOptions::default())?)
     }
@@ -253,12 +249,8 @@ impl FileFormat {
         if !options.names_fields() {
             return Ok(());
         }
-        let problem = format!("the fields of the format {self} are fixed");
-        Err(FormatError::new(
-            1,
-            problem,
-            "leave out --field and --ignore-field",
-        ))
+        let problem = format!("the format {self} has fixed fields");
+        Err(FormatError::new(1, problem, "remove --field and --ignore-field"))
     }
 
     /// How files of this format are meant, as far as the format says.
@@ -299,10 +291,10 @@ impl RawHistory {
     }
 }
 
-/// Reads a history as it comes, in the format that is given or else the one that its beginning shows.
+/// Reads a history in the given format, or detects the format if it is `None`.
 ///
 /// # Errors
-/// If the format cannot be told; and the first line that is malformed, or at which the input failed.
+/// Fails if the format cannot be detected, a line is malformed, or reading fails.
 pub fn read_as(input: impl BufRead, format: Option<FileFormat>) -> Result<Parsed, FormatError> {
     let (format, input) = input::prepare(input, &ReadOptions::new(format))?;
     format.read(input)
@@ -331,14 +323,14 @@ impl fmt::Display for FileFormat {
     }
 }
 
-/// No format has this name.
+/// The error for an unknown format name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownFormat(pub String);
 
 impl fmt::Display for UnknownFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = FileFormat::ALL.map(FileFormat::name).join(", ");
-        write!(f, "there is no format {:?}; the formats are {names}", self.0)
+        write!(f, "unknown format {:?}; expected one of: {names}", self.0)
     }
 }
 
@@ -349,20 +341,20 @@ impl std::error::Error for UnknownFormat {}
 pub struct Parsed {
     /// The history.
     pub history: History,
-    /// How files of this format are meant; an option that the user gives wins.
+    /// The format's conventions. Options from the user take precedence.
     pub options: ModelOptions,
-    /// The number of the last line if it was cut short and left out.
+    /// The number of the last line, if it was truncated and skipped.
     pub torn: Option<u64>,
 }
 
-/// A line that cannot be read.
+/// An error in a history file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormatError {
-    /// Its number, from 1.
+    /// The line number, from 1.
     pub line: u64,
     /// The problem.
     pub problem: String,
-    /// The remedy.
+    /// A suggested fix.
     pub mend: String,
 }
 
@@ -376,37 +368,37 @@ impl FormatError {
     }
 
     fn input(line: u64, error: &io::Error) -> Self {
-        let mend = "reading stopped there; nothing is known to be wrong with the text";
-        FormatError::new(line, format!("the input failed: {error}"), mend)
+        let mend = "this is an I/O error; the content may be fine";
+        FormatError::new(line, format!("cannot read the input: {error}"), mend)
     }
 
     fn not_utf8(line: u64) -> Self {
-        let mend = "convert the file, for instance with iconv";
-        FormatError::new(line, "this is not UTF-8", mend)
+        let mend = "convert the file, for example with iconv";
+        FormatError::new(line, "the input is not valid UTF-8", mend)
     }
 
     fn undetected_format(head: &[u8]) -> Self {
         let names = FileFormat::ALL.map(FileFormat::name).join(", ");
         if head.trim_ascii().is_empty() {
+            FormatError::new(1, "the input is empty", "pass a history with at least one event")
+        } else if head.starts_with(input::GZIP) {
             FormatError::new(
                 1,
-                "there is nothing in it",
-                "give a history with at least one event",
+                "the input is compressed",
+                "decompress it first: gunzip -c FILE",
             )
-        } else if head.starts_with(input::GZIP) {
-            FormatError::new(1, "this is compressed", "unpack it first: gunzip -c FILE")
         } else if head.starts_with(input::JEPSEN) {
             FormatError::new(
                 1,
-                "this is the binary file of a run of Jepsen, which only Jepsen reads",
-                "give the history.edn or history.txt beside it, or the run's folder",
+                "this is Jepsen's binary test file, which only Jepsen can read",
+                "pass the history.edn or history.txt next to it, or the run's folder",
             )
         } else {
             let mend = format!(
-                "name the format, which is one of {names}; a table needs the columns op, start and end, or type and f, \
-                 and --field ROLE=NAME maps other names"
+                "specify the format, one of: {names}; a table needs the columns op, start and end, or \
+                 type and f, and --field ROLE=NAME maps other names"
             );
-            FormatError::new(1, "the format cannot be told from the beginning", mend)
+            FormatError::new(1, "cannot detect the format", mend)
         }
     }
 }

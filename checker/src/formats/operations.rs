@@ -1,9 +1,9 @@
-//! One record an operation, with when it began and when it ended: what most recorders of one's own write.
+//! Reads one record per operation, with start and end times. Most custom recorders write this layout.
 //!
 //! `{"client": 0, "op": "put", "key": "x", "value": "1", "call": 100, "return": 200}`
 //!
-//! Names are compared without regard to case, `-` and `_`. An operation without an end, or with an error, may have taken
-//! effect at any time since it began, or never: only the status `fail` says that it surely did not.
+//! Field names are compared ignoring case, `-` and `_`. An operation with an error or without an end is indeterminate. Only the
+//! status `fail` means that it definitely did not take effect.
 
 use std::io::BufRead;
 
@@ -138,7 +138,8 @@ impl<'o> OperationReader<'o> {
             return Err(self.record.fields.missing(row, Role::Start, line));
         };
         if end.is_some_and(|end| end < begin) {
-            let mend = "take both times from one clock, and leave the end out if there was none";
+            let mend =
+                "take both times from the same clock, and omit the end if the operation never completed";
             return Err(FormatError::new(
                 line,
                 "this operation ended before it began",

@@ -1,4 +1,4 @@
-//! What the user says about a file, and what a reader reports back.
+//! Options for reading a file, and the notes that a reader returns.
 
 use std::fmt;
 
@@ -25,14 +25,14 @@ use super::values::quote;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReadOptions {
-    /// The format; detected if it is none.
+    /// The format, or `None` to detect it.
     pub format: Option<FileFormat>,
     pub(super) mapped: Vec<(Role, String)>,
     pub(super) ignored: Vec<String>,
 }
 
 impl ReadOptions {
-    /// Options that only name the format.
+    /// Creates options that set only the format.
     pub fn new(format: Option<FileFormat>) -> Self {
         ReadOptions {
             format,
@@ -40,11 +40,11 @@ impl ReadOptions {
         }
     }
 
-    /// Reads the field or column `name` as `role`, in preference to the role's usual names. Several fields for `key`
-    /// form one key; for another role, the first that is not null counts.
+    /// Reads the field or column `name` as `role`, in preference to the role's default names. Several fields mapped to `key`
+    /// form a composite key; for other roles, the first that is not null is used.
     ///
     /// # Errors
-    /// If there is no such role, or the field already has another one.
+    /// Fails if the role is unknown, or the field already has another role.
     pub fn map_field(&mut self, role: &str, name: &str) -> Result<(), String> {
         let Some(role) = Role::named(role.trim()) else {
             let roles = Role::MAPPABLE.map(Role::name).join(", ");
@@ -59,10 +59,10 @@ impl ReadOptions {
         }
     }
 
-    /// Declares that the field or column `name` does not matter, even if its name is one that is usually read.
+    /// Ignores the field or column `name`, even if it would be read by default.
     ///
     /// # Errors
-    /// If the field has been mapped to a role.
+    /// Fails if the field has been mapped to a role.
     pub fn ignore_field(&mut self, name: &str) -> Result<(), String> {
         if self.role_of(name).is_some_and(|role| role != Role::Ignored) {
             return Err(conflict(name));
@@ -92,7 +92,7 @@ pub(super) fn same_name(given: &str, name: &str) -> bool {
 }
 
 fn conflict(name: &str) -> String {
-    format!("the field {} is given two meanings", quote(name))
+    format!("the field {} is given two roles", quote(name))
 }
 
 /// The parts of a file that were not used or were renamed. None of them can change the verdict: that would be an error.
@@ -105,7 +105,7 @@ pub struct Notes {
     /// The number of lines or records that are not operations on data, such as log messages or compactions.
     #[serde(skip_serializing_if = "is_zero")]
     pub unused_records: u64,
-    /// Named processes, each with the number that it has in the history.
+    /// Named processes, each with its number in the history.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub processes: Vec<(String, u64)>,
 }

@@ -1,8 +1,7 @@
-//! Events in the order in which they happened, whatever order a file has them in.
+//! Sorts events into the order in which they happened.
 //!
-//! The index says what came before what; where there is none, the time does; and only where neither is there, the order
-//! of the lines. Events that stand in that order already go straight into the history. From the first that does not, all
-//! are kept until the end and then put in order.
+//! Events are ordered by index if they have one, otherwise by time, and otherwise by line. Events that are already in order go
+//! straight into the history. From the first one that is not, all events are buffered and sorted at the end.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -313,8 +312,8 @@ fn refuse_gaps(
     match clients().find(|entry| position(entry).is_none()) {
         Some(gap) if !clients().filter_map(position).is_sorted() => Err(FormatError::new(
             gap.line,
-            format!("this event has no {order}, and the others do not stand in the order of theirs"),
-            format!("give every event its {order}"),
+            format!("this event has no {order}, and the other events are not sorted by {order}"),
+            format!("record the {order} of every event"),
         )),
         _ => Ok(()),
     }
@@ -355,8 +354,8 @@ fn sort(entries: &mut [RawEvent], order: Order) -> Result<Option<Order>, FormatE
                 if first.indexed && second.indexed {
                     return Err(FormatError::new(
                         second.line,
-                        format!("index {index} stands here and at line {}", first.line),
-                        "count all events in one row; or leave the index out and give each event its time",
+                        format!("index {index} is used here and at line {}", first.line),
+                        "number all events in one sequence, or omit the index and give each event a time",
                     ));
                 }
                 entries[position].event.index = floor.unwrap_or(index);
@@ -486,7 +485,7 @@ fn describe_conflict(
     let invoked = before.iter().rev().find(of_process);
     let who = match entry.owned {
         true => format!("process {}", processes.describe(*process)),
-        false => "a process without a name".to_owned(),
+        false => "an unnamed process".to_owned(),
     };
     let (problem, mend) = match (problem, invoked) {
         (Problem::NothingOpen, _) => {
@@ -498,14 +497,14 @@ fn describe_conflict(
                         quote_entry(f, entry),
                         later.line
                     ),
-                    "give events in the order in which they happened, or each its index or its time",
+                    "list events in the order in which they happened, or give each an index or a time",
                 ),
                 None => (
                     format!(
                         "{who} completes {} here, which it never invoked",
                         quote_entry(f, entry)
                     ),
-                    "add the line that invokes it (type invoke), before this one",
+                    "add its invocation (type invoke) before this line",
                 ),
             }
         }
@@ -514,25 +513,25 @@ fn describe_conflict(
                 "{who} invokes {f} here, while {}, which it invoked at line {}, is still open",
                 open.event.f, open.line
             ),
-            "complete that first, with type info if its outcome is unknown; what runs at the same time needs processes of \
-             its own, and --field process=NAME names their field",
+            "complete that operation first, with type info if its outcome is unknown; concurrent \
+             operations need different processes, and --field process=NAME selects their field",
         ),
         (Problem::OtherFunction | Problem::OtherKey, Some(open)) => (
             format!(
-                "{who} completes {f} here ({kind:?}), but what it invoked at line {} is {}{}",
+                "{who} completes {f} here ({kind:?}), but at line {} it invoked {}{}",
                 open.line,
                 open.event.f,
                 if problem == Problem::OtherKey {
-                    " of another key"
+                    " on another key"
                 } else {
                     ""
                 },
             ),
-            "a completion names the function and the key that it was invoked with, or neither",
+            "a completion must repeat the function and key of its invocation, or omit them",
         ),
         _ => (
-            format!("the event of {who} cannot stand here"),
-            "count events from 0, each one above the one before",
+            format!("the event of {who} has an invalid index"),
+            "number the events from 0 in increasing order",
         ),
     };
     FormatError::new(entry.line, problem, mend)

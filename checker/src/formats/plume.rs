@@ -1,7 +1,7 @@
-//! The text format of Plume, PolySI and AWDIT: one `r(key,value,session,txn)` or `w(key,value,session,txn)` a line.
+//! Reads the text format of Plume, PolySI and AWDIT: one `r(key,value,session,txn)` or `w(key,value,session,txn)` per line.
 //!
-//! As in Plume's `TextHistoryLoader` and AWDIT's `parse_plume_history`, every key is 0 at first, the transaction -1 stands
-//! for all that aborted, and a session's transactions are in the order of their first lines.
+//! As in Plume's `TextHistoryLoader` and AWDIT's `parse_plume_history`, every key starts at 0, transaction -1 stands for all
+//! aborted transactions, and a session's transactions are ordered by their first lines.
 
 use std::io::BufRead;
 
@@ -66,8 +66,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Sessions, FormatError> {
                 [] => {}
                 [b'#', ..] | [b'/', b'/', ..] => sessions.notes.unused_records += 1,
                 _ => {
-                    let mend =
-                        "write r(key,value,session,txn) or w(key,value,session,txn) with whole numbers";
+                    let mend = "write r(key,value,session,txn) or w(key,value,session,txn) with integers";
                     return Err(FormatError::new(line, "this line is not a read or a write", mend));
                 }
             }
@@ -91,7 +90,7 @@ pub(super) fn read(input: impl BufRead) -> Result<Sessions, FormatError> {
             return Err(FormatError::new(
                 line,
                 problem,
-                "number transactions across all sessions",
+                "use transaction numbers that are unique across sessions",
             ));
         }
         transaction.steps.push(step);

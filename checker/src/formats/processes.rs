@@ -1,4 +1,4 @@
-//! Numbers for processes that have names.
+//! Assigns numbers to named processes.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -36,7 +36,7 @@ impl Processes {
             }
             other if whole_number(other).is_some_and(|number| number < 0) => {
                 let problem = format!("process {} is negative", spelling(other));
-                let mend = "number the clients' processes from 0, or give them names";
+                let mend = "number the client processes from 0, or give them names";
                 return Err(FormatError::new(line, problem, mend));
             }
             other => Process::Client(self.number(other)),

@@ -1,4 +1,4 @@
-//! A history as its recorder meant it, with what had to be chosen to read it.
+//! Interprets a history by its recorder's conventions, and keeps the alternatives where it is ambiguous.
 
 use std::io::BufRead;
 
@@ -12,45 +12,45 @@ use crate::models::{ModelOptions, NilRead};
 /// Where a file has the keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Keys {
-    /// In a field of their own, or there are none.
+    /// In a separate field, or absent.
     #[default]
     Field,
     /// In the values, as `[key value]`.
     Values,
 }
 
-/// A history that was read as its recorder meant it, and what was a choice.
+/// An interpreted history, with the choices that were made to read it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
     /// The history.
     pub history: History,
-    /// The same with keys where values are pairs, if nothing says whether these begin with a key.
+    /// The history with keys extracted from its values, if these are pairs that may or may not start with a key.
     pub apart: Option<History>,
-    /// The same with events in the order of their lines, if nothing else says what came before what: in `history`, whatever
-    /// may have overlapped does.
+    /// The history with events in line order, if their order is ambiguous. In `history`, operations that may have overlapped do
+    /// overlap.
     pub in_order: Option<Box<Reading>>,
-    /// Where the keys stood.
+    /// Where the keys were found.
     pub keys: Keys,
-    /// The format; none if the history is from no file.
+    /// The format, or `None` if the history did not come from a file.
     pub format: Option<FileFormat>,
-    /// The initial value that the format has.
+    /// The initial value that the format implies.
     pub initial: Option<Value>,
-    /// The meaning of a read of `nil`, where the format or the file gives it.
+    /// The meaning of a read of `nil`, if the format or the file defines it.
     pub nil_read: Option<NilRead>,
-    /// By what events were put in order, if they did not stand in it.
+    /// The field by which events were sorted, if they were out of order.
     pub sorted_by: Option<Order>,
-    /// Whether only completions were there. An operation may have begun as soon as its process was free.
+    /// Whether the file has no invocations. Each operation may then have begun as soon as its process was idle.
     pub completions_only: bool,
-    /// The second of the file's clock from which times are counted, if that clock began long before the history.
+    /// The offset subtracted from the file's times, in seconds, if its clock started long before the history.
     pub time_origin_s: Option<u64>,
-    /// Operations whose outcome is unknown and that may have written whatever it was.
+    /// The number of indeterminate writes whose value was not recorded.
     pub blind: usize,
-    /// The number of the last line if it was cut short and left out.
+    /// The number of the last line, if it was truncated and skipped.
     pub torn: Option<u64>,
 }
 
 impl Reading {
-    /// A history that needs no interpretation: a run's own.
+    /// Wraps a history that needs no interpretation, such as one from a Perjury run.
     pub fn of(history: History) -> Self {
         Reading {
             history,
@@ -60,7 +60,7 @@ impl Reading {
     }
 }
 
-/// Reads a history as its recorder meant it, in the format that is given or else the one that its beginning shows.
+/// Reads a history and applies its recorder's conventions. Detects the format if it is `None`.
 ///
 /// ```
 /// let file = "{:process 0, :type :ok, :f :write, :value [1 5], :time 20}
@@ -74,15 +74,15 @@ impl Reading {
 /// ```
 ///
 /// # Errors
-/// If the format cannot be told; and the first line that is malformed, or at which the input failed.
+/// Fails if the format cannot be detected, a line is malformed, or reading fails.
 pub fn open(input: impl BufRead, format: Option<FileFormat>) -> Result<Reading, FormatError> {
     Ok(open_with(input, &ReadOptions::new(format))?.0)
 }
 
-/// The same as [`open`] with more options; also returns what was not used.
+/// Like [`open`], with more options. Also returns the parts of the file that were not used.
 ///
 /// # Errors
-/// Those of [`open`], and a mapping of a field that does not apply to the file.
+/// Fails as [`open`] does, or if a field mapping does not apply to the file.
 pub fn open_with(input: impl BufRead, options: &ReadOptions) -> Result<(Reading, Notes), FormatError> {
     let (format, input) = input::prepare(input, options)?;
     let mut raw = format.read_raw(input, options)?;
@@ -192,10 +192,10 @@ fn refuse_ambiguous_cas(sequenced: &OrderedHistory) -> Result<(), FormatError> {
         Some(cas) => Err(FormatError::new(
             sequenced.invocation_line(cas.id),
             format!(
-                "{} may be a key with a compare-and-set, or the compare-and-set itself",
+                "{} is ambiguous: it may be [key [old new]] or [old new]",
                 cas.argument
             ),
-            "give each event its :key, which may be the same for all",
+            "give each event a :key, which may be the same for all",
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! Events from named fields, as Jepsen, Elle, Perjury and other recorders write them.
+//! Builds events from named fields, as Jepsen, Elle, Perjury and other recorders write them.
 
 use std::io::BufRead;
 use std::sync::Arc;
@@ -340,8 +340,8 @@ fn parse_kind(datum: Datum, line: u64) -> Result<EventKind, FormatError> {
 }
 
 fn unreadable_index(datum: Datum, line: u64) -> FormatError {
-    let problem = format!("the index {} is no whole number", quote(&spelling(datum)));
-    FormatError::new(line, problem, "count events from 0, without separators")
+    let problem = format!("the index {} is not an integer", quote(&spelling(datum)));
+    FormatError::new(line, problem, "number the events from 0, without separators")
 }
 
 /// A name in lower case, without space around it.

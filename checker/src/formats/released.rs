@@ -1,4 +1,4 @@
-//! The formats of the first release, as a type of their own: programs may match on it without a wildcard, so it cannot grow.
+//! The formats of the first release. They have their own type, which cannot grow because callers may match on it exhaustively.
 
 use std::fmt;
 use std::io::BufRead;
@@ -22,7 +22,7 @@ pub enum Format {
     KvLog,
 }
 
-/// Reads a history in one of these formats, or else in any that its beginning shows.
+/// Reads a history in one of these formats, or detects any supported format if it is `None`.
 ///
 /// # Errors
 /// See [`read_as`].
@@ -66,7 +66,7 @@ impl Format {
         FileFormat::from(self).describe()
     }
 
-    /// Tells the format from the beginning of a text; none if it is none of these five.
+    /// Detects the format from the beginning of a text. Returns `None` unless it is one of these five.
     pub fn detect(text: &str) -> Option<Format> {
         FileFormat::detect(text).and_then(Format::narrow)
     }

@@ -1,7 +1,7 @@
 //! The scanner for JSON and EDN that all readers share.
 //!
-//! It works on a slice and allocates nothing: a [`Datum`] borrows its text, and a collection stays text until a reader
-//! needs its contents. EDN's tags, comments and discards count as white space, and so do commas and JSON's colons.
+//! It works on a slice without allocating: a [`Datum`] borrows its text, and a collection stays unparsed until a reader needs
+//! its contents. EDN's tags, comments and discards count as white space, as do commas and JSON's colons.
 
 /// The notation of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,7 +23,7 @@ pub(super) enum ScanError {
 
 /// A collection stands where a field's name should be.
 pub(super) const UNCLOSED_MAP: ScanError =
-    ScanError::Malformed("this event lacks its closing brace or a field's name");
+    ScanError::Malformed("this event is missing a closing brace or a field name");
 
 impl ScanError {
     pub(super) fn describe(self) -> &'static str {
@@ -222,7 +222,7 @@ impl<'a> Scanner<'a> {
             b']' | b')' | b'}' => Err(ScanError::Malformed(
                 "a value is missing before a closing bracket, or the bracket does not match",
             )),
-            b';' => Err(ScanError::Malformed("JSON has no semicolons")),
+            b';' => Err(ScanError::Malformed("unexpected semicolon in JSON")),
             b'\\' => self.character(),
             b':' => Ok(Datum::Text(&self.take_word()[1..])),
             _ => Ok(self.atom()),

@@ -1,7 +1,7 @@
-//! Tables, as spreadsheets and data frames save them: a row an operation, or a row an event.
+//! Reads CSV and similar tables, with one row per operation or event.
 //!
-//! The separator is told from the row that names the columns; what stands above that row is skipped. An empty cell, `NaN`,
-//! `None` and `null` are no value.
+//! The separator is detected from the header row, and lines above that row are skipped. An empty cell, `NaN`, `None` and `null`
+//! are read as nil.
 
 use std::borrow::Cow;
 use std::io::{BufRead, Cursor, Read};
@@ -48,7 +48,7 @@ pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char
 pub(super) fn read(mut input: impl BufRead, options: &ReadOptions) -> Result<RawHistory, FormatError> {
     let head = input::head_of(&mut input)?;
     let nameless = || {
-        let problem = "no line names the columns";
+        let problem = "the table has no header row";
         let mend = "begin with client,op,key,value,start,end, or with process,type,f,key,value,time; --field ROLE=NAME \
                     maps other names";
         FormatError::new(1, problem, mend)
@@ -131,10 +131,7 @@ impl<R: Read> Table<R> {
                 continue;
             }
             if width > columns.len() {
-                let problem = format!(
-                    "this row has {width} cells, but {} columns have names",
-                    columns.len()
-                );
+                let problem = format!("this row has {width} cells, but the header has {}", columns.len());
                 let mend = "name every column, and put quotes around cells that contain the separator";
                 return Err(FormatError::new(line, problem, mend));
             }

@@ -1,8 +1,8 @@
-//! Histories of transactions, in JSON or EDN, read straight into [`Transactions`]: a million need no more memory than what
-//! they wrote.
+//! Reads JSON or EDN histories directly into [`Transactions`], so that memory depends on the data written, not on the data
+//! read.
 //!
-//! Events are maps with `process`, `type` and `value`, one after the other or in one vector. A history may consist of
-//! completions alone; then nothing is known of when its transactions began. The formats of Plume and dbcop are read too.
+//! Events are maps with `process`, `type` and `value`, either consecutive or in one vector. A history may have only
+//! completions, in which case its start times are unknown. The formats of Plume and dbcop are also supported.
 
 use std::io::BufRead;
 use std::sync::Arc;
@@ -24,25 +24,25 @@ use crate::transactions::{Object, Transactions, possible_writes};
 pub struct ReadTransactions {
     /// The transactions.
     pub transactions: Transactions,
-    /// Whether the file can be taken as it stands. It cannot if events are out of order, tie in time, lack their invocations or
-    /// have unusual fields: [`open`](super::open) reads those.
+    /// Whether the file needs no interpretation. False if events are out of order, have equal times, lack invocations or have
+    /// unusual fields; use [`open`](super::open) for such files.
     pub plain: bool,
-    /// The number of the last line if it was cut short and left out.
+    /// The number of the last line, if it was truncated and skipped.
     pub torn: Option<u64>,
 }
 
-/// Reads transactions as they come.
+/// Reads transactions from a stream.
 ///
 /// # Errors
-/// The first line that is no event of a transaction, or at which the input failed.
+/// Returns the first line that is not a transaction event, or the line at which reading failed.
 pub fn read(input: impl BufRead) -> Result<ReadTransactions, FormatError> {
     Ok(read_with(input, &ReadOptions::default())?.0)
 }
 
-/// The same as [`read`] with options; also returns what was not used.
+/// Like [`read`], with options. Also returns the parts of the file that were not used.
 ///
 /// # Errors
-/// Those of [`read`], and a mapping of a field that does not apply to the file.
+/// Fails as [`read`] does, or if a field mapping does not apply to the file.
 pub fn read_with(
     mut input: impl BufRead,
     options: &ReadOptions,
@@ -61,7 +61,7 @@ pub fn read_with(
         return Ok((ReadTransactions { transactions, ..read }, notes));
     }
     let syntax = format.event_syntax().ok_or_else(|| {
-        let problem = format!("a file of the format {format} cannot be read as transactions directly");
+        let problem = format!("a file in the format {format} cannot be read directly as transactions");
         FormatError::new(1, problem, "read it as a history")
     })?;
     let mut record = Record::new(Layout::Events, options);
@@ -83,18 +83,18 @@ pub fn read_with(
     Ok((read, notes))
 }
 
-/// The kind of content that a file's beginning shows.
+/// The kind of transactions detected at the beginning of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recognised {
     /// Transactions of `r`, `append` and `w`.
     Transactions,
-    /// The same, called reads and writes: Jepsen's test for long forks.
+    /// Transactions whose functions are `read` and `write`, as in Jepsen's long-fork test.
     LongFork,
     /// Reads of all accounts at once.
     Bank,
 }
 
-/// Tells from the beginning of a file whether it holds transactions.
+/// Detects from the beginning of a file whether it contains transactions.
 pub fn recognise(head: &[u8]) -> Option<Recognised> {
     let format = FileFormat::detect(&String::from_utf8_lossy(head))?;
     if matches!(format, FileFormat::Plume | FileFormat::Dbcop) {

@@ -1,11 +1,11 @@
-//! Jepsen's independent keys: `{:f :read, :value [7 nil]}` is a read of key 7.
+//! Extracts Jepsen's independent keys from values: `{:f :read, :value [7 nil]}` is a read of key 7.
 //!
-//! Jepsen puts the key into the value. A history is of that kind for certain if no event has a key of its own, and some
-//! operation that takes no argument (a read, a dequeue, an acquire, …) was invoked with a pair `[key nil]`; on a single
-//! object it is invoked with `nil` alone. Then every operation has to tell its key, but those that say nothing: where one
-//! does not, neither reading would be right. Where all carry pairs and none was invoked so, both readings are possible.
+//! A history definitely uses this convention if no event has a key field, and an operation that takes no argument (a read, a
+//! dequeue, an acquire, …) was invoked with `[key nil]` rather than `nil`. Every operation that constrains the model must then
+//! have a key; otherwise the file is rejected. If all values are pairs but no operation was invoked that way, both
+//! interpretations are possible.
 //!
-//! Other spellings become pairs first: a compare-and-set as `[key old new]`, a read invoked with its key alone, and
+//! Other spellings are first converted to pairs: a compare-and-set as `[key old new]`, a read invoked with only its key, and
 //! `{:key k, :value v}`.
 
 use std::sync::Arc;
@@ -57,8 +57,8 @@ pub(super) fn detect_keys(sequenced: &mut OrderedHistory) -> Result<KeyLocation,
         None => Ok(KeyLocation::Inside),
         Some(strange) => Err(FormatError::new(
             sequenced.invocation_line(strange.id),
-            "this operation does not tell its key as [key value], as others do",
-            "write each invocation's value and its result as [key value], or give each event its :key",
+            "this operation has no [key value] pair, although others do",
+            "write the value of each invocation and completion as [key value], or give each event a :key",
         )),
     }
 }

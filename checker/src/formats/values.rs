@@ -1,4 +1,4 @@
-//! Scanned data as [`Value`]s, names and numbers.
+//! Converts scanned data into [`Value`]s, names and numbers.
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
@@ -10,8 +10,8 @@ use super::scan::{Datum, ScanError, Scanner};
 use crate::history::Value;
 
 const MAX_DEPTH: usize = 200;
-const TOO_DEEP: ScanError = ScanError::Malformed("data are nested deeper than 200");
-pub(super) const NOT_UTF8: ScanError = ScanError::Malformed("this is not UTF-8");
+const TOO_DEEP: ScanError = ScanError::Malformed("the value is nested more than 200 levels deep");
+pub(super) const NOT_UTF8: ScanError = ScanError::Malformed("the input is not valid UTF-8");
 
 /// The size of the cache of strings.
 const RECENT: usize = 1 << 10;
@@ -224,7 +224,7 @@ fn unescape(mut text: &[u8]) -> Result<Vec<u8>, ScanError> {
         text = &text[at..];
         if escape == b'u' {
             let character = take_character(&mut text).ok_or(ScanError::Malformed(
-                "\\u needs four hexadecimal digits that are a character, or a surrogate pair",
+                "\\u needs four hexadecimal digits that encode a character, or a surrogate pair",
             ))?;
             plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
             continue;

@@ -1,11 +1,11 @@
-//! Events as lines of a file.
+//! Writes events as lines of a history file.
 
 use std::fmt;
 
 use super::{FileFormat, write_event};
 use crate::history::{Event, EventKind, Function, Process, Value};
 
-/// An event that a format has no words for.
+/// An event that a format cannot represent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unwritable {
     /// The event's index.
@@ -23,8 +23,7 @@ impl fmt::Display for Unwritable {
 impl std::error::Error for Unwritable {}
 
 impl FileFormat {
-    /// Appends the event's line to `out`, newline included. Events that are written one after the other are a file
-    /// of this format.
+    /// Appends the event's line to `out`, including the newline. Consecutive events form a file in this format.
     ///
     /// ```
     /// use perjury_checker::formats::{FileFormat, read};
@@ -39,8 +38,8 @@ impl FileFormat {
     /// ```
     ///
     /// # Errors
-    /// If the format has no words for it: those with a record an operation have no events, the etcd log has no keys and nobody but clients, a key-value log holds
-    /// nothing but `get`, `put` and `append` of texts and integers.
+    /// Fails if the format cannot represent the event. Formats of whole operations or sessions have no events. The etcd log has
+    /// no keys and only client events. A key-value log has only `get`, `put` and `append` of strings and integers.
     pub fn write(self, event: &Event, out: &mut Vec<u8>) -> Result<(), Unwritable> {
         match self {
             FileFormat::Jsonl | FileFormat::Json => {
@@ -54,10 +53,10 @@ impl FileFormat {
             FileFormat::EtcdLog => etcd_line(event, out),
             FileFormat::KvLog => kv_line(event, out),
             FileFormat::Operations | FileFormat::EtcdOperations | FileFormat::Csv => {
-                Err("it has whole operations, and this writes events".to_owned())
+                Err("this format stores whole operations, not events".to_owned())
             }
             FileFormat::Plume | FileFormat::Dbcop => {
-                Err("it has sessions of transactions, and this writes events".to_owned())
+                Err("this format stores sessions of transactions, not events".to_owned())
             }
         }
         .map_err(|problem: String| Unwritable {
@@ -123,19 +122,22 @@ fn is_word(name: &str) -> bool {
 
 fn etcd_line(event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
     let Process::Client(process) = event.process else {
-        return Err("the etcd log has only clients".to_owned());
+        return Err("the etcd log supports only client events".to_owned());
     };
     let f = event.f.name();
     if !is_word(f) {
-        return Err(format!("the function {f:?} is no keyword"));
+        return Err(format!("the function {f:?} is not a valid keyword"));
     }
     let compared = event.error.as_deref() == Some(crate::history::PRECONDITION_FAILED);
     let rest = match &event.error {
         Some(error) if !compared && is_word(error) => format!(":{error}"),
-        Some(error) if !compared => return Err(format!("the error {error:?} is no keyword")),
+        Some(error) if !compared => return Err(format!("the error {error:?} is not a valid keyword")),
         // A reader takes a compare-and-set that failed without a reason to have compared and differed.
         None if event.kind == EventKind::Fail && event.f == Function::Cas => {
-            return Err("a compare-and-set failed, nobody knows why".to_owned());
+            return Err(
+                "the etcd log cannot represent a compare-and-set that failed for an unknown reason"
+                    .to_owned(),
+            );
         }
         _ => Datum(&event.value).to_string(),
     };
@@ -155,14 +157,14 @@ fn kv_line(event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
         Function::Read => "get",
         Function::Write => "put",
         Function::Append => "append",
-        ref other => return Err(format!("a key-value log has no {other}")),
+        ref other => return Err(format!("a key-value log does not support {other}")),
     };
     let text = match &event.value {
         // What is not there is empty.
         Value::Nil if event.f == Function::Read && event.kind == EventKind::Ok => Value::from(""),
         Value::Int(number) => Value::from(number.to_string().as_str()),
         Value::Nil | Value::Text(_) => event.value.clone(),
-        other => return Err(format!("a key-value log has no value like {other}")),
+        other => return Err(format!("a key-value log does not support the value {other}")),
     };
     write_map(event, f, &text, false, out);
     Ok(())

@@ -1,7 +1,7 @@
-//! Histories out of nothing, for tests, benchmarks and curious users: simulated clients of a correct object, who
-//! may see one planted violation, and ways to corrupt what they saw.
+//! Generates histories for tests and benchmarks, by simulating clients of a correct object. One violation can be injected, or a
+//! read can be made stale afterwards.
 //!
-//! Everything follows from the seed.
+//! The output is determined by the seed.
 
 mod object;
 mod plant;
@@ -34,34 +34,34 @@ pub enum Load {
     AppendList,
     /// Transactions of one or two reads and writes on registers, which are the recipe's keys.
     MultiRegister,
-    /// Reads, writes, compare-and-sets and deletes, which all tell the version.
+    /// Reads, writes, compare-and-sets and deletes that all report a version.
     VersionedRegister,
     /// Acquires of a lock, which fail while it is held, and releases.
     Mutex,
-    /// The same; acquires tell a token.
+    /// Like [`Load::Mutex`], with a fencing token for each acquire.
     FencedLock,
     /// Acquires and renewals of a lease, which fail while another holds it, and releases.
     Lease,
     /// Enqueues and dequeues, until all queues are empty at the end.
     FifoQueue,
-    /// The same, of a queue that is not in order.
+    /// Like [`Load::FifoQueue`], in any order.
     UnorderedQueue,
     /// Pushes and pops, until all stacks are empty at the end.
     Stack,
-    /// Adds of unique elements, now and then a read of all, and a read of each key's set at the end.
+    /// Adds of unique elements, occasional reads, and a final read of each key.
     Set,
-    /// Adds and removals of few elements, questions for one, and reads of all.
+    /// Adds, removes and membership tests of a few elements, and reads of the whole set.
     LinearizableSet,
     /// Increments and reads.
     Counter,
-    /// The same.
+    /// Increments and reads, for the linearizable counter model.
     LinearizableCounter,
-    /// Asking for ids.
+    /// Requests for ids.
     UniqueIds,
 }
 
 impl Load {
-    /// Every load.
+    /// All workloads.
     pub const ALL: [Load; 17] = [
         Load::Register,
         Load::CasRegister,
@@ -82,7 +82,7 @@ impl Load {
         Load::UniqueIds,
     ];
 
-    /// The model for which its histories are legal.
+    /// Returns the model that this workload's histories satisfy.
     pub fn model(self) -> ModelName {
         match self {
             Load::Register => ModelName::Register,
@@ -105,7 +105,7 @@ impl Load {
         }
     }
 
-    /// Whether clients write values that a recipe may draw from a few ([`Recipe::values`]).
+    /// Whether [`Recipe::values`] applies to this workload.
     pub fn draws_values(self) -> bool {
         let always_unique = matches!(
             self,
@@ -135,21 +135,20 @@ impl Load {
 pub struct Recipe {
     /// The clients' workload.
     pub load: Load,
-    /// Operations in all.
+    /// The total number of operations.
     pub operations: u64,
-    /// Clients that are always busy.
+    /// The number of concurrent clients.
     pub clients: u64,
-    /// Keys, each chosen alike.
+    /// The number of keys, chosen uniformly.
     pub keys: u64,
-    /// Writes draw from this many values; none, or where the load does not draw any ([`Load::draws_values`]): every
-    /// written value is unique.
+    /// The number of distinct values to write. Values are unique if this is `None` or [`Load::draws_values`] is false.
     pub values: Option<u64>,
-    /// How many of a thousand operations never learn their outcome. Half of them take effect. Of a lock, only
-    /// acquires go unknown, and none of these takes effect; of queues and stacks, only what puts in goes unknown.
+    /// The number of indeterminate operations per thousand. Half of them take effect. For locks, only acquires are
+    /// indeterminate, and those never take effect. For queues and stacks, only insertions are.
     pub unknown_permille: u64,
-    /// A violation, planted in the middle; the history is linearizable without.
+    /// A violation to inject in the middle of an otherwise linearizable history.
     pub plant: Option<Plant>,
-    /// Where everything follows from.
+    /// The random seed.
     pub seed: u64,
 }
 
@@ -169,15 +168,15 @@ impl Default for Recipe {
     }
 }
 
-/// Makes the events of a history that is linearizable by construction, but for what is planted: each operation
-/// takes effect at a random instant of its window.
+/// Generates a history that is linearizable by construction, apart from an injected violation. Each operation takes effect at a
+/// random instant of its window.
 pub fn linearizable(recipe: &Recipe) -> Vec<Event> {
     Generator::new(recipe).collect()
 }
 
-/// Makes one read lie: the read that completes first after the given share (in thousandths) of the events sees
-/// what the read of the same key that completed `back` reads earlier saw. Returns the index of the event that
-/// was changed; none if there is no such read, or if it makes no difference.
+/// Makes one read stale. The first read that completes after `permille` thousandths of the events gets the result of the read
+/// of the same key `back` reads earlier. Returns the index of the changed event, or `None` if there is no such read or the
+/// result is the same.
 pub fn make_stale(events: &mut [Event], permille: u64, back: usize) -> Option<u64> {
     let start = (events.len() as u64 * permille.min(1000) / 1000) as usize;
     let is_read = |event: &&Event| event.kind == EventKind::Ok && event.f == Function::Read;
@@ -206,7 +205,7 @@ struct OpenOperation {
     step: Option<SceneStep>,
 }
 
-/// Makes events one by one, so that a history may be longer than memory.
+/// Generates events one at a time, so that a history can be larger than memory.
 pub struct Generator {
     recipe: Recipe,
     rng: ChaCha8Rng,
@@ -246,7 +245,7 @@ impl Iterator for Generator {
 }
 
 impl Generator {
-    /// Begins a history.
+    /// Creates a generator.
     pub fn new(recipe: &Recipe) -> Self {
         let load = recipe.load;
         let keys: Vec<Key> = (0..recipe.keys.max(1))
@@ -284,7 +283,7 @@ impl Generator {
         }
     }
 
-    /// The index of the event that completes the planted violation, once it has been made.
+    /// Returns the index of the event that completes the injected violation, once it has been generated.
     pub fn planted(&self) -> Option<u64> {
         self.planted
     }

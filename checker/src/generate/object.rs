@@ -1,4 +1,4 @@
-//! The objects that histories are made of: how they begin, what clients ask of them, and what happens then.
+//! The simulated objects: their initial states, and how they respond to requests.
 
 use super::Load;
 use crate::history::{EventKind, Function, PRECONDITION_FAILED, Value};

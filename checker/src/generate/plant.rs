@@ -1,7 +1,6 @@
-//! Violations to plant: short scenes in which one answer cannot be true, whatever the other clients do meanwhile.
+//! Violations to inject: short scripts with one impossible response, whatever the other clients do.
 //!
-//! The values of a scene are written by nobody else, so no operation of another client, and none whose outcome is
-//! unknown, can excuse what is answered.
+//! A script uses values that no other client writes, so no concurrent or indeterminate operation can explain the response.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -13,26 +12,26 @@ use super::object::{
 use super::{Generator, Load};
 use crate::history::{EventKind, Function, Value};
 
-/// A violation to plant.
+/// A violation to inject into a generated history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plant {
-    /// A read sees what had been replaced before it began.
+    /// A read returns a value that was replaced before the read began.
     StaleRead,
     /// An acknowledged write never takes effect.
     LostWrite,
-    /// A write takes effect, although its client was told that it failed.
+    /// A write takes effect although it was reported as failed.
     DirtyRead,
-    /// A read sees what nobody ever wrote.
+    /// A read returns a value that was never written.
     Phantom,
     /// Two compare-and-sets from the same value succeed.
     LostUpdate,
     /// A lock or a lease is granted while another holds it.
     DoubleGrant,
-    /// A lock is granted with the token of the holder before.
+    /// A lock is granted with the previous holder's token.
     StaleToken,
-    /// A value that was put in once is taken out twice, or an id is given out twice.
+    /// A value is inserted once and removed twice, or an id is generated twice.
     Doubled,
-    /// Two values are taken out of a queue or a stack in the wrong order.
+    /// Two values are removed from a queue or a stack in the wrong order.
     OutOfOrder,
 }
 
@@ -50,7 +49,7 @@ impl Plant {
         Plant::OutOfOrder,
     ];
 
-    /// The name as it is written on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Plant::StaleRead => "stale-read",
@@ -65,7 +64,7 @@ impl Plant {
         }
     }
 
-    /// Whether it can happen under this load. (A set may be late, so that a stale read of one proves nothing.)
+    /// Whether the violation is possible in this workload. For example, the set workload allows stale reads.
     pub fn fits(self, load: Load) -> bool {
         let values = !load.is_lock() && load != Load::UniqueIds;
         match self {
@@ -333,18 +332,14 @@ impl fmt::Display for Plant {
     }
 }
 
-/// No violation has this name.
+/// The error for an unknown violation name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownPlant(pub String);
 
 impl fmt::Display for UnknownPlant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = Plant::ALL.map(Plant::name).join(", ");
-        write!(
-            f,
-            "there is no violation {:?} to plant; there are {names}",
-            self.0
-        )
+        write!(f, "unknown violation {:?}; expected one of: {names}", self.0)
     }
 }
 

@@ -1,4 +1,4 @@
-//! How events pair up to operations, one at a time.
+//! Pairs invocations with completions, one event at a time.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::{Completion, Event, EventKind, Function, History, Moment, Operation, Outcome, Process, Value};
 
-/// Builds a history event by event, as a recorder or a reader of files does.
+/// Builds a history incrementally, for recorders and file readers.
 #[derive(Clone, Debug, Default)]
 pub struct HistoryBuilder {
     history: History,
@@ -15,11 +15,11 @@ pub struct HistoryBuilder {
 }
 
 impl HistoryBuilder {
-    /// Takes the next event.
+    /// Adds the next event.
     ///
     /// # Errors
-    /// If indexes do not rise, a process invokes while its operation is open, completes what it did not
-    /// invoke, completes another function or key than it invoked, or completes at the greatest index that there is.
+    /// Fails if the index does not increase, if the process invokes while it has an open operation, if a completion has no
+    /// matching invocation or differs from it in function or key, or if a completion has the index `u64::MAX`.
     pub fn push(&mut self, event: Event) -> Result<(), HistoryError> {
         if let Some(problem) = self.find_problem(&event) {
             return Err(HistoryError {
@@ -110,11 +110,10 @@ impl HistoryBuilder {
         Some(id)
     }
 
-    /// Records an invocation as the next event, for programs that keep no events of their own. `time` is in
-    /// nanoseconds since the start.
+    /// Records an invocation without the need to build an [`Event`]. `time` is in nanoseconds since the start.
     ///
     /// # Errors
-    /// If the process has not completed what it invoked before.
+    /// Fails if the process already has an open operation.
     pub fn invoke(
         &mut self,
         process: u64,
@@ -140,10 +139,10 @@ impl HistoryBuilder {
         self.push(event)
     }
 
-    /// Records as the next event how the process's operation ended, and with which result.
+    /// Records the outcome and result of the process's open operation.
     ///
     /// # Errors
-    /// If the process has nothing open.
+    /// Fails if the process has no open operation.
     pub fn complete(
         &mut self,
         process: u64,
@@ -181,13 +180,13 @@ impl HistoryBuilder {
         self.last_index.map_or(0, |last| last.saturating_add(1))
     }
 
-    /// The history; an operation without a completion stays `info`.
+    /// Returns the history. Operations without a completion have the outcome `info`.
     pub fn finish(self) -> History {
         self.history
     }
 }
 
-/// An event that cannot follow those before it.
+/// An event that cannot follow the earlier events of its history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryError {
     /// The event's index.
@@ -198,32 +197,34 @@ pub struct HistoryError {
     pub problem: Problem,
 }
 
-/// A defect of an event.
+/// The reason why an event was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Its index is not above the one before.
+    /// Its index is not greater than that of the previous event.
     IndexDoesNotRise,
-    /// It completes at the index that stands for never.
+    /// It is a completion with the index `u64::MAX`, which is reserved for indeterminate operations.
     IndexTooGreat,
     /// The process invoked while its previous operation had not completed.
     AlreadyOpen,
     /// The process completed an operation that it had not invoked.
     NothingOpen,
-    /// The completion names another function than the invocation.
+    /// The completion has a different function than the invocation.
     OtherFunction,
-    /// The completion names another key than the invocation.
+    /// The completion has a different key than the invocation.
     OtherKey,
 }
 
 impl fmt::Display for HistoryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.problem {
-            Problem::IndexDoesNotRise => "its index is not above the index of the event before it",
-            Problem::IndexTooGreat => "it completes at the greatest index, which stands for never",
-            Problem::AlreadyOpen => "it invokes while its previous operation is still open",
-            Problem::NothingOpen => "it completes an operation that it never invoked",
-            Problem::OtherFunction => "it completes another function than it invoked",
-            Problem::OtherKey => "it completes an operation on another key than it invoked",
+            Problem::IndexDoesNotRise => "its index is not greater than that of the previous event",
+            Problem::IndexTooGreat => {
+                "the largest 64-bit index is reserved and cannot be used for a completion"
+            }
+            Problem::AlreadyOpen => "the process invokes an operation while its previous one is still open",
+            Problem::NothingOpen => "the process completes an operation that it never invoked",
+            Problem::OtherFunction => "the completion has a different function than the invocation",
+            Problem::OtherKey => "the completion has a different key than the invocation",
         };
         write!(f, "event {} of process {}: {what}", self.index, self.process)
     }

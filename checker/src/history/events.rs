@@ -1,4 +1,4 @@
-//! A history taken apart into the events that it was paired from.
+//! Converts a history back into events.
 
 use std::collections::BTreeMap;
 
@@ -54,10 +54,9 @@ impl Operation {
 }
 
 impl History {
-    /// The events, in order: pairing them up gives the same history.
+    /// Returns the events in order. Pairing them again gives the same history.
     ///
-    /// Where operations of one process overlap, as those may that were recorded with coarse times, all but the first
-    /// belong to processes of their own.
+    /// With coarse timestamps, operations of one process can overlap. All but the first of those are moved to new processes.
     ///
     /// ```
     /// use perjury_checker::generate::{Recipe, linearizable};

@@ -1,4 +1,4 @@
-//! The history: events as they are recorded, and the operations they pair up to.
+//! Histories: recorded events, and the operations formed by pairing invocations with completions.
 
 mod builder;
 mod events;
@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 pub use builder::{HistoryBuilder, HistoryError, Problem};
 pub use quorum::{Quorum, Tag};
 
-/// A value that a client wrote, read, or compared with. In JSON it is itself: `null`, `7`, `"x"`, `[1, 2]`.
+/// A value that a client wrote, read or compared with. It serialises as plain JSON: `null`, `7`, `"x"`, `[1, 2]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(untagged)]
 pub enum Value {
     /// No value: an absent key, or a read whose result is not known.
     #[default]
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
     /// An integer.
     Int(i64),
-    /// A text.
+    /// A string.
     Text(Arc<str>),
     /// A list, such as the elements of an append-only list, or the `[expected, new]` of a compare-and-set.
     List(Arc<[Value]>),
@@ -38,7 +38,7 @@ impl<'de> Deserialize<'de> for Value {
             type Value = Value;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("null, true or false, a 64-bit integer, a text, or a list of these")
+                f.write_str("null, a boolean, a 64-bit integer, a string, or a list of these")
             }
 
             fn visit_unit<E>(self) -> Result<Value, E> {
@@ -115,10 +115,10 @@ impl From<Vec<Value>> for Value {
     }
 }
 
-/// The partition key of an operation: operations on different keys are checked apart.
+/// The key of an operation. Operations on different keys are checked independently.
 pub type Key = Arc<str>;
 
-/// The function of an operation. In a file it is its name in lower case; names that are not known here are kept.
+/// The function of an operation, stored in files as its lower-case name. Unknown names are preserved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Function {
     /// Read the current value.
@@ -127,7 +127,7 @@ pub enum Function {
     Write,
     /// Compare-and-set; the value is `[expected, new]`.
     Cas,
-    /// Append the value to the key's list (or, for texts, concatenate).
+    /// Append the value to the key's list, or concatenate it to the key's string.
     Append,
     /// Remove the key.
     Delete,
@@ -142,7 +142,7 @@ pub enum Function {
 }
 
 impl Function {
-    /// The name as it stands in a history file.
+    /// Returns the name used in history files.
     pub fn name(&self) -> &str {
         match self {
             Function::Read => "read",
@@ -197,7 +197,7 @@ impl<'de> Deserialize<'de> for Function {
             type Value = Function;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the name of a function")
+                f.write_str("a function name")
             }
 
             fn visit_str<E>(self, name: &str) -> Result<Function, E> {
@@ -224,10 +224,10 @@ impl fmt::Display for Function {
     }
 }
 
-/// The process that recorded an event: a client's process (single-threaded), or the nemesis.
+/// The process that recorded an event: a single-threaded client, or the nemesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
-    /// One logical client. After an `info` its number is retired.
+    /// One logical client. Its number is not reused after an `info` completion.
     Client(u64),
     /// The fault injector.
     Nemesis,
@@ -250,7 +250,7 @@ impl<'de> Deserialize<'de> for Process {
             type Value = Process;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("the number of a process, or \"nemesis\"")
+                f.write_str("a process number or \"nemesis\"")
             }
 
             fn visit_u64<E>(self, number: u64) -> Result<Process, E> {
@@ -279,22 +279,21 @@ impl fmt::Display for Process {
     }
 }
 
-/// Whether an event begins an operation or says how it ended.
+/// Whether an event is an invocation or a completion, and with which outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventKind {
     /// The invocation.
     Invoke,
-    /// A completion: it happened.
+    /// The operation took effect.
     Ok,
-    /// A completion: it surely did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// A completion that tells nothing: it may take effect at any later time, or never.
+    /// The outcome is unknown: the operation may take effect at any later time, or never.
     Info,
 }
 
-/// The `error` of a compare-and-set that compared and differed: evidence about the state, unlike any other
-/// failure.
+/// The `error` of a compare-and-set whose comparison failed. Unlike other failures, it constrains the state.
 pub const PRECONDITION_FAILED: &str = "precondition-failed";
 
 /// One line of a history, in real-time order.
@@ -306,31 +305,31 @@ pub struct Event {
     pub time: u64,
     /// The acting process.
     pub process: Process,
-    /// The node that was asked (invocation) or that answered (completion), where there is one.
+    /// The node that received the request (invocation) or sent the response (completion), if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Arc<str>>,
-    /// Invocation, or how it completed.
+    /// Whether this is the invocation or a completion.
     #[serde(rename = "type")]
     pub kind: EventKind,
     /// The operation's function.
     pub f: Function,
-    /// The key it acts on; none for models of a single object.
+    /// The key, or `None` for models of a single object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Key>,
     /// Argument (invocation) or result (completion).
     #[serde(default)]
     pub value: Value,
-    /// Why it did not succeed, or why nothing is known.
+    /// Why the operation failed or is indeterminate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<Arc<str>>,
-    /// What a failed compare-and-set saw (`Some(Nil)`: it saw that the key was absent).
+    /// The value that a failed compare-and-set saw. `Some(Nil)` means that the key was absent.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
         deserialize_with = "deserialize_present"
     )]
     pub observed: Option<Value>,
-    /// The store's own version of the value, where the system tells.
+    /// The store's version of the value, if the system reports one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
     /// The replicas that took part, where the system reports them.
@@ -343,10 +342,10 @@ fn deserialize_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Res
     Value::deserialize(deserializer).map(Some)
 }
 
-/// A point of a history.
+/// The position and time of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment {
-    /// Position among all events: the total order that the recorder saw.
+    /// The position in the total order of events that the recorder saw.
     pub index: u64,
     /// Nanoseconds since the start.
     pub time: u64,
@@ -356,24 +355,24 @@ pub struct Moment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It surely did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Unknown: it may take effect at any later time, or never.
+    /// Indeterminate: the operation may take effect at any later time, or never.
     Info,
 }
 
-/// The end of an operation, as far as it is known.
+/// What is known about the end of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completion {
     /// How it ended.
     pub outcome: Outcome,
-    /// When; none if no completion was ever recorded (then `outcome` is `Info`).
+    /// When it completed. `None` if no completion was recorded, in which case `outcome` is `Info`.
     pub at: Option<Moment>,
-    /// The result: what was read, for a read.
+    /// The result, such as the value that a read returned.
     pub value: Value,
-    /// Why it did not succeed, or why nothing is known.
+    /// Why the operation failed or is indeterminate.
     pub error: Option<Arc<str>>,
     /// The value that a failed compare-and-set saw.
     pub observed: Option<Value>,
@@ -382,12 +381,12 @@ pub struct Completion {
     /// The replicas that took part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Arc<Quorum>>,
-    /// The node that answered.
+    /// The node that responded.
     pub node: Option<Arc<str>>,
 }
 
 impl Completion {
-    /// That of an operation whose end was not recorded: it may take effect at any later time, or never.
+    /// Creates the completion of an operation whose end was not recorded. It may take effect at any later time, or never.
     pub fn pending() -> Self {
         Completion {
             outcome: Outcome::Info,
@@ -424,7 +423,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// The position of the completion, or `u64::MAX` while it may still take effect.
+    /// Returns the index of the completion, or `u64::MAX` if the operation is indeterminate.
     pub fn returned(&self) -> u64 {
         match (self.completion.outcome, self.completion.at) {
             (Outcome::Info, _) | (_, None) => u64::MAX,
@@ -432,7 +431,7 @@ impl Operation {
         }
     }
 
-    /// Whether it is a compare-and-set that compared and differed.
+    /// Whether the operation failed with [`PRECONDITION_FAILED`], as a compare-and-set does when the value differs.
     pub fn precondition_failed(&self) -> bool {
         self.completion.outcome == Outcome::Fail
             && self.completion.error.as_deref() == Some(PRECONDITION_FAILED)
@@ -452,18 +451,18 @@ pub struct History {
 pub(crate) const NO_REAL_TIME: &str = "no-real-time";
 
 impl History {
-    /// Whether the order of events is that of real time. If it is not, as in the formats of Plume and dbcop, only the
-    /// order of each process's own operations is known.
+    /// Whether the events are in real-time order. If not, as in the formats of Plume and dbcop, only the order within each
+    /// process is known.
     pub fn has_real_time(&self) -> bool {
         self.faults
             .first()
             .is_none_or(|event| event.f.name() != NO_REAL_TIME)
     }
 
-    /// Pairs up events.
+    /// Builds a history by pairing invocations with completions.
     ///
     /// # Errors
-    /// The first event that cannot follow those before it.
+    /// Returns an error for the first event that cannot follow the earlier ones.
     pub fn from_events(events: impl IntoIterator<Item = Event>) -> Result<Self, HistoryError> {
         let mut builder = HistoryBuilder::default();
         for event in events {

@@ -1,17 +1,17 @@
-//! The quorum that a store reports for an operation: which replicas took part in it.
+//! The replicas that took part in an operation, as reported by the store.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A version of a key: the greater one is the newer. In JSON `[counter, node, life]`.
+/// A version of a key; greater is newer. It serialises as `[counter, node, incarnation]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Tag(
-    /// The counter, or the time, that orders versions.
+    /// The counter or timestamp that orders versions.
     pub u64,
-    /// The node that gave it out: it breaks ties.
+    /// The node that issued the version, to break ties.
     pub u16,
-    /// The life of that node in which it was given out: it keeps versions apart.
+    /// The incarnation of that node, to keep versions distinct across restarts.
     pub u32,
 );
 
@@ -24,28 +24,27 @@ impl fmt::Display for Tag {
 /// The replicas that took part in a successful operation. Nodes are numbers: 2 is `n2`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
-    /// The epoch of the ring under which it was carried out.
+    /// The epoch of the ring in which the operation ran.
     pub epoch: u64,
     /// The key's replicas in that epoch.
     pub of: Vec<u16>,
-    /// Those that it had before, while the ring changes: then enough of both have to answer.
+    /// The key's previous replicas, during a ring change. The operation then needs a quorum of both sets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub before: Vec<u16>,
-    /// How many replicas had to answer.
+    /// The number of replicas that had to respond.
     pub need: u16,
-    /// The version that was written, or that the value read has; none where versions are not in one order, or for a
-    /// key that was never written.
+    /// The version that was written or read. `None` if versions are not totally ordered, or the key was never written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<Tag>,
-    /// Those that answered and were counted, each with the version that it then had: for a write, those that stored it.
+    /// The replicas that counted towards the quorum, each with its version at that time. For a write, those that stored it.
     pub answers: Vec<(u16, Option<Tag>)>,
-    /// For a read that was written back: those that stored what it returned, before it returned.
+    /// For a read with write-back, the replicas that stored the value before the read returned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stored: Vec<u16>,
 }
 
 impl Quorum {
-    /// The nodes that answered, in the order in which they were counted.
+    /// Returns the nodes that responded, in the order in which they were counted.
     pub fn answered(&self) -> impl Iterator<Item = u16> {
         self.answers.iter().map(|(node, _)| *node)
     }
@@ -55,8 +54,8 @@ impl Quorum {
         self.of.contains(&node) || self.before.contains(&node)
     }
 
-    /// For whom those answered who are no replicas: the replicas that did not, if there are as many of these; empty where
-    /// that is not known.
+    /// Returns the replicas for which other nodes stood in, as in a sloppy quorum. The result is empty unless the number of
+    /// stand-ins equals the number of replicas that did not respond, and the ring is not changing.
     pub fn represented(&self) -> Vec<u16> {
         let stood_in = self.answered().filter(|node| !self.is_replica(*node)).count();
         let silent = self

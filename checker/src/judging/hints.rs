@@ -1,6 +1,6 @@
-//! Explanations of an anomaly that are likelier than a bug in the system.
+//! Looks for recording mistakes that would explain a violation better than a bug in the system.
 //!
-//! Each guess is tried: the history of the key is judged again as it would be if the guess were right.
+//! A suspected timeout or initial value is confirmed by checking the key again with the mistake corrected.
 
 use std::time::Duration;
 
@@ -86,14 +86,15 @@ pub(super) fn find_better_explanation(
                 .iter()
                 .any(|word| error.to_ascii_lowercase().contains(word))
             {
-                true => "time-out",
+                true => "timeout",
                 false => "lost connection",
             };
             return Some(Hint {
                 sentence: format!(
-                    "The recorder called a {what} a failure: {} was recorded as `fail` with {error:?}, although nobody \
-                     knows whether it happened. Recorded as `info` it explains everything.",
-                    words::name_operation(given_up),
+                    "The recorder logged a {what} as a definite failure. {} was recorded as `fail` with \
+                     {error:?}, but it may have taken effect. The key has no violation if such operations \
+                     are recorded as `info`.",
+                    words::capitalize(&words::name_operation(given_up)),
                 ),
                 first: true,
             });
@@ -115,7 +116,8 @@ pub(super) fn find_better_explanation(
     {
         return Some(Hint {
             sentence: format!(
-                "{} was taken for one value: it was not taken apart into a key or a version and {}, which was written.",
+                "{} was treated as one value, but it may be a key or a version paired with {}, which was \
+                 written.",
                 words::short_value(saw),
                 words::short_value(inside)
             ),
@@ -125,7 +127,8 @@ pub(super) fn find_better_explanation(
     if let Some(other) = otherwise_spelled(saw).filter(|other| !written(saw) && written(other)) {
         return Some(Hint {
             sentence: format!(
-                "{other} was written and {saw} was read: perhaps the recorder only spells the same value in two ways."
+                "{other} was written and {saw} was read: the recorder may encode the same value in two \
+                 ways."
             ),
             first: false,
         });
@@ -139,7 +142,7 @@ pub(super) fn find_better_explanation(
             let json = serde_json::to_string(saw).unwrap_or_default();
             return Some(Hint {
                 sentence: format!(
-                    "If that was the value before the first operation, all is well: --initial {}.",
+                    "If that was the initial value, pass --initial {}.",
                     shell_quote(&json)
                 ),
                 first: false,

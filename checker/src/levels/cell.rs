@@ -1,4 +1,4 @@
-//! The operations on one value, as the levels look at them.
+//! The representation of one register's operations that the weaker models share.
 
 use rustc_hash::FxHashMap;
 
@@ -34,7 +34,7 @@ impl RegisterAccess<'_> {
             (None, Some(value)) => format!("{brief} saw {}", words::short_value(value)),
             (Some(_), Some(value)) => {
                 format!(
-                    "{brief} was told that the value is not {}",
+                    "{brief} failed because the value was not {}",
                     words::short_value(value)
                 )
             }

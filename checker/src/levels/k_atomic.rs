@@ -1,17 +1,17 @@
-//! *k*-atomicity: in one order that agrees with real time, every read returns one of the last *k* values written.
+//! Checks *k*-atomicity: in some order that respects real time, every read returns one of the last *k* values written.
 //!
-//! After Golab, Hurwitz and Li, "On the k-atomicity-verification problem" (2013). A register is 1-atomic exactly if it
-//! is linearizable. Where values are unique, the smallest *k* lies between two bounds that take O(n log n):
+//! It follows Golab, Hurwitz and Li, "On the k-atomicity-verification problem" (2013). A register is 1-atomic if and only if it
+//! is linearizable. With unique values, two bounds on the smallest *k* take O(n log n):
 //!
-//! - **below**: one more than the writes that lie, in real time, entirely between a read's write and the read;
-//! - **above**: what the writes need in the order of their completions, each read as early as it can be.
+//! - **Lower:** one more than the number of writes that lie entirely between a read's write and the read.
+//! - **Upper:** the *k* needed when writes are ordered by completion and each read is placed as early as possible.
 //!
-//! Between them, *k* = 2 is decided by their method of **limited backtracking**: writes are put in order from the last
-//! to the first. The last write may be any that precedes no other. Every read that began when it had completed and that
-//! did not see it must have seen the one before, so that one is forced, and so on, until nothing is. If that succeeds it
-//! need never be taken back; if it fails, another write is tried as the last.
+//! Between the bounds, *k* = 2 is decided by the paper's **limited backtracking**, which orders writes from last to first. The
+//! last write can be any that precedes no other. A read that began after it completed and did not see it must have seen the
+//! previous write, which forces that write, and so on. If the chain succeeds, it is never revisited. If it fails, another write
+//! is tried as the last.
 //!
-//! Greater *k*, repeated values and compare-and-sets go to the search, with the last *k* values as the state.
+//! Larger *k*, repeated values and compare-and-sets go to the search, with the last *k* values as the state.
 
 use std::collections::BTreeSet;
 use std::num::NonZero;

@@ -1,4 +1,4 @@
-//! How bad a violation is: the weaker properties that a history still has.
+//! Checks which weaker consistency models hold for a history that is not linearizable.
 //!
 //! ```text
 //!                        linearizable
@@ -8,16 +8,17 @@
 //!        safe                    monotonic reads · monotonic writes · read your writes · writes follow reads
 //! ```
 //!
-//! | level | what it says | judged | source |
-//! |---|---|---|---|
-//! | sequentially consistent per key | one order explains all, and agrees with each process's own | exactly where written values are unique (linear time), by a bounded search elsewhere | Lamport, 1979; Cantin, Lipasti and Smith, 2005 |
-//! | regular | a read returns a write that overlaps it, or one that no other write came between | exactly, O(n log n) | Lamport, 1986; Shao et al., 2011 |
-//! | safe | the same of the reads that overlap no write | exactly, O(n log n) | Lamport, 1986 |
-//! | *k*-atomic | in one order that agrees with real time, reads return one of the last *k* values | *k* = 2 exactly where values are unique; larger *k* between bounds, or by a bounded search | Golab, Hurwitz and Li, 2013 |
-//! | the session guarantees | see [`sessions`] | exactly where values are unique, in near-linear time | Terry et al., 1994 |
+//! - **Sequentially consistent per key** (Lamport, 1979; Cantin, Lipasti and Smith, 2005): one order explains all results and
+//!   respects the order of each process. Decided in linear time for unique values, and by a bounded search otherwise.
+//! - **Regular** (Lamport, 1986; Shao et al., 2011): a read returns a concurrent write, or one that no other write had
+//!   replaced. Decided in O(n log n).
+//! - **Safe** (Lamport, 1986): the same, but only for reads that overlap no write. Decided in O(n log n).
+//! - ***k*-atomic** (Golab, Hurwitz and Li, 2013): in some order that respects real time, each read returns one of the last *k*
+//!   values. Exact for *k* = 2 with unique values; larger *k* is bounded or found by a bounded search.
+//! - **Session guarantees** (Terry et al., 1994): see [`sessions`]. Decided in near-linear time for unique values.
 //!
-//! All but the first are about single values that are read, written, compared and set, or deleted. A compare-and-set
-//! counts as a read of what it found and a write of what it left.
+//! All but the first apply only to registers with read, write, compare-and-set and delete. A compare-and-set counts as a read
+//! of the old value and a write of the new one.
 
 mod cell;
 mod k_atomic;
@@ -109,7 +110,8 @@ pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
 /// Judges the operations of one key, which are not linearizable, in the order of invocation.
 pub(crate) fn judge_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
     if operations.len() > MAX_OPERATIONS || budget.expired() {
-        let reason = "it would have kept the verdict waiting".to_owned();
+        let reason =
+            "skipped, because the key has too many operations or the time limit was reached".to_owned();
         return KeyLevels {
             verdicts: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
             k: None,
@@ -233,7 +235,7 @@ fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
         Some(high) if !open => Level {
             name: format!("{high}-atomic"),
             verdict: Verdict::Valid,
-            reason: format!("the smallest k may be {low} already"),
+            reason: format!("the smallest k may be as low as {low}"),
         },
         Some(_) => Level {
             name: "k-atomic".to_owned(),
@@ -243,12 +245,12 @@ fn merge_k(keys: &[(String, KeyLevels)], open: bool) -> Option<Level> {
         None if low == u64::MAX => Level {
             name: "k-atomic".to_owned(),
             verdict: Verdict::Invalid,
-            reason: "a value was read that had not been written by then: no k is great enough".to_owned(),
+            reason: "a value was read that had not been written by then, so no k is large enough".to_owned(),
         },
         None => Level {
             name: "k-atomic".to_owned(),
             verdict: Verdict::Unknown,
-            reason: format!("not {}-atomic; no greater k was decided", low - 1),
+            reason: format!("not {}-atomic; larger values of k were not decided", low - 1),
         },
     })
 }

@@ -1,8 +1,8 @@
-//! Regular and safe registers (Lamport, "On interprocess communication", 1986), with several writers (Shao, Welch,
-//! Pierce and Lee, "Multiwriter consistency conditions for shared memory registers", 2011, the weakest of them).
+//! Checks regular and safe registers (Lamport, "On interprocess communication", 1986). For multiple writers it uses the weakest
+//! condition of Shao, Welch, Pierce and Lee ("Multiwriter consistency conditions for shared memory registers", 2011).
 //!
-//! A read may return a write that was invoked before the read completed, unless another write lies entirely between
-//! the two. In a *regular* register every read does so; in a *safe* one at least every read that overlaps no write.
+//! A read may return a write that was invoked before the read completed, unless another write lies entirely between the two. In
+//! a *regular* register this holds for every read, and in a *safe* register for every read that overlaps no write.
 //!
 //! ```text
 //!  process 0   [─ write 1 ─]   [─────── write 2 ───────]
@@ -10,8 +10,7 @@
 //!  process 2                                 [─ read 1 ─]      regular, but not linearizable
 //! ```
 //!
-//! With the writes in the order of invocation and of completion, and the extremes so far of the other end, each read
-//! is judged in O(log n).
+//! Writes are sorted by invocation and by completion, with running maxima of the other end, so each read takes O(log n).
 
 use super::KeyVerdict;
 use super::cell::{INITIAL, RegisterAccess, RegisterHistory};
@@ -27,7 +26,7 @@ pub(super) fn judge(register: &RegisterHistory<'_>) -> [KeyVerdict; 2] {
         }
         if regular == KeyVerdict::Yes {
             regular = KeyVerdict::No(format!(
-                "{}, which neither overlaps it nor was the last before it",
+                "{}, which is the value of neither a concurrent write nor the latest completed one",
                 read.describe_result(register)
             ));
         }

@@ -1,11 +1,11 @@
-//! Sequential consistency of one key: one order explains all results and agrees with the order of each process.
+//! Checks sequential consistency of one key: one order explains all results and respects the order of each process.
 //!
-//! Where every value is written once, the operations that wrote or saw a value stand in one piece, the write first
-//! (Cantin, Lipasti and Smith, "The complexity of verifying memory coherence and consistency", 2005). A piece comes
-//! before another if a process was in it before it was in the other; there is an order exactly if that has no cycle.
-//! A compare-and-set from one value to the next ties two pieces together, the one right behind the other.
+//! With unique values, the write and the reads of a value form a contiguous group that starts with the write (Cantin, Lipasti
+//! and Smith, "The complexity of verifying memory coherence and consistency", 2005). One group precedes another if some process
+//! visited them in that order. A legal order exists if and only if this relation is acyclic. A compare-and-set makes two groups
+//! adjacent.
 //!
-//! Everywhere else a search interleaves the processes, and remembers how far each was in which state.
+//! Other histories go to a memoised search over the interleavings of the processes.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
             let other = std::mem::replace(&mut swaps[saw as usize], place as u32);
             if other != NONE {
                 return Some(KeyVerdict::No(format!(
-                    "two compare-and-sets from {} succeeded, which was there once",
+                    "two compare-and-sets from {} succeeded, but the register had that value only once",
                     register.value(saw)
                 )));
             }
@@ -54,7 +54,7 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
     });
     if let Some(phantom) = phantom {
         return Some(KeyVerdict::No(format!(
-            "{}, which nobody wrote",
+            "{}, which was never written",
             phantom.describe_result(register)
         )));
     }
@@ -81,7 +81,7 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
     }
     let cycle = || {
         Some(KeyVerdict::No(
-            "compare-and-sets succeeded in a circle".to_owned(),
+            "the successful compare-and-sets form a cycle".to_owned(),
         ))
     };
     let mut edges: Vec<Vec<u32>> = vec![Vec::new(); count as usize];
@@ -103,7 +103,7 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
             edges[before.0 as usize].push(piece);
         } else if before > here {
             return Some(KeyVerdict::No(format!(
-                "{}, though process {} had been beyond that",
+                "{}, although process {} had already observed a later state",
                 act.describe_result(register),
                 act.operation.process
             )));
@@ -118,7 +118,8 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
         KeyVerdict::Yes
     } else {
         KeyVerdict::No(
-            "no order of the writes agrees with what each process saw one after the other".to_owned(),
+            "no order of the writes is consistent with the order in which each process observed them"
+                .to_owned(),
         )
     })
 }
@@ -213,7 +214,7 @@ impl<M: Model> InterleavingSearch<'_, M> {
         match self.search(&mut todo) {
             Ok(true) => KeyVerdict::Yes,
             Ok(false) => {
-                KeyVerdict::No("no order of the operations agrees with that of each process".to_owned())
+                KeyVerdict::No("no order of the operations respects the order of each process".to_owned())
             }
             Err(spent) => KeyVerdict::Unknown(format!("{spent}")),
         }

@@ -1,19 +1,18 @@
-//! The session guarantees (Terry et al., "Session guarantees for weakly consistent replicated data", 1994), judged on
-//! values that were written once each. A session is a process.
+//! Checks the session guarantees of Terry et al. ("Session guarantees for weakly consistent replicated data", 1994) on
+//! registers with unique values. Each process is a session.
 //!
-//! A history shows them through the order of the versions of a key. No such order is recorded; so a guarantee holds if
-//! there is *some* order, with the initial value first, in which it does:
+//! The guarantees constrain the order of a key's versions, which the history does not record. A guarantee therefore holds if
+//! *some* order that starts with the initial value satisfies it:
 //!
-//! | guarantee | what a process sees or writes | and later | so that |
+//! | guarantee | a process first | and later | required order |
 //! |---|---|---|---|
-//! | monotonic reads | sees *a* | sees *b* | *a* is not after *b* |
-//! | read your writes | writes *a* | sees *b* | *a* is not after *b* |
+//! | monotonic reads | reads *a* | reads *b* | *a* is not after *b* |
+//! | read your writes | writes *a* | reads *b* | *a* is not after *b* |
 //! | monotonic writes | writes *a* | writes *b* | *a* is before *b* |
-//! | writes follow reads | sees *a* | writes *b* | *a* is before *b* |
+//! | writes follow reads | reads *a* | writes *b* | *a* is before *b* |
 //!
-//! The last two say what *others* may see, in which order. No history can show them broken unless somebody's reads put
-//! versions in order; so they are judged together with monotonic reads, and where these are broken already, and by the
-//! same versions, that is unknown.
+//! The last two constrain what *other* processes see, so a violation is visible only if reads order the versions. They are
+//! checked together with monotonic reads, and are `unknown` if the same versions already violate monotonic reads.
 //!
 //! ```text
 //!  process 0   [─ write 1 ─] [─ write 2 ─]
@@ -55,9 +54,9 @@ pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
     };
     let yours = edges(register, &sessions, read_your_writes);
     let held = [
-        alone(&reads, "see them only go forward"),
+        alone(&reads, "read them monotonically"),
         together(monotonic_writes),
-        alone(&yours, "see at least what it wrote"),
+        alone(&yours, "read its own writes"),
         together(writes_follow_reads),
     ];
     ranks.into_iter().zip(held).collect()
@@ -233,11 +232,11 @@ impl VersionGraph {
         });
         match (inside, others_acyclic) {
             (false, _) => KeyVerdict::Yes,
-            (true, true) => KeyVerdict::No(
-                "no order of the versions agrees with it and with what processes saw".to_owned(),
-            ),
+            (true, true) => {
+                KeyVerdict::No("no order of the versions satisfies it and agrees with the reads".to_owned())
+            }
             (true, false) => {
-                KeyVerdict::Unknown("monotonic reads are broken by the same versions".to_owned())
+                KeyVerdict::Unknown("the same versions already violate monotonic reads".to_owned())
             }
         }
     }

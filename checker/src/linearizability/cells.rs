@@ -1,4 +1,4 @@
-//! Cells with numbers for values, so that every method compares and hashes integers.
+//! Interns the values of a cell as integers, so that the methods only compare and hash integers.
 
 use std::mem::size_of;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The choice of the method that decides a key: the cheapest exact one that applies.
+//! Chooses the cheapest exact method that applies to a key.
 
 use super::Method;
 use super::cells::{CellEffect, CellSpec};
@@ -184,9 +184,9 @@ fn decide_by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &
                 own: None,
             })
         }
-        SearchResult::Spent(spent) => MethodResult::Unknown(format!("{spent} after {states} configurations")),
+        SearchResult::Spent(spent) => MethodResult::Unknown(spent.to_string()),
         SearchResult::TooWide(width) => MethodResult::Unknown(format!(
-            "{width} operations are in flight at once, more than the {MAX_IN_FLIGHT} that the search is made for"
+            "{width} operations are concurrent, and the checker supports at most {MAX_IN_FLIGHT}"
         )),
     };
     MethodOutcome {

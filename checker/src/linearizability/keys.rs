@@ -1,4 +1,4 @@
-//! The course of a check: each key is decided, and the first few that are invalid are explained.
+//! Drives a check: decides each key, then builds counterexamples for the first few invalid keys.
 
 use std::time::Duration;
 
@@ -147,7 +147,8 @@ impl<M: Model> KeyTask<'_, M> {
             match self.judge_all()?.decided.answer {
                 MethodResult::Illegal(evidence) => MethodResult::Illegal(evidence),
                 _ => MethodResult::Unknown(
-                    "internal error: `zones` found a violation without evidence; please report this history"
+                    "internal error: the checker found a violation but no counterexample; please report \
+                     this history"
                         .to_owned(),
                 ),
             }
@@ -211,7 +212,8 @@ impl<M: Model> KeyTask<'_, M> {
             .map(|order| verify_key(&self.part.operations, self.model, order))
         {
             let reason = format!(
-                "internal error: `{}` found an order that is none ({flaw}); please report this history",
+                "internal error: the method `{}` produced an invalid linearization ({flaw}); please \
+                 report this history",
                 decided.method.name()
             );
             decided.answer = MethodResult::Unknown(reason);

@@ -1,4 +1,4 @@
-//! The keys' results, put together.
+//! Merges the results of all keys into one finding.
 
 use std::collections::BTreeMap;
 
@@ -75,10 +75,12 @@ impl<'k> MergedResults<'k> {
         witnesses.sort_by_key(|(witness, _)| witness.operations.len());
         let sentence = match verdict {
             Verdict::Valid => {
+                let all = if self.operations > 1 { "All " } else { "" };
+                let verb = if self.operations == 1 { "is" } else { "are" };
                 format!(
-                    "All {} operations on {} are linearizable for the model {model}.",
-                    self.operations,
-                    of(keys)
+                    "{all}{} on {} {verb} linearizable for the model {model}.",
+                    words::count(self.operations, "operation"),
+                    words::count(keys, "key")
                 )
             }
             Verdict::Unknown => words::describe_undecided(&self.unknown),
@@ -88,10 +90,7 @@ impl<'k> MergedResults<'k> {
                 let scope = match (count, broken) {
                     (1, Some(key)) => format!("key {key} is not linearizable for the model {model}."),
                     (1, None) => format!("the history is not linearizable for the model {model}."),
-                    _ => format!(
-                        "{count} of {} are not linearizable for the model {model}.",
-                        of(keys)
-                    ),
+                    _ => format!("{count} of {keys} keys are not linearizable for the model {model}."),
                 };
                 // What went wrong comes first.
                 words::capitalize(&match witnesses.first() {
@@ -123,13 +122,5 @@ impl<'k> MergedResults<'k> {
                 Vec::new()
             },
         }
-    }
-}
-
-fn of(keys: usize) -> String {
-    if keys == 1 {
-        "1 key".to_owned()
-    } else {
-        format!("{keys} keys")
     }
 }

@@ -1,5 +1,7 @@
-//! Linearizability: every operation appears to take effect at one instant between its invocation and its
-//! completion, and the effects in that order are what the sequential [`Model`] allows (Herlihy and Wing, 1990).
+//! The linearizability checker.
+//!
+//! A history is linearizable if every operation appears to take effect at one instant between its invocation and its
+//! completion, and the sequential [`Model`] allows the operations in that order (Herlihy and Wing, 1990).
 //!
 //! ```text
 //!  time ─────────────────────────────────────────────────────────────▶
@@ -9,30 +11,30 @@
 //!                  1    1               2         2      one choice of instants: linearizable
 //! ```
 //!
-//! Three things make the question hard, and each has its place here:
+//! Three properties shape the checker:
 //!
-//! - **Overlap.** Of operations in flight together, any may be first. Deciding is NP-complete in general, so the
-//!   methods below use what the history gives away.
-//! - **Unknown outcomes.** An operation that timed out may have taken effect, may do so at any later time, or
-//!   never. `process 0 [─ write 3 ─ …` stays in flight for ever.
-//! - **Locality.** A history is linearizable exactly if its restriction to each key is; keys are checked apart
-//!   and in parallel.
+//! - **Concurrency.** Overlapping operations may take effect in any order. The general problem is NP-complete, so the methods
+//!   below exploit the structure of the history.
+//! - **Indeterminate operations.** An operation that timed out may take effect at any later time, or never. It stays in flight
+//!   until the end of the history.
+//! - **Locality.** A history is linearizable if and only if each key's operations are. Keys are checked independently and in
+//!   parallel.
 //!
 //! # Methods
 //!
-//! All are exact. The cheapest that applies to a key decides it, unless [`Options::method`] insists on one.
+//! All methods are exact. Each key is decided by the cheapest one that applies, unless [`Options::method`] selects one.
 //!
 //! | method | applies to | cost | source |
 //! |---|---|---|---|
-//! | `lists` | append and read of lists or texts, each element appended once | linear in what was read | the list is its own history |
-//! | `own` | queues, stacks and sets whose values are added once each; versioned registers; a register in which a value was read that nobody wrote; a model that brings one | O(n log n) | [`Model::decide`] |
-//! | `zones` | read, write, compare-and-set, each value written once | O(n log n) | Gibbons and Korach, 1997 |
-//! | `frontier` | everything | exponential in what is in flight at once; memory as well | just-in-time linearization: Lowe, 2017 |
-//! | `search` | everything | exponential in what is in flight at once | Wing and Gong, 1993; Lowe, 2017 |
+//! | `lists` | lists and strings with unique appends | linear in the data read | |
+//! | `own` | models with their own method | O(n log n) if bundled | [`Model::decide`] |
+//! | `zones` | read, write and compare-and-set of unique values | O(n log n) | Gibbons and Korach, 1997 |
+//! | `frontier` | any model | time and memory exponential in the concurrency | Lowe, 2017 |
+//! | `search` | any model | exponential in the concurrency | Wing and Gong, 1993; Lowe, 2017 |
 //!
-//! **Zones.** Where every value is written once, each read names its write. A write and the reads of its value are a
-//! *cluster*, which stands in one piece in any legal order. Between the earliest completion `f` and the latest
-//! invocation `s` of a cluster lies its *zone*:
+//! **Zones.** If every value is written once, each read identifies its write. A write and the reads of its value form a
+//! *cluster*, which is contiguous in any legal order. The cluster's *zone* is the interval between its earliest completion `f`
+//! and its latest invocation `s`:
 //!
 //! ```text
 //!  [─ write 1 ─]                                             f < s, a forward zone: all that time the
@@ -43,23 +45,23 @@
 //!                       s ├─┤ f                              will do
 //! ```
 //!
-//! There is a legal order exactly if no read completed before its write was invoked, no two forward zones overlap, and
-//! no backward zone lies inside a forward one, as that of 2 does here: at any instant of it the value must be 1. A
-//! compare-and-set from `a` to `b` chains the cluster of `b` to that of `a`, and a chain behaves as one cluster. A write
-//! whose outcome is unknown counts if its value was seen, and is left out otherwise. Sorting the zones and sweeping over
-//! them once takes O(n log n), however many operations are in flight, and however many of them are unknown. Where a
-//! compare-and-set failed without telling what it saw, it is fitted into the order that the sweep gives; if it does not
-//! fit there, the search has to look at other orders.
+//! A legal order exists if and only if no read completed before its write was invoked, no two forward zones overlap, and no
+//! backward zone lies inside a forward zone. The example violates the last condition. A compare-and-set from `a` to `b` chains
+//! the cluster of `b` to that of `a`, and a chain behaves as one cluster. An indeterminate write counts if its value was read,
+//! and is ignored otherwise. Sorting the zones and sweeping over them takes O(n log n), regardless of the concurrency and the
+//! number of indeterminate operations. A failed compare-and-set that does not report the value it saw is inserted into the
+//! resulting order. If it does not fit, the search tries other orders.
 //!
-//! **Lists** give their order away: every read shows the whole past. The longest list that was read is the order of
-//! the appends, all other reads must be prefixes of it, and the order only has to be compared with real time.
+//! **Lists.** Every read of an append-only list reveals the order of all earlier appends. The longest read fixes that order,
+//! all other reads must be prefixes of it, and the order must respect real time.
 //!
-//! **Own** methods are those of a model ([`Model::decide`]). Queues, stacks and unordered queues into which each value is
-//! put once are decided by the windows in which a value must be inside; sets by each element on its own or by what their
-//! reads show; a versioned register by its versions. [`models`](crate::models) has them with their conditions.
+//! **Own methods** belong to a model ([`Model::decide`]). Queues, stacks and unordered queues with unique values are decided
+//! from the intervals in which each value must be present. Sets are decided per element or from the contents of their reads,
+//! and versioned registers from their versions. [`models`](crate::models) gives the conditions. A register read of a value that
+//! was never written is also reported under this method.
 //!
-//! **Frontier.** Events are taken in their order, and the set of all *configurations* is kept that the history so far
-//! allows: a state, and which of the operations in flight have taken effect in it.
+//! **Frontier.** This is just-in-time linearization. It processes the events in order and keeps every *configuration* that the
+//! history so far allows. A configuration is a model state plus the set of in-flight operations that have taken effect.
 //!
 //! ```text
 //!  process 0   [──── write 1 ────]
@@ -71,35 +73,32 @@
 //!                                       illegal, whatever comes later
 //! ```
 //!
-//! Reads take effect as soon as they are legal; of configurations of which one can do all that another can, only that
-//! one is kept; operations that cannot be told apart are counted. The number of configurations is exponential in what
-//! is in flight, at worst, but does not depend on the length of the history, so that the frontier also works while a
-//! test is running ([`Online`]).
+//! Reads take effect as soon as they are legal, dominated configurations are dropped, and indistinguishable operations are
+//! counted. The number of configurations is at worst exponential in the concurrency, but it does not depend on the length of
+//! the history. The frontier can therefore run during a test ([`Online`]).
 //!
-//! **Search** goes depth-first through the same configurations and remembers those that it has seen. It finds one legal
-//! order among many sooner than the frontier, and sees later that there is none.
+//! **Search** explores the same configurations depth-first, with memoisation. It is faster than the frontier at finding one
+//! legal order among many, and slower at proving that there is none.
 //!
-//! So the two are raced against each other, in slices of one [`Budget`], and the frontier first looks for cheap proofs
-//! from both sides: if there is no order even though unknown operations could take effect as often as it helps, there is
-//! none; and if a beam of a few configurations reaches the end, there is one. What is left when the budget is spent is
-//! `unknown`, with how far it got: nothing is ever guessed.
+//! The two take turns within one [`Budget`]. The frontier first tries two cheap approximations. If there is no order even when
+//! indeterminate operations may take effect any number of times, the history is invalid. If a beam of a few configurations
+//! reaches the end, it is valid. When the budget runs out, the verdict is `unknown`; it is never guessed.
 //!
-//! # Explanations
+//! # Counterexamples
 //!
-//! An `invalid` key comes with a [`Witness`]: the first operation whose result no order explains, the fewest
-//! operations that prove it, where the values in it come from, a story in a few sentences, and the longest
-//! orders that work with the reason why each cannot go on. Taken at their word, the operations of a witness have
-//! no legal order even if every other operation of the history is free to have taken effect in its window or
-//! not; so nothing that was left out could excuse them.
+//! An `invalid` key comes with a [`Witness`]. It has the first operation whose result no order explains, a minimal set of
+//! operations that proves the violation, the writes that they observed, an explanation, and the longest legal orders with the
+//! reason why each ends. Its operations have no legal order even if every other operation of the history is optional, so
+//! nothing that was omitted could explain them.
 //!
 //! # Reading the source
 //!
-//! 1. `verification.rs` is the definition as code: it checks a given order.
-//! 2. `keys.rs` is the course of a check, from `partition.rs` to `merge.rs`. It tries the one-pass method and a model's own first.
-//! 3. `problem.rs` turns one key into numbers; `cells.rs` and `pieces.rs` do it for registers, lists and texts.
-//! 4. `decide.rs` chooses among the other methods. `methods/mod.rs` is their index, simplest first.
-//! 5. `explain/mod.rs` leads from a violation to its story.
-//! 6. `online.rs` checks a history while it grows.
+//! 1. `verification.rs` is the definition as code: it verifies a given order.
+//! 2. `keys.rs` drives a check, from `partition.rs` to `merge.rs`. It first tries the one-pass method and the model's own.
+//! 3. `problem.rs` encodes one key's operations as integers; `cells.rs` and `pieces.rs` do so for registers, lists and strings.
+//! 4. `decide.rs` chooses among the other methods, which `methods/mod.rs` lists from the simplest up.
+//! 5. `explain/mod.rs` turns a violation into a counterexample.
+//! 6. `online.rs` checks a history while it is being recorded.
 //!
 //! [`Model`]: crate::models::Model
 //! [`Model::decide`]: crate::models::Model::decide

@@ -1,15 +1,15 @@
-//! Checking while the history grows: the frontier, fed with events as they are recorded.
+//! Checks linearizability during a test, by feeding events to the frontier as they are recorded.
 //!
-//! What an operation did is only known once it has completed: a read's result, whether a write may be left out.
-//! So an event is looked at as soon as all operations of its key that were invoked before it have completed, one
-//! way or another, and a violation is proven at the latest one patience of a client after it can be seen.
+//! An operation's result, and whether it took effect, are known only once it completes. An event is therefore processed as soon
+//! as all earlier invocations on its key have completed, with any outcome. A violation is detected at most one client timeout
+//! after it becomes visible.
 //!
 //! ```text
 //!  process 0   [──── write 1 ────]                     all up to here is looked at when write 1 completes
 //!  process 1       [─ read 0 ─] [─ read 0 ─ …          from here on it waits for the second read
 //! ```
 //!
-//! The memory follows the concurrency: states and actions that nothing refers to any more are forgotten.
+//! Memory depends on the concurrency, because states and actions that are no longer referenced are freed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -21,27 +21,25 @@ use super::problem::{NEVER, Spec};
 use crate::history::{Completion, Event, EventKind, Key, Moment, Operation, Outcome, Process};
 use crate::models::Model;
 
-/// A violation that was proven while the history was still growing.
+/// A violation that was proven while the history was being recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proven {
-    /// The key; none where the model has a single object.
+    /// The key, or `None` if the model has a single object.
     pub key: Option<Key>,
-    /// The completion after which no legal order is left, given how the operations in flight at that time ended.
+    /// The completion after which no legal order remains, given the outcomes of the operations in flight at that time.
     pub at: Moment,
 }
 
-/// An observer of a growing history.
+/// An incremental checker for a history that is being recorded.
 pub trait Watch: Send + fmt::Debug {
-    /// Takes the next event; the answer is the first violation that is proven by now, if any, and stays the same
-    /// from then on.
+    /// Processes the next event. Returns the first violation proven so far, which does not change on later calls.
     fn feed(&mut self, event: &Event) -> Option<&Proven>;
 }
 
-/// Watches a history for the first proven violation of linearizability.
+/// Detects the first violation of linearizability in a history that is being recorded.
 ///
-/// It never errs in what it calls proven; but it gives up on a key whose configurations become too many, or with
-/// more than 128 operations in flight, and what it says nothing about is not proven right. The whole history,
-/// given to [`check`](super::check), has the last word.
+/// It has no false positives, but it can miss violations: it gives up on a key with too many configurations or more than 128
+/// operations in flight. Run [`check`](super::check) on the complete history for the verdict.
 ///
 /// ```
 /// use perjury_checker::linearizability::{Online, Watch};
@@ -96,7 +94,7 @@ impl<M: Model> fmt::Debug for Online<M> {
 }
 
 impl<M: Model> Online<M> {
-    /// Nothing has happened yet.
+    /// Creates a checker for an empty history.
     pub fn new(model: M) -> Self {
         Online {
             model: std::sync::Arc::new(model),
@@ -106,7 +104,7 @@ impl<M: Model> Online<M> {
         }
     }
 
-    /// The first violation that is proven by now.
+    /// Returns the first violation proven so far.
     pub fn proven(&self) -> Option<&Proven> {
         self.proven.as_ref()
     }

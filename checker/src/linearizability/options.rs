@@ -1,25 +1,25 @@
-//! Options of a check.
+//! Options for a linearizability check.
 
 use std::num::NonZero;
 
 use crate::budget::Budget;
 
-/// How to check.
+/// Options for a linearizability check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The budget of the check.
+    /// The resource limits.
     pub budget: Budget,
-    /// Keys that are checked at the same time. The finding does not depend on it.
+    /// The number of keys to check in parallel. It does not affect the finding.
     pub threads: NonZero<usize>,
-    /// The method that decides.
+    /// The method to use.
     pub method: Method,
-    /// Keys for which a violation is explained by a witness; further ones are counted.
+    /// The maximum number of keys that get a counterexample. Further invalid keys are only counted.
     pub witnesses: usize,
-    /// Whether a valid history gives a legal order of each key ([`Finding::linearizations`](crate::Finding::linearizations)). Finding it may
-    /// cost as much as deciding.
+    /// Whether a valid finding includes a linearization of each key
+    /// ([`Finding::linearizations`](crate::Finding::linearizations)). This can cost as much as the check itself.
     pub linearizations: bool,
-    /// Whether a violation tells which weaker properties the history still has ([`Finding::levels`](crate::Finding::levels)). That may cost
-    /// more than deciding.
+    /// Whether an invalid finding reports which weaker models still hold ([`Finding::levels`](crate::Finding::levels)). This
+    /// can cost more than the check itself.
     pub levels: bool,
 }
 
@@ -38,26 +38,26 @@ impl Default for Options {
     }
 }
 
-/// The method that decides a key. All are exact: where one applies, it answers as the others do.
+/// The algorithm that decides a key. All are exact, so those that apply give the same verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Method {
-    /// The cheapest that applies to the key.
+    /// The cheapest method that applies to the key.
     #[default]
     Cheapest,
-    /// Always the depth-first search, which applies to everything.
+    /// Depth-first search, which applies to any model.
     Search,
-    /// Always the frontier, which applies to everything.
+    /// The frontier, which applies to any model.
     Frontier,
-    /// Zones and chains where they apply; `unknown` elsewhere.
+    /// Zones, for registers with unique values. Other keys are `unknown`.
     Zones,
-    /// The order of an append-only list where it applies; `unknown` elsewhere.
+    /// The method for append-only lists with unique elements. Other keys are `unknown`.
     Lists,
-    /// The model's own method where it has one that applies; `unknown` elsewhere.
+    /// The model's own method. Keys to which it does not apply are `unknown`.
     Own,
 }
 
 impl Method {
-    /// Its name in reports.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Method::Cheapest => "cheapest",

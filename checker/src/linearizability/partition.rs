@@ -1,4 +1,4 @@
-//! Locality: a history is split by key, and the keys are checked in parallel.
+//! Splits a history by key, and checks the keys in parallel.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -1,13 +1,13 @@
-//! Texts that grew by appends, taken apart into what was appended.
+//! Splits strings that were built by appends into the appended pieces.
 //!
-//! Where a key is only read and appended to, beginning with the empty text, and every text that was read can be
-//! put together from appended pieces in at most one way, the text is a list of pieces in another spelling:
+//! Suppose that a key starts as the empty string and is only read and appended to, and that every string read can be built from
+//! the appended pieces in at most one way. The string can then be checked as a list of pieces:
 //!
 //! ```text
 //!  append "x1y"   append "x2y"        read "x1yx2y"   is   read ["x1y" "x2y"]
 //! ```
 //!
-//! The list of a text that cannot be put together at all is none, as no appends lead to it.
+//! A string that cannot be built from the pieces stays a string, so no sequence of appends matches it.
 
 use rustc_hash::FxHashMap;
 

@@ -1,4 +1,4 @@
-//! One key's history in the form that the methods work on: numbers instead of values.
+//! The representation that the methods work on: one key's history, with states and actions interned as integers.
 
 use rustc_hash::FxHashMap;
 

@@ -1,4 +1,4 @@
-//! Verification of a linearization by the definition, independent of the methods that find one.
+//! Verifies a linearization against the definition, independently of the methods that find one.
 
 use std::fmt;
 
@@ -7,50 +7,49 @@ use crate::history::{History, Operation, Outcome};
 use crate::models::Model;
 use crate::verdict::Linearization;
 
-/// Why an order is no linearization.
+/// The reason why an order is not a linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// The keys of the orders are not the keys of the history, in the order of their names.
+    /// The keys of the orders do not match the sorted keys of the history.
     Keys,
-    /// The history has no such operation on this key, or it stands in the order twice, or it cannot have taken
-    /// effect.
+    /// The operation does not exist on this key, appears twice, or cannot have taken effect.
     Misplaced(usize),
-    /// An operation that surely happened is missing.
+    /// An operation that definitely took effect is missing.
     Missing(usize),
-    /// The second operation stands behind the first, but had completed before the first was invoked.
+    /// The second operation is ordered after the first, but completed before the first was invoked.
     RealTime(usize, usize),
-    /// The model does not allow the operation at its place.
+    /// The model does not allow the operation at its position.
     Illegal(usize),
 }
 
 impl fmt::Display for Flaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Flaw::Keys => f.write_str("the orders are not those of the history's keys"),
+            Flaw::Keys => f.write_str("the keys of the orders do not match the keys of the history"),
             Flaw::Misplaced(id) => write!(
                 f,
-                "operation {id} has no place in this order, or not a second one"
+                "operation {id} does not belong in this order, or appears twice"
             ),
-            Flaw::Missing(id) => write!(f, "operation {id} happened and is missing"),
+            Flaw::Missing(id) => write!(f, "operation {id} took effect but is missing from the order"),
             Flaw::RealTime(one, other) => {
                 write!(
                     f,
-                    "operation {other} had completed before operation {one} was invoked, but stands behind it"
+                    "operation {other} completed before operation {one} was invoked, but is ordered after \
+                     it"
                 )
             }
-            Flaw::Illegal(id) => write!(f, "operation {id} is not legal at its place"),
+            Flaw::Illegal(id) => write!(f, "operation {id} is not legal at its position in the order"),
         }
     }
 }
 
 impl std::error::Error for Flaw {}
 
-/// Verifies orders by the definition, without any of the methods that find them: each holds what happened on its
-/// key, once; whatever completed before something else was invoked stands before it; and the model allows every
-/// step.
+/// Verifies linearizations against the definition. Each order must contain every operation that took effect on its key exactly
+/// once, respect real time, and be legal for the model.
 ///
 /// # Errors
-/// The first flaw.
+/// Returns the first flaw.
 pub fn verify<M: Model>(history: &History, model: &M, orders: &[Linearization]) -> Result<(), Flaw> {
     let keys = partition_by_key(history, model.partitioned());
     if !keys

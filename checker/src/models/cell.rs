@@ -1,4 +1,4 @@
-//! One value that clients read and change: register, compare-and-set register, append-only list, key-value.
+//! Models of a single value: register, compare-and-set register, append-only list and key-value store.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ pub enum NilRead {
     /// The key was absent. This is what Perjury records.
     #[default]
     Absent,
-    /// Nothing: the recorder did not keep the value. So it is in the histories of Knossos.
+    /// The recorder did not keep the value, so the read constrains nothing. This is Knossos's convention.
     Unknown,
 }
 
-/// A single value, initially `nil` unless said otherwise.
+/// A single value, initially `nil` by default.
 ///
 /// | constructor | read | write | cas | append | delete |
 /// |---|---|---|---|---|---|
@@ -24,18 +24,17 @@ pub enum NilRead {
 /// | [`Cell::append_list`] | ✓ | | | ✓ | |
 /// | [`Cell::key_value`] | ✓ | ✓ | ✓ | ✓ | ✓ |
 ///
-/// - A **compare-and-set** that compared and differed (`fail` with `precondition-failed`) is evidence: at some
-///   instant of its window the value was not the expected one, and with `observed` it was that value. Any other
-///   failure says only that nothing happened.
-/// - **Append** adds an element to a list, and an absent list is an empty one; to a text it concatenates a text.
-/// - **Delete** leaves `nil`.
+/// - A **compare-and-set** that failed with `precondition-failed` constrains the state: at some instant of its window the value
+///   was not the expected one, or was `observed` if that is set. Any other failure only means that it had no effect.
+/// - **Append** adds an element to a list, treating `nil` as the empty list, or concatenates two strings.
+/// - **Delete** sets the value to `nil`.
 ///
 /// ```text
 ///  process 0   [─ cas 1→2 ok ─]                     initially 1
 ///  process 1                     [─ cas 1→3 ok ─]
 /// ```
 ///
-/// is illegal: after `cas 1→2` the value is 2 and nothing restores 1. One update was lost.
+/// This history is illegal, a lost update: after `cas 1→2` the value is 2, and nothing restores 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
     kind: CellKind,
@@ -53,22 +52,22 @@ enum CellKind {
 }
 
 impl Cell {
-    /// Read and write.
+    /// A register with read and write.
     pub fn register() -> Self {
         Self::new(CellKind::Register)
     }
 
-    /// Read, write and compare-and-set.
+    /// A register with read, write and compare-and-set.
     pub fn cas_register() -> Self {
         Self::new(CellKind::CasRegister)
     }
 
-    /// Append an element, read the whole list. Initially empty; `nil` and `[]` are the same.
+    /// A list with append and a read of all elements. It starts empty, and `nil` equals `[]`.
     pub fn append_list() -> Self {
         Self::new(CellKind::AppendList)
     }
 
-    /// Everything that a key-value store does to one key.
+    /// One key of a key-value store: read, write, compare-and-set, append and delete.
     pub fn key_value() -> Self {
         Self::new(CellKind::KeyValue)
     }
@@ -101,14 +100,14 @@ impl Cell {
         }
     }
 
-    /// The same with another initial value.
+    /// Sets the initial value.
     #[must_use]
     pub fn initial(mut self, value: Value) -> Self {
         self.initial = self.normalize_value(value);
         self
     }
 
-    /// The same with another meaning of a read of `nil`.
+    /// Sets the meaning of a read of `nil`.
     #[must_use]
     pub fn nil_read(mut self, meaning: NilRead) -> Self {
         self.nil_read = meaning;
@@ -150,20 +149,20 @@ impl Cell {
     }
 }
 
-/// An operation's claim about a cell.
+/// An operation on a cell, with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CellAction {
-    /// The value was this. Reads, and failed compare-and-sets that tell what they saw.
+    /// A read of this value, or a failed compare-and-set that reported it.
     Read(Value),
-    /// The value became this. Writes and deletes.
+    /// A write of this value. A delete writes `nil`.
     Write(Value),
-    /// The value was the first and became the second.
+    /// A compare-and-set from the first value to the second.
     Cas(Value, Value),
-    /// The value was not this: a failed compare-and-set that does not tell what it saw.
+    /// A failed compare-and-set that expected this value and did not report the actual one.
     Differs(Value),
-    /// A compare-and-set that failed although it saw the value that it expected: never legal.
+    /// A compare-and-set that failed although it saw the expected value. It is never legal.
     Contradiction(Value),
-    /// The value grew by this.
+    /// An append of this value.
     Append(Value),
 }
 
@@ -232,8 +231,10 @@ impl Model for Cell {
 
     fn explain(&self, state: &Value, action: &CellAction) -> String {
         match action {
-            CellAction::Contradiction(value) => format!("it failed, yet it saw {value}, which it expected"),
-            CellAction::Differs(_) => format!("it differed, yet the value is {state}"),
+            CellAction::Contradiction(value) => {
+                format!("it failed although it saw the expected value {value}")
+            }
+            CellAction::Differs(_) => format!("it failed although the value is the expected {state}"),
             CellAction::Append(value) => format!("{value} cannot be appended to {state}"),
             _ => format!("the value is {state}"),
         }

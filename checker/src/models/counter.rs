@@ -1,10 +1,10 @@
-//! A counter: `increment` and `read`, to the letter.
+//! A linearizable counter with `increment` and `read`.
 
 use super::{Model, Unsupported};
 use crate::history::{Function, Operation, Outcome, Value};
 
-/// A sum, initially 0. `increment` (or `add`) adds an integer, which may be negative (none: 1), and tells nothing;
-/// `read` completes with the sum.
+/// A counter, initially 0 by default. `increment` (or `add`) adds an integer, which may be negative and defaults to 1. It
+/// returns nothing. `read` returns the sum.
 ///
 /// ```text
 ///  process 0   [──────── increment 1 ────────]
@@ -13,16 +13,16 @@ use crate::history::{Function, Operation, Outcome, Value};
 ///  process 3      [─ read → 2 ─]                  illegal: one of the increments came first
 /// ```
 ///
-/// This is linearizability. The checker [`crate::counter`] asks for less: each read, and each pair of reads that
-/// follow each other, must lie within the bounds of the increments. That takes O(n log n) however many are in flight,
-/// and it would let the two reads above pass.
+/// This model checks linearizability. [`crate::counter`] checks a weaker property: each read, and each pair of consecutive
+/// reads, must be within the bounds set by the increments. That takes O(n log n) at any concurrency, and accepts the history
+/// above.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counter {
     initial: i64,
 }
 
 impl Counter {
-    /// A counter that begins with `initial`.
+    /// Creates a counter that starts at `initial`.
     pub fn new(initial: i64) -> Self {
         Counter { initial }
     }
@@ -31,9 +31,9 @@ impl Counter {
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterAction {
-    /// This was added.
+    /// An increment by this amount.
     Increment(i64),
-    /// This was the sum.
+    /// A read of this sum.
     Read(i64),
 }
 

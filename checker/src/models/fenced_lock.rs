@@ -1,34 +1,33 @@
-//! A lock that tells its holders apart and hands each a fencing token.
+//! A lock that tracks its holder and issues fencing tokens.
 
 use super::{Model, Unsupported};
 use crate::history::{Operation, Outcome, Value};
 
-/// A lock, initially free, that is held by one process at a time and released by its holder. Every `acquire`
-/// completes with a **fencing token**, an integer that rises from holder to holder: whoever guards a resource
-/// refuses a token below the greatest that it has seen, so that a holder which was only slow cannot do harm after
-/// its lock was given away (Kleppmann, "How to do distributed locking", 2016).
+/// A lock, initially free, that one process holds at a time and only the holder releases. Every `acquire` returns a **fencing
+/// token**, an integer that increases with each grant. A resource that rejects tokens lower than the highest it has seen is
+/// safe from a slow former holder (Kleppmann, "How to do distributed locking", 2016).
 ///
 /// ```text
 ///  process 0   [─ acquire → 7 ─]  [─ release ─]
 ///  process 1                                     [─ acquire → 7 ─]      illegal: the token did not rise
 /// ```
 ///
-/// An `acquire` that completes with `nil`, or whose outcome is unknown, has some token above those before it.
-/// Several acquisitions by the holder itself are illegal: the lock is not reentrant.
+/// An `acquire` that returns `nil` or is indeterminate is assumed to have a token greater than all earlier ones. The lock is
+/// not reentrant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FencedLock;
 
 /// An operation on a fenced lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedLockAction {
-    /// This process got the lock with this token, if it was told.
+    /// This process acquired the lock, with this token if it is known.
     Acquire(u64, Option<i64>),
-    /// This process, which held it, freed it.
+    /// This process released the lock.
     Release(u64),
 }
 
 impl Model for FencedLock {
-    /// The holder, and the least that the last token can have been.
+    /// The holder, and a lower bound on the last token.
     type State = (Option<u64>, Option<i64>);
     type Action = FencedLockAction;
 
@@ -86,10 +85,10 @@ impl Model for FencedLock {
                 format!("the lock is held by process {process}")
             }
             (FencedLockAction::Acquire(_, Some(token)), None, Some(last)) => {
-                format!("its token {token} is not above {last}")
+                format!("its token {token} is not greater than {last}")
             }
             (FencedLockAction::Release(_), Some(process), _) => {
-                format!("the lock is held by process {process}, not by it")
+                format!("the lock is held by another client, process {process}")
             }
             _ => "the lock is not held".to_owned(),
         }

@@ -1,8 +1,7 @@
-//! Sequential specifications: what a correct object does when nobody else is using it.
+//! Models: sequential specifications of how a correct object behaves without concurrency.
 //!
-//! Linearizability reduces concurrency to this question. Operations overlap in real time, yet each must appear
-//! to take effect at one instant between its invocation and its completion. Put the operations in the order of
-//! those instants, and what is left is a sequence that the model can judge step by step:
+//! In a linearizable history, each operation takes effect at one instant between its invocation and its completion. Sorting the
+//! operations by those instants gives a sequence that the model can check step by step:
 //!
 //! ```text
 //!  process 0   [── write 1 ──]
@@ -13,11 +12,12 @@
 //!                  └ write 1: legal, 0 becomes 1
 //! ```
 //!
-//! `read 0` can only come before `write 1`, but `write 1` had completed before it was invoked: no choice of
-//! instants works, so the history is not linearizable.
+//! Here `read 0` would have to precede `write 1`, but `write 1` completed before it was invoked. No choice of instants works,
+//! so the history is not linearizable.
 //!
-//! A [`Model`] says where it begins ([`Model::init`]), what an operation of a history claims
-//! ([`Model::action`]), and what that does to a state ([`Model::step`]). Everything else has a default.
+//! A [`Model`] defines the initial state ([`Model::init`]), translates each operation into an action ([`Model::action`]), and
+//! applies actions to states ([`Model::step`]). For reports it has a name and can describe a state. All other methods have
+//! defaults.
 
 mod cell;
 mod counter;
@@ -88,80 +88,79 @@ pub use versioned_register::{VersionedAction, VersionedRegister, VersionedState}
 /// }
 /// ```
 pub trait Model: Sync {
-    /// The object's state. Equal states must behave alike.
+    /// The object's state. Equal states must behave identically.
     type State: Clone + Eq + Hash;
-    /// An operation with its answer. Operations with equal actions are indistinguishable, which the search
-    /// makes use of: leave out of an action what no step looks at.
+    /// An operation together with its result. The search treats operations with equal actions as interchangeable, so omit
+    /// anything that `step` does not use.
     type Action: Clone + Eq + Hash;
 
     /// The model's name, for reports.
     fn name(&self) -> &str;
 
-    /// The state before the first operation.
+    /// Returns the initial state.
     fn init(&self) -> Self::State;
 
-    /// The claim of an operation; none if it constrains nothing (it failed, or it is a read whose result is not
-    /// known). An operation whose outcome is `info` may be left out of the order; every other action that is
-    /// returned must have its place in it.
+    /// Translates an operation into an action. Returns `None` if it constrains nothing, like a failed write or an indeterminate
+    /// read. An action whose operation has the outcome `info` may be omitted from a linearization; every other action must
+    /// appear in it.
     ///
     /// # Errors
-    /// If the operation is not one of this object's.
+    /// Fails if the model does not support the operation.
     fn action(&self, operation: &Operation) -> Result<Option<Self::Action>, Unsupported>;
 
-    /// The state afterwards, or none if the action cannot have happened in this state.
+    /// Returns the next state, or `None` if the action is illegal in this state.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// The state as a report shows it.
+    /// Converts a state to a value for reports.
     fn describe(&self, state: &Self::State) -> Value;
 
-    /// Why `step` refused, as the end of a sentence that begins with the operation: `the value is 4`.
+    /// Explains why `step` rejected the action, as a clause such as `the value is 4`.
     fn explain(&self, state: &Self::State, action: &Self::Action) -> String {
         let _ = action;
         format!("it is not legal when the state is {}", self.describe(state))
     }
 
-    /// A state in which the action is legal, where the action alone tells one: a read of 4 is legal where the value
-    /// is 4. Explanations begin with it where they do not show the operations that led there.
+    /// Returns a state in which the action is legal, if the action implies one: for a read of 4, the value 4. Counterexamples
+    /// start from this state when they omit the operations that led to it.
     fn precondition(&self, action: &Self::Action) -> Option<Self::State> {
         let _ = action;
         None
     }
 
-    /// Whether the action never changes any state. Such actions take effect as soon as they are legal, which
-    /// spares the search most of its choices. Answering false is always right. ([`Nondeterministic`], whose states
-    /// are sets, is the one exception: there an action may rule members out, and then does not take effect at once.)
+    /// Whether the action never changes the state. Such actions take effect as soon as they are legal, which prunes most of the
+    /// search. Returning false is always safe. ([`Nondeterministic`] is the one exception: a pure action may eliminate some of
+    /// its possible states, and then does not take effect immediately.)
     fn pure(&self, action: &Self::Action) -> bool {
         let _ = action;
         false
     }
 
-    /// Whether the action is legal in every state and always leaves the same one, as a blind write does. Such an
-    /// action can hide another one by taking effect right behind it, which spares the search more choices.
-    /// Answering false is always right.
+    /// Whether the action is legal in every state and always produces the same state, like a blind write. Such an action can
+    /// hide the one just before it, which prunes the search further. Returning false is always safe.
     fn blind(&self, action: &Self::Action) -> bool {
         let _ = action;
         false
     }
 
-    /// Whether operations on different keys are independent objects (the default). Linearizability is local:
-    /// a history is linearizable exactly if its restriction to each object is.
+    /// Whether each key is an independent object (the default). Linearizability is local: a history is linearizable if and only
+    /// if the operations on each object are.
     fn partitioned(&self) -> bool {
         true
     }
 
-    /// Bytes that a state holds, for the budget. By default what it holds itself, without what it points to.
+    /// Returns the size of a state in bytes, for the budget. The default does not count heap allocations.
     fn bytes(&self, state: &Self::State) -> usize {
         size_of_val(state)
     }
 
-    /// A method of the model's own, which is asked before the search: it is given the operations of one object,
-    /// in the order of invocation. None where it does not apply, or where the budget is spent.
+    /// A model-specific algorithm that is tried before the search. It receives the operations on one object in invocation
+    /// order. Returns `None` if it does not apply or the budget is exhausted.
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
         let _ = (operations, budget);
         None
     }
 
-    /// The cell that this model is, if it is one: cells have faster methods.
+    /// Returns the model as a [`Cell`] if it is one, which enables faster methods.
     fn cell(&self) -> Option<&Cell> {
         None
     }
@@ -172,22 +171,22 @@ pub trait Model: Sync {
 pub enum Decision {
     /// There is a legal order.
     Legal,
-    /// There is none.
+    /// There is no legal order.
     Illegal(Refutation),
 }
 
-/// Why there is no legal order.
+/// The evidence that there is no legal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refutation {
-    /// The ids of a few operations that show it.
+    /// The ids of a few operations that prove it.
     pub core: Vec<usize>,
-    /// In a few words: `5 was dequeued twice`.
+    /// A short phrase for the headline: `5 was removed twice`.
     pub what: String,
-    /// In a sentence, which begins with a small letter.
+    /// A full sentence for the counterexample, starting in lower case.
     pub sentence: String,
 }
 
-/// An operation that a model does not know.
+/// An operation that a model does not support.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsupported {
     /// The operation's id.
@@ -197,11 +196,11 @@ pub struct Unsupported {
 }
 
 impl Unsupported {
-    /// The model has no such function. The reason names the models that have it.
+    /// Creates the error for an unknown function. The reason lists the models that support it.
     pub fn function(model: &str, operation: &Operation) -> Self {
         let others = ModelName::that_know(operation.f.name());
         let others = match &others[..] {
-            [] => "no other has it either".to_owned(),
+            [] => "no other model has it either".to_owned(),
             [one] => format!("{one} has it"),
             several => format!("{} have it", words::join_with_and(several)),
         };
@@ -211,12 +210,12 @@ impl Unsupported {
         }
     }
 
-    /// The function's argument or result has the wrong shape.
+    /// Creates the error for an argument or result of the wrong type.
     pub fn value(operation: &Operation) -> Self {
         Unsupported {
             operation: operation.id,
             reason: format!(
-                "`{}` of {} completed with {}, which has the wrong shape",
+                "`{}` with argument {} and result {} does not have the types that the model expects",
                 operation.f, operation.argument, operation.completion.value
             ),
         }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::{Model, NilRead, Unsupported};
 use crate::history::{Function, Operation, Outcome, Value};
 
-/// Registers by name; a transaction is a list of `[read name value]` and `[write name value]` that take effect
-/// together, in order. A read of `nil` says nothing, unless said otherwise.
+/// Named registers. A transaction is a list of `[read name value]` and `[write name value]` steps that take effect atomically
+/// and in order. By default, a read of `nil` constrains nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MultiRegister {
     initial: Value,
@@ -15,7 +15,7 @@ pub struct MultiRegister {
 }
 
 impl MultiRegister {
-    /// Registers that all begin with `initial`.
+    /// Creates registers that all start at `initial`.
     pub fn new(initial: Value) -> Self {
         MultiRegister {
             initial,
@@ -23,7 +23,7 @@ impl MultiRegister {
         }
     }
 
-    /// The same with another meaning of a read of `nil`.
+    /// Sets the meaning of a read of `nil`.
     #[must_use]
     pub fn nil_read(mut self, meaning: NilRead) -> Self {
         self.nil_read = meaning;
@@ -40,9 +40,9 @@ impl Default for MultiRegister {
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Access {
-    /// The register had this value.
+    /// A read: the register's name and the value returned.
     Read(Value, Value),
-    /// The register takes this value.
+    /// A write: the register's name and the new value.
     Write(Value, Value),
 }
 
@@ -132,7 +132,7 @@ impl Model for MultiRegister {
                 }
             }
         }
-        "every read is as it should be".to_owned()
+        "all its reads match the state".to_owned()
     }
 
     fn precondition(&self, action: &Vec<Access>) -> Option<Self::State> {

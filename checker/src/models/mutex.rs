@@ -3,16 +3,16 @@
 use super::{Model, Unsupported};
 use crate::history::{Operation, Outcome, Value};
 
-/// A lock that is held or free, initially free. It does not remember by whom it is held.
+/// A lock that is either held or free, initially free. It does not track its holder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mutex;
 
 /// An operation on a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexAction {
-    /// It was free and became held.
+    /// Acquires the free lock.
     Acquire,
-    /// It was held and became free.
+    /// Releases the held lock.
     Release,
 }
 

@@ -14,7 +14,7 @@ use crate::recorded::{finals, queues};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 
-/// A model, or a checker of its own, that can be asked for by name.
+/// The name of a bundled model, or of a checker that needs no model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelName {
     /// [`Cell::register`].
@@ -75,7 +75,7 @@ impl ModelName {
         ModelName::UniqueIds,
     ];
 
-    /// The name as it is written on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             ModelName::Register => "register",
@@ -98,38 +98,34 @@ impl ModelName {
         }
     }
 
-    /// One line on what it judges.
+    /// Returns a one-line description.
     pub fn describe(self) -> &'static str {
         match self {
-            ModelName::Register => "one value a key: read, write; linearizability",
-            ModelName::CasRegister => "one value a key: read, write, cas; linearizability",
-            ModelName::AppendList => "one list a key: append, read the whole list; linearizability",
-            ModelName::KeyValue => "one value a key: read, write, cas, append, delete; linearizability",
-            ModelName::MultiRegister => "registers that transactions read and write; linearizability",
+            ModelName::Register => "one value per key: read, write; linearizability",
+            ModelName::CasRegister => "one value per key: read, write, cas; linearizability",
+            ModelName::AppendList => "one list per key: append, read the whole list; linearizability",
+            ModelName::KeyValue => "one value per key: read, write, cas, append, delete; linearizability",
+            ModelName::MultiRegister => "transactions that read and write registers; linearizability",
             ModelName::VersionedRegister => {
-                "one value a key whose completions tell its version: read, write, cas, delete; linearizability"
+                "one versioned value per key: read, write, cas, delete; linearizability"
             }
             ModelName::Mutex => "a lock: acquire, release; linearizability",
-            ModelName::FencedLock => {
-                "a lock whose tokens rise: acquire, release by the holder; linearizability"
-            }
-            ModelName::Lease => {
-                "a lock that ends by itself: acquire, renew, release; no two hold it at a time"
-            }
+            ModelName::FencedLock => "a lock with fencing tokens: acquire, release; linearizability",
+            ModelName::Lease => "a lock that expires: acquire, renew, release; mutual exclusion",
             ModelName::FifoQueue => "first in, first out: enqueue, dequeue; linearizability",
             ModelName::UnorderedQueue => {
-                "each value comes out once, in any order: enqueue, dequeue; linearizability"
+                "exactly-once delivery in any order: enqueue, dequeue; linearizability"
             }
             ModelName::Stack => "last in, first out: push, pop; linearizability",
-            ModelName::Set => "add elements, read them all: nothing lost, nothing doubled, nothing made up",
+            ModelName::Set => "a grow-only set: add, read; no lost, duplicated or phantom elements",
             ModelName::LinearizableSet => "add, remove, contains, read all elements; linearizability",
-            ModelName::UniqueIds => "generate: no id twice",
-            ModelName::Counter => "increment, read: every read within the bounds of what was acknowledged",
+            ModelName::UniqueIds => "generate: no duplicate ids",
+            ModelName::Counter => "increment, read: every read is within the bounds set by the increments",
             ModelName::LinearizableCounter => "increment, read the sum; linearizability",
         }
     }
 
-    /// The names of the operations that it knows.
+    /// Returns the names of the supported operations.
     pub fn functions(self) -> &'static [&'static str] {
         match self {
             ModelName::Register => &["read", "write"],
@@ -165,9 +161,7 @@ impl ModelName {
             .collect()
     }
 
-    /// Judges a history.
-    ///
-    /// A history without operations proves nothing: that is `unknown`.
+    /// Checks a history against this model. An empty history is `unknown`.
     pub fn check(self, history: &History, model: &ModelOptions, options: &Options) -> Finding {
         let finding = self.judge(history, model, options);
         if finding.verdict != Verdict::Valid || !history.operations.is_empty() {
@@ -205,7 +199,7 @@ impl ModelName {
             Value::Nil => 0,
             ref other if matches!(self, ModelName::Counter | ModelName::LinearizableCounter) => {
                 let sentence = words::describe_undecided(&[format!(
-                    "a counter cannot begin with {other}, which is no integer"
+                    "the initial value of a counter must be an integer, not {other}"
                 )]);
                 return Finding::new("counter", Verdict::Unknown, sentence, String::new());
             }
@@ -262,23 +256,23 @@ fn without_nil_reads(history: &History, nil_read: NilRead) -> Cow<'_, History> {
     Cow::Owned(history)
 }
 
-/// A model's initial state, and its reading of a history.
+/// The initial value of a model, and how it interprets reads of `nil`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ModelOptions {
-    /// The initial value, where the model has one; its own default otherwise.
+    /// The initial value, for models that have one. `None` selects the model's default.
     pub initial: Option<Value>,
     /// The meaning of a read of `nil`.
     pub nil_read: NilRead,
 }
 
-/// No model has this name.
+/// The error for an unknown model name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownModel(pub String);
 
 impl fmt::Display for UnknownModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = ModelName::ALL.map(ModelName::name).join(", ");
-        write!(f, "there is no model {:?}; the models are {names}", self.0)
+        write!(f, "unknown model {:?}; expected one of: {names}", self.0)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Specifications that leave a choice: a step leads to any of several states.
+//! Nondeterministic specifications, in which a step can lead to several states.
 
 use std::hash::Hash;
 
@@ -8,14 +8,14 @@ use crate::history::{Operation, Value};
 
 /// A sequential specification in which an action may lead to several states.
 ///
-/// [`Nondeterministic`] makes a [`Model`] of it, whose state is the set of all states that the object may be in. A
-/// history is legal if at least one choice of states is.
+/// [`Nondeterministic`] turns it into a [`Model`] whose state is the set of all possible states. A history is legal if at least
+/// one choice of states is.
 ///
 /// ```
 /// use perjury_checker::models::{Nondeterministic, NondeterministicModel, Unsupported};
 /// use perjury_checker::{History, Operation, Options, Outcome, Value, Verdict, check};
 ///
-/// /// `flip` turns a coin up on either side without telling which, `read` looks at it.
+/// /// `flip` tosses a coin without returning the result; `read` returns it.
 /// struct Coin;
 ///
 /// impl NondeterministicModel for Coin {
@@ -56,32 +56,31 @@ use crate::history::{Operation, Value};
 /// assert_eq!(finding.verdict, Verdict::Valid);
 /// ```
 pub trait NondeterministicModel: Sync {
-    /// One state that the object may be in. Equal states must behave alike.
+    /// One possible state of the object. Equal states must behave identically.
     type State: Clone + Ord + Hash;
-    /// An operation with its answer. Equal actions say that the operations are indistinguishable, which the
-    /// search makes use of: leave out of an action what no step looks at.
+    /// An operation together with its result; see [`Model::Action`].
     type Action: Clone + Eq + Hash;
 
     /// The model's name, for reports.
     fn name(&self) -> &str;
 
-    /// The states in which the object may begin.
+    /// Returns the possible initial states.
     fn init(&self) -> Vec<Self::State>;
 
-    /// The claim of an operation; see [`Model::action`].
+    /// Translates an operation into an action; see [`Model::action`].
     ///
     /// # Errors
-    /// If the operation is not one of this object's.
+    /// Fails if the model does not support the operation.
     fn action(&self, operation: &Operation) -> Result<Option<Self::Action>, Unsupported>;
 
-    /// The states that the action may lead to; none if it cannot have happened in this state.
+    /// Returns the possible next states. The result is empty if the action is illegal in this state.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Vec<Self::State>;
 
-    /// A state as a report shows it.
+    /// Converts a state to a value for reports.
     fn describe(&self, state: &Self::State) -> Value;
 
-    /// Whether the action leaves every state in which it can happen as it is. Such an action takes effect at once
-    /// where it rules no state out. Answering false is always right.
+    /// Whether the action leaves unchanged every state in which it is legal. Such an action takes effect immediately unless it
+    /// eliminates a possible state. Returning false is always safe.
     fn pure(&self, action: &Self::Action) -> bool {
         let _ = action;
         false
@@ -92,12 +91,12 @@ pub trait NondeterministicModel: Sync {
         true
     }
 
-    /// Bytes that a state holds, for the budget; see [`Model::bytes`].
+    /// Returns the size of a state in bytes; see [`Model::bytes`].
     fn bytes(&self, state: &Self::State) -> usize {
         size_of_val(state)
     }
 
-    /// A method of the model's own; see [`Model::decide`].
+    /// A model-specific algorithm; see [`Model::decide`].
     fn decide(&self, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
         let _ = (operations, budget);
         None
@@ -109,7 +108,7 @@ pub trait NondeterministicModel: Sync {
 pub struct Nondeterministic<M>(pub M);
 
 impl<M: NondeterministicModel> Model for Nondeterministic<M> {
-    /// Rising, without doubles, and never empty after a step.
+    /// Sorted, without duplicates, and never empty after a step.
     type State = Vec<M::State>;
     type Action = M::Action;
 

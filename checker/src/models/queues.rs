@@ -1,4 +1,4 @@
-//! Containers that give each value out once: FIFO queue, unordered queue, stack.
+//! Containers that return each value once: FIFO queue, unordered queue and stack.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use crate::history::{Function, Operation, Outcome, Value};
 /// An operation on a queue or a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueAction {
-    /// This value was put in.
+    /// This value was inserted.
     Put(Value),
-    /// This value was taken out.
+    /// This value was removed.
     Take(Value),
-    /// There was nothing to take out.
+    /// A removal found the container empty.
     Empty,
-    /// Something was taken out, or there was nothing: a removal whose outcome is unknown.
+    /// An indeterminate removal, which took some value or found the container empty.
     TakeAny,
 }
 
@@ -52,10 +52,10 @@ fn decide(
     collections::decide(discipline, operations, budget, action)
 }
 
-/// A queue, initially empty: first in, first out.
+/// A FIFO queue, initially empty.
 ///
-/// `enqueue` a value; `dequeue` completes `ok` with the oldest one. An `ok` with `nil`, or a `fail` with
-/// `precondition-failed`, says that the queue was empty; any other `fail` says only that nothing happened.
+/// `enqueue` inserts a value, and `dequeue` returns the oldest one. An `ok` with `nil`, or a `fail` with `precondition-failed`,
+/// means that the queue was empty. Any other `fail` only means that the operation had no effect.
 ///
 /// ```text
 ///  process 0   [─ enqueue 1 ─] [─ enqueue 2 ─]
@@ -96,7 +96,7 @@ impl Model for FifoQueue {
 
     fn explain(&self, queue: &Vec<Value>, _: &QueueAction) -> String {
         match queue.first() {
-            Some(oldest) => format!("the oldest in the queue is {oldest}"),
+            Some(oldest) => format!("the head of the queue is {oldest}"),
             None => "the queue is empty".to_owned(),
         }
     }
@@ -116,10 +116,9 @@ impl Model for FifoQueue {
     }
 }
 
-/// A stack, initially empty: last in, first out.
+/// A stack, initially empty.
 ///
-/// `push` a value; `pop` completes `ok` with the newest one. What says that the stack was empty is as in
-/// [`FifoQueue`].
+/// `push` inserts a value, and `pop` returns the newest one. An empty stack is reported as in [`FifoQueue`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stack;
 
@@ -156,7 +155,7 @@ impl Model for Stack {
 
     fn explain(&self, stack: &Vec<Value>, _: &QueueAction) -> String {
         match stack.last() {
-            Some(newest) => format!("the newest on the stack is {newest}"),
+            Some(newest) => format!("the top of the stack is {newest}"),
             None => "the stack is empty".to_owned(),
         }
     }
@@ -176,15 +175,14 @@ impl Model for Stack {
     }
 }
 
-/// A queue, initially empty, that gives out what was put in, once, in any order. Functions and what says that it
-/// was empty are as in [`FifoQueue`].
+/// A queue, initially empty, that returns each value once, in any order. Its operations are those of [`FifoQueue`].
 ///
-/// A removal whose outcome is unknown may have taken any value, so this is a [`NondeterministicModel`].
+/// An indeterminate removal may have taken any value, so this is a [`NondeterministicModel`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UnorderedQueue;
 
 impl NondeterministicModel for UnorderedQueue {
-    /// How often each value is in it.
+    /// The number of copies of each value.
     type State = BTreeMap<Value, u32>;
     type Action = QueueAction;
 

@@ -1,4 +1,4 @@
-//! Recognises the model of a history by its operations.
+//! Detects the model of a history from its operations.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,7 +25,7 @@ const IN_ORDER: [ModelName; 13] = [
     ModelName::MultiRegister,
 ];
 
-/// Tells the model from what the operations are and what they carry.
+/// Detects the model from the functions and values of the operations.
 ///
 /// ```
 /// use perjury_checker::{HistoryBuilder, Outcome, models::{ModelName, recognise}};
@@ -38,7 +38,7 @@ const IN_ORDER: [ModelName; 13] = [
 /// ```
 ///
 /// # Errors
-/// If no model knows all operations, or the one that does is not there.
+/// Fails if no model supports all the operations, or if the history needs a transaction model ([`transactions_of`]).
 pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
     let mut functions: Vec<&Function> = Vec::new();
     for operation in &history.operations {
@@ -49,7 +49,7 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
     if let Some((name, what)) = transaction_model(history, &functions) {
         return name
             .parse()
-            .map_err(|_| Unrecognised(format!("these are {what}, which the model {name} judges")));
+            .map_err(|_| Unrecognised(format!("this history has {what}; check it with the model {name}")));
     }
     let Some(model) = IN_ORDER.into_iter().find(|model| model.knows_all(&functions)) else {
         return Err(Unrecognised::mixed_functions(&functions));
@@ -80,7 +80,7 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
     })
 }
 
-/// The model of the transactions that a history holds; none if it holds something else.
+/// Detects the transaction model of a history. Returns `None` if it has no transactions.
 pub fn transactions_of(history: &History) -> Option<TransactionModel> {
     let functions: BTreeSet<&Function> = history.operations.iter().map(|operation| &operation.f).collect();
     let functions: Vec<&Function> = functions.into_iter().collect();
@@ -115,7 +115,7 @@ fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'st
     };
     let reads = matches!(functions, [Function::Read]);
     let of_bank = has("transfer") || reads && history.operations.iter().all(shows_balances);
-    (of_bank && !history.operations.is_empty()).then_some(("bank", "balances of accounts and transfers"))
+    (of_bank && !history.operations.is_empty()).then_some(("bank", "account balances and transfers"))
 }
 
 /// Whether it has the shape of Jepsen's long-fork test: a `write` of one key, or a `read` that only reads.
@@ -145,7 +145,7 @@ fn are_balances(value: &Value) -> bool {
     accounts.is_some_and(|accounts| !accounts.is_empty() && accounts.windows(2).all(|two| two[0] < two[1]))
 }
 
-/// No model knows all operations of a history; the text says why.
+/// The error for a history that fits no model, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unrecognised(pub String);
 
@@ -158,7 +158,7 @@ impl Unrecognised {
             Some(function) => format!("no model has an operation `{function}`"),
             None => {
                 let names: Vec<String> = functions.iter().map(|function| format!("`{function}`")).collect();
-                format!("no model has all of {}", words::join_with_and(&names))
+                format!("no single model supports {}", words::join_with_and(&names))
             }
         })
     }

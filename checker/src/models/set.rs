@@ -1,4 +1,4 @@
-//! A set: add, remove, ask for one element, read all of them.
+//! A linearizable set with `add`, `remove`, `contains` and `read`.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,10 @@ use crate::sets;
 ///
 /// | function | argument | `ok` | `fail` with `precondition-failed` |
 /// |---|---|---|---|
-/// | `add` | an element | it is in the set now | it was in the set already |
-/// | `remove` | an element | it is not in the set now | it was not in the set |
+/// | `add` | an element | it is now in the set | it was already in the set |
+/// | `remove` | an element | it is no longer in the set | it was not in the set |
 /// | `contains` | an element | `true` or `false` | |
-/// | `read` | | all elements, as a list in any order; `nil` is none | |
+/// | `read` | | a list of all elements in any order; `nil` is the empty set | |
 ///
 /// ```text
 ///  process 0   [─ add 1 ─]
@@ -22,22 +22,22 @@ use crate::sets;
 ///  process 2               [─ read → [1] ─]      illegal: 2 had been added, too
 /// ```
 ///
-/// This is linearizability. The checker [`crate::sets`] asks for less: reads may be late, but nothing may be lost.
+/// This model checks linearizability. [`crate::sets`] checks a weaker property: reads may be stale, but no element may be lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Set;
 
 /// An operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetAction {
-    /// The element is in the set from now on.
+    /// Adds the element.
     Add(Value),
-    /// The element is not in the set from now on.
+    /// Removes the element.
     Remove(Value),
-    /// The element was in the set, or was not.
+    /// Observes whether the element is in the set.
     Contains(Value, bool),
-    /// These were all elements.
+    /// Observes all elements.
     Read(BTreeSet<Value>),
-    /// A read that shows an element twice: never legal.
+    /// A read that returned this element twice. It is never legal.
     Doubled(Value),
 }
 
@@ -113,7 +113,7 @@ impl Model for Set {
         match action {
             SetAction::Contains(element, true) => format!("{element} is not in the set"),
             SetAction::Contains(element, false) => format!("{element} is in the set"),
-            SetAction::Doubled(element) => format!("it showed {element} twice"),
+            SetAction::Doubled(element) => format!("it returned {element} twice"),
             _ => format!("the set is {}", self.describe(set)),
         }
     }

@@ -1,4 +1,4 @@
-//! A register whose store numbers its versions and tells them.
+//! A register whose store reports a version number with each value.
 
 use super::{Decision, Model, Unsupported};
 use crate::budget::Budget;
@@ -6,9 +6,9 @@ use crate::history::{Operation, Value};
 use crate::models::{Cell, CellAction};
 use crate::versions;
 
-/// A register with compare-and-set and delete, as [`Cell::cas_register`], whose completions may carry the store's
-/// own `version`: of a read the version of what it saw, of a write the version that it made. Versions rise with
-/// every effective write, not necessarily by one.
+/// A register with compare-and-set and delete, whose completions may carry the store's `version`. A read or a failed
+/// compare-and-set reports the version that it saw, and a write the version that it created. Versions increase with every write
+/// that takes effect, not necessarily by one.
 ///
 /// ```text
 ///  process 0   [─ write 1, version 4 ─]
@@ -16,17 +16,15 @@ use crate::versions;
 ///  process 2                                  [─ read → 2, version 3 ─]     illegal: 4 was there already
 /// ```
 ///
-/// A failed compare-and-set tells the version that it saw.
-///
-/// Versions put the writes in order. Where every acknowledged write tells its version, one pass decides; elsewhere
-/// those that are known prune the search.
+/// Versions order the writes. If every acknowledged write reports its version, one pass decides the history. Otherwise the
+/// known versions prune the search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedRegister {
     cell: Cell,
 }
 
 impl VersionedRegister {
-    /// A register that begins with `initial`, in a version below all that are told.
+    /// Creates a register that starts at `initial`, with a version lower than any reported one.
     pub fn new(initial: Value) -> Self {
         VersionedRegister {
             cell: Cell::apply_versioned().initial(initial),
@@ -50,7 +48,7 @@ impl Default for VersionedRegister {
 pub struct VersionedAction {
     /// The effect on the value.
     pub action: CellAction,
-    /// The version that it saw or made.
+    /// The version that the operation saw or created.
     pub version: Option<u64>,
 }
 
@@ -68,9 +66,9 @@ impl VersionedAction {
 pub struct VersionedState {
     /// The value.
     pub value: Value,
-    /// The version, or the least that it can be; below 0 before the first write.
+    /// The version or a lower bound on it; negative before the first write.
     pub version: i128,
-    /// Whether it is exactly that.
+    /// Whether `version` is exact.
     pub exact: bool,
 }
 
@@ -145,7 +143,7 @@ impl Model for VersionedRegister {
                 state.version
             ),
             (false, _) => format!(
-                "it made version {version}, but the version is already {}",
+                "it created version {version}, but the version is already {}",
                 state.version
             ),
         }

@@ -1,16 +1,16 @@
-//! The replicas that took part in each operation: checks E1, E2, E4, E5 and E6 and the order of writes.
+//! Checks the replicas that the store reported for each operation, in O(n log n).
 //!
-//! | check | what |
+//! | id | invariant |
 //! |---|---|
 //! | E1 | a key's replicas are distinct nodes |
-//! | E2 | an operation that succeeded counted as many distinct replicas of the key as it needed |
-//! | E4 | a read returned the newest version among its answers |
-//! | E5 | a read saw every write that was over before it began, if their quorums have to meet; a write is newer than those |
-//! | E6 | an atomic read returned when so many replicas held what it returned that no later read can miss it |
+//! | E2 | a successful operation reached its quorum of distinct replicas of the key |
+//! | E4 | a read returned the newest version among its responses |
+//! | E5 | if quorums must intersect, a read sees every earlier completed write, and a write has a newer version |
+//! | E6 | an atomic read returned only after enough replicas stored its result that no later read can miss it |
 //!
-//! A removal may be forgotten: a read may find nothing at all where one can have been the newest.
+//! Tombstones may be purged, so a read may return no version if a delete can have been the newest write.
 //!
-//! Times are the clients': what is over for a client was over for the store. O(n log n).
+//! Times are measured at the clients: an operation that has completed for a client has also completed in the store.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use crate::words;
 /// Violations that are shown, at most.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges what answers tell of the replicas that took part; none if no answer tells anything.
+/// Checks the quorums that responses report. Returns `None` if no response reports one.
 pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
     let (mut told, mut broken, mut witnesses) = (0_u64, 0_u64, Vec::new());
     let mut convict = |operations: Vec<&Operation>, why: String| {
@@ -57,14 +57,17 @@ pub fn evidence(history: &History, promise: Promise) -> Option<Finding> {
     };
     let first: Option<&String> = witnesses.first().and_then(|witness| witness.story.last());
     let sentence = match first {
-        None => format!("In all of {told} operations that succeeded, enough replicas took part."),
-        Some(why) if broken == 1 => why.clone(),
-        Some(why) if broken == 2 => format!("{why} 1 other operation is as wrong."),
-        Some(why) => format!("{why} {} other operations are as wrong.", broken - 1),
+        None => format!("Every successful operation reached its quorum ({told} checked)."),
+        Some(why) => format!("Quorum violation on {}. {why}", words::count(broken, "operation")),
     };
     Some(
-        Finding::new("quorum evidence", verdict, sentence, "replicas named in answers")
-            .with_evidence(told, witnesses),
+        Finding::new(
+            "quorum evidence",
+            verdict,
+            sentence,
+            "replicas reported in responses",
+        )
+        .with_evidence(told, witnesses),
     )
 }
 
@@ -76,8 +79,9 @@ fn quorum(operation: &Operation) -> Option<&Quorum> {
 
 fn build_witness(operations: Vec<&Operation>, why: String) -> Witness {
     let mut story: Vec<String> = Vec::new();
+    let precision = words::Precision::of(operations.iter().copied());
     for operation in &operations {
-        story.push(words::describe_operation(operation));
+        story.push(precision.describe_operation(operation));
         if let Some(quorum) = quorum(operation) {
             story.push(took_part(operation, quorum));
         }
@@ -111,9 +115,9 @@ fn took_part(operation: &Operation, quorum: &Quorum) -> String {
         String::new()
     } else {
         let (which, were) = if others.len() == 1 {
-            ("which is", "was")
+            ("which is not a replica", "was")
         } else {
-            ("which are", "were")
+            ("which are not replicas", "were")
         };
         let represented = quorum.represented();
         let place = if represented.is_empty() {
@@ -121,7 +125,7 @@ fn took_part(operation: &Operation, quorum: &Quorum) -> String {
         } else {
             format!(" in place of {}", names(represented.into_iter()))
         };
-        format!("; {}, {which} none of them, {were} counted{place}", told(&others))
+        format!("; {}, {which}, {were} counted{place}", told(&others))
     };
     format!(
         "Of its replicas {}, {} {did} it{stood_in}; {} {} needed.",
@@ -138,7 +142,7 @@ fn names(nodes: impl Iterator<Item = u16>) -> String {
 
 fn join(names: &[String]) -> String {
     match names {
-        [] => "nobody".to_owned(),
+        [] => "no node".to_owned(),
         [one] => one.clone(),
         [first @ .., last] => format!("{} and {last}", first.join(", ")),
     }
@@ -150,7 +154,7 @@ fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Opti
     let of: BTreeSet<u16> = quorum.of.iter().copied().collect();
     if of.len() < quorum.of.len() {
         return Some(format!(
-            "{} is on the replicas {}: one of them twice (E1).",
+            "{} has the replicas {}, which include a duplicate (E1).",
             brief(),
             names(quorum.of.iter().copied())
         ));
@@ -160,7 +164,7 @@ fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Opti
         let among = set.iter().filter(|node| answered.contains(node)).count();
         if !set.is_empty() && among < usize::from(quorum.need) && promise != Promise::Eventual {
             return Some(format!(
-                "{} succeeded with {among} of the replicas {}, where {} are needed (E2).",
+                "{} succeeded with {among} of the replicas {}, but its quorum is {} (E2).",
                 brief(),
                 names(set.iter().copied()),
                 quorum.need
@@ -176,7 +180,7 @@ fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Opti
             .tag
             .map_or("nothing".to_owned(), |tag| format!("version {tag}"));
         return Some(format!(
-            "{} returned {returned}, and an answer had version {} (E4).",
+            "{} returned {returned}, but a replica responded with version {} (E4).",
             brief(),
             newest.map_or(String::new(), |tag| tag.to_string())
         ));
@@ -185,7 +189,7 @@ fn check_alone(operation: &Operation, quorum: &Quorum, promise: Promise) -> Opti
     let missing = quorum.of.len() - quorum.of.iter().filter(|node| stored.contains(node)).count();
     if promise == Promise::Linearizable && quorum.tag.is_some() && missing >= usize::from(quorum.need) {
         return Some(format!(
-            "{} returned when {} was known to hold it: {} others can miss it (E6).",
+            "{} returned a value known to be stored only on {}, so a quorum of {} can miss it (E6).",
             brief(),
             names(stored.iter().copied()),
             quorum.need
@@ -281,12 +285,12 @@ fn find_missed_writes<'h>(
         let met = match common.as_slice() {
             [] => "no replica took part in both".to_owned(),
             some => format!(
-                "{} took part in both, and had forgotten it",
+                "{} took part in both and had lost that version",
                 names(some.iter().copied())
             ),
         };
         let why = format!(
-            "{} has {}, though version {tag} was over before it began: {met} (E5).",
+            "{} has {}, although version {tag} was complete before it began: {met} (E5).",
             words::capitalize(&words::name_operation(operation)),
             quorum
                 .tag

@@ -1,4 +1,4 @@
-//! Selections of operations that the checks of this folder share.
+//! Helpers that select operations for the quorum checkers.
 
 use std::collections::BTreeMap;
 

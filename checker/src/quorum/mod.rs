@@ -1,16 +1,17 @@
-//! Promises about registers that are weaker than linearizability, and their checkers.
+//! Checkers for register guarantees that are weaker than linearizability.
 //!
-//! Each key has N replicas; a write is done when W of them stored it, a read when R of them answered (Gifford, "Weighted
-//! voting for replicated data", 1979). What that gives:
+//! Each key has N replicas. A write completes when W of them have stored it, and a read when R of them have responded (Gifford,
+//! "Weighted voting for replicated data", 1979). The guarantee depends on the settings:
 //!
-//! | settings | promise | judged by |
-//! |---|---|---|
-//! | W + R > N | **regular**: a read returns the last write completed before it, or one that overlaps it | [`regularity`] |
-//! | the same, and reads store what they return at W replicas first (Attiya, Bar-Noy and Dolev, 1995) | linearizable | [`crate::check`] |
-//! | reads of one replica, which holds all that the client has seen (ZooKeeper) | **sequential**: one order agrees with that of each process | [`sequential_consistency`] |
-//! | W + R ≤ N | what is read was written; replicas agree in the end | [`validity`]; [`staleness`] measures the rest, [`visible_after_ns`] predicts it |
+//! - **W + R > N: regular** ([`regularity`]). A read returns the last write completed before it, or a concurrent one.
+//! - **W + R > N with write-back: linearizable** ([`crate::check`]). A read first stores its result on W replicas (Attiya,
+//!   Bar-Noy and Dolev, 1995).
+//! - **Reads from one replica that has all that the client has seen, as in ZooKeeper: sequential**
+//!   ([`sequential_consistency`]). One order respects the order of each process.
+//! - **W + R ≤ N: eventual** ([`validity`]). Reads return written values, and replicas converge. [`staleness`] measures how
+//!   stale reads are, and [`visible_after_ns`] predicts it.
 //!
-//! W + R > N alone does not make registers linearizable: while a write is under way, one read may find it and the next not.
+//! W + R > N alone does not give linearizability: during a write, one read may see it and the next may not.
 //!
 //! ```text
 //!  n1  ──●─────────────────────────  process 0   [──────── write 2 ─ …     reaches n1 only, so far
@@ -18,8 +19,8 @@
 //!  n3  ────────────────────────────  process 2                  [─ read 1 ─]  from n2 and n3: regular, not linearizable
 //! ```
 //!
-//! Where the store tells which replicas took part ([`crate::Quorum`]), [`evidence`] checks operation by operation that there
-//! were enough of them, that the newest version among them was returned, and that quorums which have to meet did.
+//! If the store reports which replicas took part ([`crate::Quorum`]), [`evidence`] checks for each operation that there were
+//! enough, that the newest of their versions was returned, and that quorums intersected where required.
 
 mod evidence;
 mod keys;
@@ -44,22 +45,22 @@ pub use wars::{Delays, visible_after_ns};
 /// Keys whose violations are shown, at most.
 const MAX_WITNESSES: usize = 10;
 
-/// A store's promise about a register.
+/// The consistency model that a store guarantees for a register.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Promise {
     /// Each operation takes effect at one instant between its invocation and its completion.
     #[default]
     Linearizable,
-    /// One order explains all results of a key, and agrees with the order in which each process asked.
+    /// One order explains all results on a key and respects the order of each process.
     Sequential,
-    /// A read returns the last write that completed before it, or one that was under way.
+    /// A read returns the last write completed before it, or a concurrent write.
     Regular,
-    /// What is read was written, and replicas agree in the end.
+    /// Reads return values that were written, and replicas eventually converge.
     Eventual,
 }
 
-/// Judges registers by what was promised of them, and by the replicas that answers name, if they name any.
+/// Checks registers against a guarantee. Also checks the quorums, if responses report them.
 pub fn judge(history: &History, promise: Promise, options: &Options) -> Vec<Finding> {
     let mut findings = match promise {
         Promise::Linearizable => vec![crate::check(history, &Cell::register(), options)],

@@ -1,4 +1,4 @@
-//! Regularity, and the little that is promised where quorums need not meet.
+//! Checks regularity, and the weaker guarantee that remains when quorums need not intersect.
 
 use rustc_hash::FxHashMap;
 
@@ -10,8 +10,8 @@ use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::{levels, words};
 
-/// Whether every read returned the last write completed before it, or one that overlaps it (Lamport, 1986; with several
-/// writers Shao et al., 2011). O(n log n).
+/// Checks that every read returned the last write completed before it, or a concurrent write (Lamport, 1986; for multiple
+/// writers, Shao et al., 2011). Takes O(n log n).
 pub fn regularity(history: &History) -> Finding {
     let mut found = Irregularities::new("regularity", history);
     for (key, operations) in group_by_key(history) {
@@ -22,14 +22,14 @@ pub fn regularity(history: &History) -> Finding {
     }
     found.finish(
         |reads| {
-            format!("Every one of {reads} reads returned the last write before it, or one that overlaps it.")
+            format!("Every read returned the latest completed write or a concurrent one ({reads} checked).")
         },
         "regular",
     )
 }
 
-/// Whether every read returned something that was written, or is being written, and did not surely fail; how stale reads
-/// are is measured and not judged.
+/// Checks that every read returned nil, or the value of a write that had been invoked and did not definitely fail. Staleness is
+/// measured but is not a violation.
 pub fn validity(history: &History) -> Finding {
     let mut found = Irregularities::new("validity", history);
     for (key, operations) in group_by_key(history) {
@@ -59,7 +59,8 @@ pub fn validity(history: &History) -> Finding {
     found.finish(
         |reads| {
             format!(
-                "Every one of {reads} reads returned something that was written; nothing stronger was promised.{measured}"
+                "Every read returned a value that was written ({reads} checked). The guarantee allows \
+                 stale reads.{measured}"
             )
         },
         "valid",
@@ -103,16 +104,17 @@ fn find_staleness<'h>(read: &'h Operation, operations: &[&'h Operation]) -> (Vec
         .max_by_key(|write| write.invoked.index)
         .copied();
     let (mut core, why) = match (source.or(failed), newer) {
-        (Some(source), _) if failed.is_some() => {
-            (vec![source], format!("{said}, though that write surely failed."))
-        }
-        (None, _) if *value != Value::Nil => (vec![], format!("{said}, which nobody had written by then.")),
+        (Some(source), _) if failed.is_some() => (
+            vec![source],
+            format!("{said}, although that write definitely failed."),
+        ),
+        (None, _) if *value != Value::Nil => (vec![], format!("{said}, which had not been written by then.")),
         (source, Some(newer)) => {
             let core = source.into_iter().chain([newer]).collect();
             (
                 core,
                 format!(
-                    "{said}, though {} was over before it began: a stale read.",
+                    "{said}, although {} completed before it began: a stale read.",
                     words::name_operation(newer)
                 ),
             )
@@ -164,10 +166,7 @@ impl Irregularities {
         };
         if self.witnesses.len() < MAX_WITNESSES {
             let (core, why) = explain(first);
-            let mut story: Vec<String> = core
-                .iter()
-                .map(|operation| words::describe_operation(operation))
-                .collect();
+            let mut story = words::describe_operations(core.iter().copied());
             story.push(words::capitalize(&why));
             self.witnesses.push(Witness {
                 key: key.cloned(),
@@ -185,18 +184,18 @@ impl Irregularities {
         self.witnesses.sort_by_key(|witness| witness.operations.len());
         match self.witnesses.first() {
             None if self.unknown => {
-                let why = "Not decided: an operation is not one of a register.";
+                let why = "Not decided: the history has an operation that registers do not support.";
                 self.build_finding(Verdict::Unknown, why.to_owned())
             }
             None => self.build_finding(Verdict::Valid, valid(reads)),
             Some(first) => {
                 let why = first.story.last().cloned().unwrap_or_default();
-                let more = match self.lies {
-                    1 => String::new(),
-                    2 => " 1 other read is as wrong.".to_owned(),
-                    lies => format!(" {} other reads are as wrong.", lies - 1),
-                };
-                self.build_finding(Verdict::Invalid, format!("Not {word}: {why}{more}"))
+                let sentence = format!(
+                    "Not {word}: {} of {} returned a value that the guarantee forbids. {why}",
+                    self.lies,
+                    words::count(reads, "read")
+                );
+                self.build_finding(Verdict::Invalid, sentence)
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Sequential consistency of each key, for stores whose reads may be old but never go back for the one who asks.
+//! Checks sequential consistency per key: reads may be stale, but never go backwards for a client.
 
 use rustc_hash::FxHashSet;
 
@@ -15,9 +15,9 @@ use crate::words;
 /// The most operations that are looked at to make one witness smaller.
 const MAX_EFFORT: usize = 20_000_000;
 
-/// Whether for every key one order explains all results and agrees with the order in which each process asked (Lamport,
-/// "How to make a multiprocessor computer that correctly executes multiprocess programs", 1979). Linear time where no
-/// value is written twice (Cantin, Lipasti and Smith, 2005); elsewhere a search within the budget.
+/// Checks that, for every key, one order explains all results and respects the order of each process (Lamport, "How to make a
+/// multiprocessor computer that correctly executes multiprocess programs", 1979). Takes linear time for unique values (Cantin,
+/// Lipasti and Smith, 2005), and otherwise searches within the budget.
 pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
     let cell = Cell::register();
     let mut witnesses = Vec::new();
@@ -44,21 +44,18 @@ pub fn sequential_consistency(history: &History, options: &Options) -> Finding {
     let (verdict, sentence) = match (witnesses.first(), unknown) {
         (Some(first), _) => {
             let why = first.story.last().cloned().unwrap_or_default();
-            let more = match broken {
-                1 => String::new(),
-                keys => format!(" {} other keys are as wrong.", keys - 1),
-            };
+            let keys = words::count(broken, "key");
             (
                 Verdict::Invalid,
-                format!("Not sequentially consistent: {why}{more}"),
+                format!("Not sequentially consistent on {keys}. {why}"),
             )
         }
         (None, Some(why)) => (Verdict::Unknown, format!("Not decided: {why}.")),
         (None, None) => {
             let reads = history.operations.iter().filter(|operation| is_read(operation));
             let sentence = format!(
-                "One order of each key explains all of {} reads, and what each process saw never went back.",
-                reads.count()
+                "Every key is sequentially consistent ({} checked).",
+                words::count(reads.count(), "read")
             );
             (Verdict::Valid, sentence)
         }
@@ -99,17 +96,14 @@ fn build_witness(
     }
     let reads = core.iter().copied().filter(|operation| is_read(operation));
     let culprit = reads.max_by_key(|read| read.returned());
-    let mut story: Vec<String> = core
-        .iter()
-        .map(|operation| words::describe_operation(operation))
-        .collect();
+    let mut story = words::describe_operations(core.iter().copied());
     if effort >= MAX_EFFORT {
-        story.push("To look for a smaller witness would have cost too much.".to_owned());
+        story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
     }
     let (culprit, said) = match culprit.and_then(|read| went_back(read, &core)) {
         Some((liar, said)) => (Some(liar), said),
         None => {
-            let name = key.map_or(String::new(), |key| format!("of {key}, "));
+            let name = key.map_or(String::new(), |key| format!("on key {key}, "));
             (culprit, format!("{name}{why}."))
         }
     };
@@ -140,7 +134,7 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
         && known_value(before) != returned
     {
         let why = format!(
-            "{} returned {}, though the same process had {} {} before, and saw {} again afterwards.",
+            "{} returned {}, although the same process had {} {} before, and saw {} again afterwards.",
             words::name_operation(before),
             words::short_value(known_value(before)),
             describe_knowledge(first),
@@ -157,7 +151,7 @@ fn went_back<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&'h Ope
         _ => String::new(),
     };
     let why = format!(
-        "{} returned {}, though the same process had {} {} before{order}.",
+        "{} returned {}, although the same process had {} {} before{order}.",
         words::name_operation(last),
         words::short_value(returned),
         describe_knowledge(before),

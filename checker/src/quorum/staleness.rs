@@ -1,13 +1,14 @@
-//! How stale reads are (Bailis et al., "Probabilistically bounded staleness for practical partial quorums", VLDB 2012).
+//! Measures the staleness of reads (Bailis et al., "Probabilistically bounded staleness for practical partial quorums", VLDB
+//! 2012).
 //!
-//! - ***k*-staleness** of a read: how many newer writes of its key were over when it began.
-//! - ***t*-visibility**: of the reads that began at least *t* after the newest write that was over, how many returned it, or
-//!   something newer.
-//! - **Δ**: how long before a stale read the first newer write was over.
+//! - ***k*-staleness:** the number of newer writes to the key that had completed when a read began.
+//! - ***t*-visibility:** among reads that began at least *t* after the newest completed write, the fraction that returned it or
+//!   a newer one.
+//! - **Δ:** the time from the completion of the first missed write to the stale read.
 //!
-//! If every quorum is drawn at random and a write goes to no more than W replicas, a read misses one write with
-//! *p* = C(N−W, R) / C(N, R), and is *k* or more writes behind with *pᵏ*. Stores send a write to all N, so that reads are
-//! fresher than that; how fresh is what [`visible_after_ns`](super::visible_after_ns) predicts where the delays are known.
+//! If quorums are chosen at random and a write reaches only W replicas, a read misses one write with probability *p* = C(N−W,
+//! R) / C(N, R), and is at least *k* writes behind with probability *pᵏ*. Real stores send writes to all N replicas, so reads
+//! are fresher. [`visible_after_ns`](super::visible_after_ns) predicts by how much, given the delays.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,7 @@ use super::keys::{group_by_key, is_read};
 use crate::history::{History, Operation, Outcome, Quorum, Tag};
 use crate::words;
 
-/// Times at which visibility is asked for, in nanoseconds: 0, then from 100 µs to 10 s.
+/// The values of *t* at which visibility is measured, in nanoseconds: 0, then 100 µs to 10 s.
 pub const VISIBILITY_NS: [u64; 17] = [
     0,
     100_000,
@@ -39,71 +40,71 @@ pub const VISIBILITY_NS: [u64; 17] = [
 /// How stale the reads of a history are.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Staleness {
-    /// N, W and R, as most operations had them.
+    /// The most common N, W and R among the operations.
     pub quorums: (u16, u16, u16),
-    /// By *k*: how many reads were *k* writes behind. Reads of keys that were never written do not count.
+    /// The number of reads that were *k* writes behind, indexed by *k*. Reads of keys without a completed write are excluded.
     pub behind: Vec<u64>,
-    /// By time: how many reads began that long or longer after the newest write, and how many of them returned it.
+    /// The *t*-visibility curve.
     pub visibility: Vec<Visibility>,
-    /// For each stale read, how long before it the first newer write was over, in nanoseconds, shortest first.
+    /// For each stale read, the time since the first missed write completed, in nanoseconds and in ascending order.
     pub since_ns: Vec<u64>,
 }
 
-/// A point of the curve of visibility.
+/// A point on the *t*-visibility curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Visibility {
-    /// So long after the newest write was over, in nanoseconds.
+    /// The time *t* since the newest write completed, in nanoseconds.
     pub after_ns: u64,
-    /// Reads that began then or later.
+    /// The number of reads that began at least *t* after it.
     pub reads: u64,
-    /// Of these, those that returned it or something newer.
+    /// How many of those returned that write or a newer one.
     pub fresh: u64,
 }
 
 impl Visibility {
-    /// The share of reads that returned it; 0 where there were none.
+    /// Returns the fraction of reads that were fresh, or 0 if there were none.
     pub fn share(&self) -> f64 {
         self.fresh as f64 / self.reads.max(1) as f64
     }
 }
 
 impl Staleness {
-    /// Reads that were measured.
+    /// Returns the number of reads measured.
     pub fn reads(&self) -> u64 {
         self.behind.iter().sum()
     }
 
-    /// The share of reads that were `k` or more writes behind.
+    /// Returns the fraction of reads that were at least `k` writes behind.
     pub fn share(&self, k: usize) -> f64 {
         let behind: u64 = self.behind.iter().skip(k).sum();
         behind as f64 / self.reads().max(1) as f64
     }
 
-    /// The share that random quorums of this size predict.
+    /// Returns the fraction of reads at least `k` writes behind that random quorums predict.
     pub fn predicted(&self, k: usize) -> f64 {
         let (n, w, r) = self.quorums;
         miss_probability(n, w, r).powi(i32::try_from(k).unwrap_or(i32::MAX))
     }
 
-    /// Whether more reads were behind than random quorums predict, by more than five standard deviations.
+    /// Whether the fraction of stale reads exceeds the prediction by more than five standard deviations.
     pub fn exceeds_prediction(&self) -> bool {
         let (share, predicted) = (self.share(1), self.predicted(1));
         let deviation = (predicted * (1.0 - predicted) / self.reads().max(1) as f64).sqrt();
         share > predicted + 5.0 * deviation
     }
 
-    /// `3.1 % of 812 reads missed the last write, at most by 2 writes; random quorums of N=3, W=1, R=1 predict 66.7 %.`
+    /// Summarises the measurement: `3.1 % of 812 reads missed the last write, by at most 2 writes and 4.0 ms; …`
     pub fn sentence(&self) -> String {
         let (n, w, r) = self.quorums;
         let worst = self.behind.len().saturating_sub(1);
         let mut sentence = format!(
-            "{:.1} % of {} reads missed the last write",
+            "{:.1} % of {} missed the last write",
             100.0 * self.share(1),
-            self.reads()
+            words::count(self.reads(), "read")
         );
         if worst > 0 {
             let writes = if worst == 1 { "write" } else { "writes" };
-            sentence += &format!(", at most by {worst} {writes}");
+            sentence += &format!(", by at most {worst} {writes}");
         }
         if let Some(longest) = self.since_ns.last() {
             sentence += &format!(" and {}", words::duration(*longest));
@@ -126,7 +127,7 @@ pub(super) fn miss_probability(n: u16, w: u16, r: u16) -> f64 {
     chance
 }
 
-/// Measures the reads whose answers name their replicas and versions; none if there are none.
+/// Measures the reads whose responses report replicas and versions. Returns `None` if no operation reports them.
 pub fn staleness(history: &History) -> Option<Staleness> {
     let mut measured = Staleness {
         quorums: (0, 0, 0),

@@ -1,32 +1,31 @@
-//! How soon after a write reads see it, as a model says: WARS (Bailis et al., "Probabilistically bounded staleness for
-//! practical partial quorums", VLDB 2012).
+//! Predicts how soon reads see a write, with the WARS model (Bailis et al., "Probabilistically bounded staleness for practical
+//! partial quorums", VLDB 2012).
 //!
-//! A write goes to all replicas and is over when W have acknowledged it; a read asks all and takes the first R that
-//! respond. What decides are four delays at each replica:
+//! A write is sent to all replicas and completes after W acknowledgements. A read is sent to all replicas and uses the first R
+//! responses. The result depends on four delays at each replica:
 //!
 //! ```text
 //!  write   ├── W ──▶● stored        ├── A ──▶ acknowledged
 //!  read        t after the W-th of these:  ├── R ──▶● asked   ├── S ──▶ responded
 //! ```
 //!
-//! The read misses the write if each of its R replicas was asked before it had stored it.
+//! The read misses the write if it reached each of its R replicas before the write did.
 
 /// The delays of one write and one read at one replica, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Delays {
-    /// From the writing coordinator to the replica: from then on it shows the write.
+    /// From the write's coordinator to the replica, where the write then becomes visible.
     pub write: u64,
-    /// From then until the coordinator knows.
+    /// From the replica back to the write's coordinator.
     pub acknowledge: u64,
-    /// From the reading coordinator to the replica.
+    /// From the read's coordinator to the replica.
     pub read: u64,
-    /// From then until the coordinator has its response.
+    /// From the replica back to the read's coordinator.
     pub respond: u64,
 }
 
-/// How long after the end of the write the read has to begin, at least, to see it, in nanoseconds; `u64::MAX` if it never
-/// does. Over many trials with delays that are drawn anew, the share of those that are no longer than *t* is the model's
-/// *t*-visibility.
+/// Returns how long after the write completes a read must begin in order to see it, in nanoseconds, or `u64::MAX` for never.
+/// Over many trials with random delays, the fraction of results that are at most *t* is the model's *t*-visibility.
 pub fn visible_after_ns(w: usize, r: usize, replicas: &[Delays]) -> u64 {
     let mut acknowledged: Vec<u64> = replicas
         .iter()

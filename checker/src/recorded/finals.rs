@@ -1,9 +1,9 @@
-//! Final reads of eventually consistent sets and counters: only these have to be complete.
+//! Checks eventually consistent sets and counters, in which only the final reads must be complete.
 //!
-//! The final reads of a key are, in this order of preference:
+//! The final reads of a key are the first of these that exist:
 //!
-//! 1. those that the recorder flagged (`:final? true`);
-//! 2. those after the last acknowledged change and a pause, in which Jepsen and Maelstrom let replicas converge;
+//! 1. the reads that the recorder flagged (`:final? true`);
+//! 2. the reads after the last acknowledged change and a pause, in which Jepsen and Maelstrom let replicas converge;
 //! 3. the last read of each process after that change.
 
 use std::borrow::Cow;

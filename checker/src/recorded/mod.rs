@@ -1,4 +1,4 @@
-//! What `perjury check` needs for histories that other tools recorded. Internal: no part of the promised interface.
+//! Support for `perjury check` on histories from other tools. Not part of the stable API.
 
 pub mod finals;
 pub mod queues;
@@ -8,7 +8,7 @@ use crate::transactions::step_names;
 use crate::verdict::{Finding, StoryLine, Verdict};
 use crate::words;
 
-/// Withdraws a verdict. `reason` continues the sentence "Not decided: ".
+/// Replaces a finding's verdict with `unknown`. `reason` follows "Not decided: ".
 pub fn mark_unknown(finding: Finding, reason: &str) -> Finding {
     Finding {
         verdict: Verdict::Unknown,
@@ -20,8 +20,8 @@ pub fn mark_unknown(finding: Finding, reason: &str) -> Finding {
     }
 }
 
-/// Why the verdict on the transactions of a history does not hold for the whole history, if it does not. A read that was
-/// left out may hide an anomaly, and anything else may also explain one.
+/// Returns a reason if a verdict on the history's transactions does not extend to the whole history. An unchecked read may hide
+/// an anomaly, and any other unchecked operation may also explain one.
 pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<String> {
     let reason = |operation: &Operation| {
         let (outcome, result) = (operation.completion.outcome, &operation.completion.value);
@@ -39,7 +39,7 @@ pub fn unchecked_operations(history: &History, verdict: Verdict) -> Option<Strin
         };
         matters.then(|| {
             let problem = match is_transaction {
-                true => "succeeded, but its completion does not say what it read",
+                true => "succeeded, but its completion does not contain the values that it read",
                 false => "is not a transaction; record it as steps such as [\"w\", key, value], or remove it",
             };
             let name = words::name_operation(operation);
@@ -55,7 +55,7 @@ pub fn is_flagged(operation: &Operation) -> bool {
     operation.f != Function::Cas && operation.completion.observed == Some(Value::Bool(true))
 }
 
-/// Makes a finding on a translation of `history` show the operations as they were recorded. `original` maps the ids.
+/// Replaces the operations in a finding on a translated history with the originals from `history`. `original` maps the ids.
 pub fn restore_operations(
     mut finding: Finding,
     history: &History,
@@ -68,8 +68,9 @@ pub fn restore_operations(
         place.map_or_else(|_| part.clone(), |place| history.operations[place].clone())
     };
     for witness in &mut finding.witnesses {
+        let precision = words::Precision::of(&witness.operations);
         let lines = witness.lines().map(|line| match line {
-            StoryLine::Operation(part) => words::describe_operation(&recorded(part)),
+            StoryLine::Operation(part) => precision.describe_operation(&recorded(part)),
             StoryLine::Argument(sentence) => sentence.to_owned(),
         });
         let story: Vec<String> = lines.collect();
@@ -92,7 +93,7 @@ pub fn restore_operations(
     finding
 }
 
-/// Makes every sentence of a finding one printable line of bounded length, whatever text of the history it quotes.
+/// Sanitises every sentence of a finding into one printable line of bounded length.
 pub fn abridge_finding(finding: &mut Finding) {
     let reasons = finding.levels.iter_mut().map(|level| &mut level.reason);
     let stories = finding.witnesses.iter_mut().flat_map(|witness| {

@@ -57,7 +57,7 @@ fn parse(history: &History) -> Result<Vec<Queue<'_>>, String> {
         match &enqueue.argument {
             Value::List(items) => nested.extend(items.iter()),
             Value::Nil if enqueue.completion.outcome != Outcome::Fail => {
-                return Err(format!("operation {} does not say what it enqueued", enqueue.id));
+                return Err(format!("operation {} is an enqueue without a value", enqueue.id));
             }
             _ => {}
         }
@@ -84,7 +84,9 @@ fn parse(history: &History) -> Result<Vec<Queue<'_>>, String> {
             ("dequeue", _) => (std::slice::from_ref(result), false),
             (name, _) => {
                 let name = words::sanitize(name, 40);
-                return Err(format!("operation {id} is `{name}`, which a queue does not have"));
+                return Err(format!(
+                    "operation {id} is `{name}`, which is not a queue operation"
+                ));
             }
         };
         if let Some(part) = messages.iter().find(|one| !is_known(one) && nested.contains(one)) {
@@ -115,7 +117,7 @@ struct Tally {
 }
 
 fn build_witness(operations: &[&Operation], conclusion: String) -> Witness {
-    let accounts = operations.iter().map(|one| words::describe_operation(one));
+    let accounts = words::describe_operations(operations.iter().copied()).into_iter();
     let mut sorted: Vec<Operation> = operations.iter().copied().cloned().collect();
     sorted.sort_by_key(|operation| operation.id);
     Witness {
@@ -351,13 +353,15 @@ pub(crate) fn check_linearizable(
         Some(reordered) => reordered,
         None if finding.verdict == Verdict::Valid && tally.may_be_drained => mark_unknown(
             finding,
-            "acknowledged messages never came out, and a drain or a batch with an unknown result may have removed them",
+            "acknowledged messages were never dequeued, but an indeterminate drain or batch may have \
+             removed them",
         ),
         None => finding,
     }
 }
 
-/// Checks Jepsen's total queue: every acknowledged message comes out, in any order and perhaps twice, and no other does.
+/// Checks Jepsen's total queue: every acknowledged message is dequeued at least once, in any order, and every dequeued message
+/// was enqueued.
 pub fn check_total(history: &History) -> Finding {
     const PROPERTY: &str = "total-queue";
     let mut tally = match parse(history) {
@@ -372,12 +376,12 @@ pub fn check_total(history: &History) -> Finding {
         (0, 0) => "no message was dequeued".to_owned(),
         (0, dequeued) => {
             let dequeued = words::count(dequeued, "message");
-            let sentence =
-                format!("{dequeued} came out: all that were acknowledged, and none that was not enqueued.");
+            let sentence = format!("{dequeued} dequeued, with none lost and none that was not enqueued.");
             return build_finding(history, PROPERTY, Verdict::Valid, sentence);
         }
         (missing, _) => format!(
-            "{} never came out; either no drain succeeded afterwards, or removals with unknown outcomes may explain it",
+            "{} not dequeued. Either no drain succeeded afterwards, or indeterminate removals may account \
+             for the difference",
             words::count(missing, "acknowledged message")
         ),
     };

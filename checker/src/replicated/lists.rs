@@ -1,5 +1,5 @@
-//! Committed appends that no final read returns. An isolation level without real-time order permits any such read, so only
-//! the time that the replicas had to converge shows that the append is lost.
+//! Finds committed appends that are missing from the final reads. An isolation level without real-time order allows such reads,
+//! so an append counts as lost only after the replicas have had time to converge.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::transactions::IsolationLevel;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-/// Checks that committed `["append", key, element]` steps of transactions reach every replica within `convergence`.
-/// Returns a finding only if they did not, or if that is undecided.
+/// Checks that committed `["append", key, element]` steps reach every replica within `convergence`. Returns a finding only if
+/// they did not, or if the check is undecided.
 pub fn check_durable_appends(
     history: &History,
     level: impl Into<IsolationLevel>,
@@ -42,9 +42,8 @@ pub fn check_durable_appends(
     let waited = words::duration(convergence.as_nanos() as u64);
     let (property, misses, sentence) = if !found.lost.is_empty() {
         let lost = words::count(found.lost.len(), "lost write");
-        let sentence = format!(
-            "{lost}: committed appends are still missing from every node's final read after {waited}."
-        );
+        let sentence =
+            format!("{lost}: still missing from every node's final read after {waited}, although committed.");
         ("durability", &found.lost, sentence)
     } else if !found.unreplicated.is_empty() {
         let appends = words::count(found.unreplicated.len(), "committed append");

@@ -1,7 +1,7 @@
-//! Sets, lists and counters on replicas that may lag: a *stale* read is not a *lost* write.
+//! Checks sets, lists and counters on replicas that may lag, and distinguishes *stale* reads from *lost* writes.
 //!
-//! A read is **final** if it began after the last write and the last fault. A recorder repeats an incomplete final read
-//! at the same node until the replica has had its time to converge. The last final read of each node then decides:
+//! A read is **final** if it began after the last write and the last fault. The recorder repeats an incomplete final read at
+//! the same node until the convergence time has passed. The last final read of each node then decides:
 //!
 //! | an acknowledged write is missing from | it is | a violation of |
 //! |---|---|---|
@@ -9,7 +9,7 @@
 //! | the last reads of some nodes | not replicated | every guarantee |
 //! | the last reads of all nodes | lost | every guarantee |
 //!
-//! If the history ends before that time has passed, it cannot prove a loss, and the verdict is unknown.
+//! If the history ends before the convergence time has passed, it cannot prove a loss, and the verdict is `unknown`.
 
 mod lists;
 mod set;
@@ -55,8 +55,7 @@ pub fn check_eventual_counter(history: &History, convergence: Duration) -> Findi
     finding
 }
 
-const NOT_AWAITED: &str =
-    "a replica was still behind when the history ended, before its time to converge was over";
+const NOT_AWAITED: &str = "the history ended while a replica was behind and still had time to converge";
 
 fn describe_unread(key: Option<&Key>) -> String {
     let of = key.map(|key| format!(" of {key}")).unwrap_or_default();

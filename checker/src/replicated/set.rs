@@ -1,4 +1,4 @@
-//! Sorts the elements that reads of a set missed into stale, not replicated and lost.
+//! Classifies the elements that reads of a set missed as stale, not replicated, or lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::words;
 
 pub(super) const MAX_WITNESSES: usize = 10;
 
-/// Checks sets that only grow. `convergence` is the time that replicas have to catch up.
+/// Checks grow-only sets. `convergence` is the time that replicas have to catch up.
 ///
 /// The property `set` covers lost, duplicated and phantom elements. `convergence` is reported if a replica did not catch up,
 /// and `freshness` if `promise` forbids stale reads.

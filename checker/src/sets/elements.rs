@@ -1,4 +1,4 @@
-//! Sets of which only single elements are asked for: every element is an object of its own.
+//! Decides sets that are never read as a whole, by checking each element as a separate register.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -64,11 +64,11 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
                 let by = format!("process {}", culprit.process);
                 return Some(Decision::Illegal(Refutation {
                     core: witness.operations.iter().map(|operation| operation.id).collect(),
-                    what: format!("{by} was wrongly told that {said}"),
+                    what: format!("{by} wrongly saw that {said}"),
                     sentence: format!(
-                        "{by} was told that {said}, which in no order that agrees with real time was so in its window, \
-                         {}.",
-                        words::describe_window(culprit)
+                        "{by} saw that {said}, but no order that respects real time makes that true \
+                         during its operation ({}).",
+                        words::Precision::of(&witness.operations).describe_window(culprit)
                     ),
                 }));
             }

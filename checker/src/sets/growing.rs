@@ -1,9 +1,8 @@
-//! Sets that only grow and are read as a whole, in time linear in what was read.
+//! Decides grow-only sets that are read as a whole, in time linear in the data read.
 //!
-//! Where every element is added at most once and nothing is removed, the reads put each other in order, by what they
-//! show, and the adds with them: an element was added after the last read that lacks it and before the first that
-//! shows it. So the order is given, up to reads of the same elements and adds between the same reads, and only has to
-//! be compared with real time.
+//! If every element is added at most once and none is removed, the reads are ordered by inclusion. Each add falls after the
+//! last read that lacks its element and before the first that contains it. This fixes the order, except among equal reads and
+//! among adds between the same reads. It remains to compare the order with real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,8 +34,8 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
             Some(SetAction::Doubled(element)) => {
                 return Some(Decision::Illegal(Refutation {
                     core: vec![operation.id],
-                    what: format!("{element} is shown twice"),
-                    sentence: format!("{} shows {element} twice.", words::name_operation(operation)),
+                    what: format!("{element} was returned twice"),
+                    sentence: format!("{} returned {element} twice.", words::name_operation(operation)),
                 }));
             }
             Some(_) => return None,
@@ -77,9 +76,9 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
             else {
                 return Some(Refutation {
                     core: vec![read.id],
-                    what: format!("{element} was shown although nobody had added it"),
+                    what: format!("{element} was read but had not been added"),
                     sentence: format!(
-                        "{} shows {element}, which no operation that can have succeeded had asked to add by then.",
+                        "{} returned {element}, but no add of it can have taken effect by then.",
                         words::name_operation(read)
                     ),
                 });
@@ -94,16 +93,18 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                 let lacks = lacks.unwrap_or(read);
                 return Some(Refutation {
                     core: vec![add.id, late.id, lacks.id],
-                    what: format!("{element} came too late"),
+                    what: format!("{element} became visible too late"),
                     sentence: if lacks.id == late.id {
                         format!(
-                            "{} had completed before {} was invoked, which does not show {element}.",
+                            "{} had completed before {} was invoked, but that read does not contain \
+                             {element}.",
                             words::name_operation(add),
                             words::name_operation(late)
                         )
                     } else {
                         format!(
-                            "{} had completed before {} was invoked, yet {} shows the one and not the other.",
+                            "{} had completed before {} was invoked, but {} contains only the later \
+                             element.",
                             words::name_operation(add),
                             words::name_operation(late),
                             words::name_operation(lacks)
@@ -119,9 +120,9 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
         if let Some(late) = too_late(read, latest) {
             return Some(Refutation {
                 core: vec![read.id, late.id],
-                what: format!("{} was too early", words::name_operation(read)),
+                what: format!("{} is out of real-time order", words::name_operation(read)),
                 sentence: format!(
-                    "{} had completed before {} was invoked, yet it must come after that.",
+                    "{} had completed before {} was invoked, but its result requires the opposite order.",
                     words::name_operation(read),
                     words::name_operation(late)
                 ),
@@ -140,7 +141,7 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                 core: vec![add.id, late.id, last.id],
                 what: format!("{element} is missing"),
                 sentence: format!(
-                    "{} had completed before {} was invoked, yet {} does not show {element}.",
+                    "{} had completed before {} was invoked, but {} does not contain {element}.",
                     words::name_operation(add),
                     words::name_operation(late),
                     words::name_operation(last)
@@ -180,7 +181,8 @@ fn find_apart(
         core: vec![one.id, other.id],
         what: format!("two reads disagree on {missing} and {extra}"),
         sentence: format!(
-            "{} shows {missing} but not {extra}, and {} shows {extra} but not {missing}: neither can be the first.",
+            "{} contains {missing} but not {extra}, and {} contains {extra} but not {missing}: neither \
+             can have come first.",
             words::name_operation(one),
             words::name_operation(other)
         ),

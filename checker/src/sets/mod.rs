@@ -1,4 +1,4 @@
-//! Sets that only grow: `add` an element, `read` them all.
+//! Checks grow-only sets, which support `add` and a `read` of all elements.
 //!
 //! ```text
 //!  process 0   [─ add 1 ok ─]
@@ -7,10 +7,10 @@
 //!  process 3                                        [─ read 1 2 ─]
 //! ```
 //!
-//! A read must show every element that was acknowledged (or shown to a reader) before the read began, may show
-//! those whose outcome is unknown or that were being added meanwhile, and must show neither others nor any
-//! element more often than it was added. Whatever an earlier read missed may only be late; what a *final* read
-//! misses (one that began after the last acknowledgement) is lost.
+//! A read may contain elements whose adds are acknowledged, concurrent or indeterminate. It must not contain other elements, or
+//! an element more often than it was added. A *final* read, one that began after the last acknowledgement, must contain every
+//! element that was acknowledged or read before it began. An element missing from a final read is lost; an earlier read that
+//! misses one may just be stale.
 
 pub(crate) mod elements;
 pub(crate) mod growing;
@@ -28,16 +28,15 @@ use crate::words;
 /// The most witnesses that a finding carries.
 const MAX_WITNESSES: usize = 10;
 
-/// Judges the reads of every key's set. See [`check_every_read`] for what this lets pass.
+/// Checks the set of every key, allowing stale reads before the last acknowledgement.
 ///
-/// Elements may be late in reads before the last acknowledgement; the final reads must be complete. Without a
-/// final read that succeeded, what was lost cannot be told, and the verdict is at best `unknown`.
+/// Final reads must be complete. Without a successful final read, losses cannot be detected and the verdict is at best
+/// `unknown`. [`check_every_read`] also rejects stale reads.
 pub fn check(history: &History) -> Finding {
     judge(history, false)
 }
 
-/// Judges the reads of every key's set, and demands of each read what [`check`] demands of the final ones:
-/// everything that was acknowledged before it began.
+/// Like [`check`], but every read must contain all elements that were acknowledged before it began.
 pub fn check_every_read(history: &History) -> Finding {
     judge(history, true)
 }
@@ -78,8 +77,8 @@ fn judge(history: &History, every_read: bool) -> Finding {
     };
     let sentence = match verdict {
         Verdict::Valid => format!(
-            "Every one of {} reads shows what it must and nothing else; no acknowledged element is lost.",
-            found.reads
+            "No lost, duplicated or phantom elements in {}.",
+            words::count(found.reads, "read")
         ),
         Verdict::Unknown => words::describe_undecided(&found.unknown),
         Verdict::Invalid => found.sentence(),
@@ -104,16 +103,15 @@ impl SetAnomalies {
     fn sentence(&self) -> String {
         let mut parts = Vec::new();
         for (count, what) in [
-            (self.lost, "missing although acknowledged or read before"),
-            (self.duplicates, "present more than once"),
-            (self.made_up, "present although never successfully added by then"),
+            (self.lost, "missing from the set after being acknowledged or read"),
+            (self.duplicates, "duplicated in the set"),
+            (self.made_up, "in the set but had not been added"),
         ] {
             if count > 0 {
-                let noun = if count == 1 { "element is" } else { "elements are" };
-                parts.push(format!("{count} {noun} {what}"));
+                parts.push(format!("{} {what}.", words::count_is(count, "element")));
             }
         }
-        format!("In the reads of the set, {}.", parts.join(", "))
+        parts.join(" ")
     }
 }
 
@@ -192,7 +190,7 @@ impl<'h> SetHistory<'h> {
                     let fate = match &*in_the_end {
                         _ if is_final => "is missing from the final read: it is lost",
                         Some(last) if !last.contains(element) => {
-                            "is missing, as it is from the final read: it is lost"
+                            "is missing here and from the final read: it is lost"
                         }
                         _ => "is missing: a stale read",
                     };
@@ -203,7 +201,7 @@ impl<'h> SetHistory<'h> {
         if final_reads == 0 && !self.adds.is_empty() {
             let of = key.map(|key| format!(" of {key}")).unwrap_or_default();
             found.unknown.push(format!(
-                "no read{of} that began after the last acknowledged add succeeded"
+                "no successful read{of} began after the last acknowledged add"
             ));
         }
     }
@@ -293,18 +291,16 @@ type Explained<'h> = (Vec<&'h Operation>, Vec<String>);
 fn made_up<'h>(element: &Value, adds: &[&'h Operation], read: &'h Operation) -> Explained<'h> {
     let mut story = vec![words::describe_operation(read)];
     if let Some(failed) = adds.iter().find(|add| add.completion.outcome == Outcome::Fail) {
-        story.insert(0, words::describe_operation(failed));
+        story = words::describe_operations([*failed, read]);
         story.push(format!(
-            "The set shows {element}, which was only ever added by an operation that failed: a dirty read."
+            "The set contains {element}, but its add failed: a dirty read."
         ));
     } else if let Some(later) = adds.first() {
-        story.push(words::describe_operation(later));
-        story.push(format!(
-            "The set showed {element} before anyone had asked to add it."
-        ));
+        story = words::describe_operations([read, *later]);
+        story.push(format!("The set contained {element} before its add was invoked."));
     } else {
         story.push(format!(
-            "The set shows {element}, which nobody ever added: a phantom."
+            "The set contains {element}, which was never added: a phantom value."
         ));
     }
     (vec![read], story)
@@ -316,17 +312,13 @@ fn duplicate_witness<'h>(
     read: &'h Operation,
     possible: usize,
 ) -> Explained<'h> {
-    let mut story: Vec<String> = adds
-        .iter()
-        .take(1)
-        .map(|add| words::describe_operation(add))
-        .collect();
-    story.push(words::describe_operation(read));
+    let mut story = words::describe_operations(adds.iter().copied().take(1).chain([read]));
     story.push(if possible <= 1 {
-        format!("The set shows {element} more than once, although it was added only once: a double apply.")
+        format!("The set contains {element} more than once, but it was added only once: a duplicate.")
     } else {
         format!(
-            "The set shows {element} more often than the {possible} times that it was added: a double apply."
+            "The set contains {element} more than {possible} times, but it was added only {possible} \
+             times: a duplicate."
         )
     });
     (vec![read], story)
@@ -338,12 +330,12 @@ pub(crate) fn explain_lost<'h>(
     read: &'h Operation,
     then: &str,
 ) -> Explained<'h> {
-    let mut story = vec![words::describe_operation(proof), words::describe_operation(read)];
+    let mut story = words::describe_operations([proof, read]);
     let why = if proof.f == Function::Add {
         "had been acknowledged"
     } else {
         "had been read"
     };
-    story.push(format!("{element} {why} before the read began, yet it {then}."));
+    story.push(format!("{element} {why} before the read began, but it {then}."));
     (vec![proof, read], story)
 }

@@ -1,4 +1,4 @@
-//! The analysis of a history of transactions at every isolation level.
+//! Analyses a history of transactions at every isolation level.
 
 use std::collections::BTreeSet;
 
@@ -21,14 +21,14 @@ use super::registers::{Facts, Registers};
 use super::serial::{arrange, session_edges, verify};
 use super::versions::{Edges, ListOrders, Writers};
 
-/// An anomaly that was found, and how often.
+/// An anomaly that was found, with its count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Phenomenon {
     /// The anomaly.
     pub anomaly: Anomaly,
-    /// The order that a cycle needs besides its dependencies.
+    /// The session or real-time order that the cycle needs in addition to its dependencies.
     pub order: Order,
-    /// How often; for cycles, in how many separate components of transactions.
+    /// The number of occurrences. For cycles, the number of strongly connected components that contain one.
     pub count: usize,
 }
 
@@ -39,7 +39,7 @@ impl Phenomenon {
         (self.anomaly, self.order) == (Anomaly::LostUpdate, Order::Realtime)
     }
 
-    /// The name in Elle's results: `G-single-item-realtime`.
+    /// Returns the name that Elle uses, such as `G-single-item-realtime`.
     pub fn name(&self) -> String {
         let order = match self.order {
             _ if self.is_lost_write() => return "lost-write".to_owned(),
@@ -51,7 +51,7 @@ impl Phenomenon {
     }
 }
 
-/// The analysis of a history. Levels that need a search are decided when they are first asked for.
+/// The analysis of a history. Levels that need a search are decided on first use.
 #[derive(Debug)]
 pub struct Analysis<'a> {
     pub(super) transactions: &'a Transactions,
@@ -84,7 +84,7 @@ pub fn analyse(transactions: &Transactions) -> Analysis<'_> {
     analyse_within(transactions, &Budget::default())
 }
 
-/// The same within a budget. Its limits on time and memory hold for all levels together.
+/// Like [`analyse`], within a budget. Its time and memory limits apply to all levels together.
 pub fn analyse_within<'a>(transactions: &'a Transactions, budget: &Budget) -> Analysis<'a> {
     build_analysis(transactions, None, true, budget)
 }
@@ -94,7 +94,7 @@ pub(super) fn analyse_unfinished(transactions: &Transactions) -> Analysis<'_> {
     build_analysis(transactions, None, false, &Budget::default())
 }
 
-/// The same where it is known what orders the versions of registers, at every level.
+/// Like [`analyse`], with facts about the version order of registers that are assumed at every level.
 pub fn analyse_with(transactions: &Transactions, facts: Facts) -> Analysis<'_> {
     build_analysis(transactions, Some(facts), true, &Budget::default())
 }
@@ -138,7 +138,7 @@ fn find_defect(transactions: &Transactions, writers: &Writers, needs_unique_valu
     let name = words::short_value(transactions.key_names.get(key));
     let value = words::short_value(transactions.keys[key as usize].values.get(value));
     Some(format!(
-        "{value} was written to {name} more than once, so nobody can tell which write a read saw"
+        "{value} was written to {name} more than once, so reads cannot be matched to writes"
     ))
 }
 
@@ -314,7 +314,7 @@ impl Analysis<'_> {
             && matches!(self.search_briefly(level), Decision::Refuted(_))
     }
 
-    /// All anomalies. Where only a search refutes strict serializability, the one that it found.
+    /// Returns all anomalies found. If only the search refutes strict serializability, returns the anomaly that it found.
     pub fn phenomena(&self) -> Vec<Phenomenon> {
         let lost = (self.losses.proven > 0).then_some(Phenomenon {
             anomaly: Anomaly::LostUpdate,
@@ -336,12 +336,12 @@ impl Analysis<'_> {
         self.lists.as_ref().map_or(NONE, |lists| lists.place[index])
     }
 
-    /// The evidence that refutes a level, or shows that it is not the strongest: the plainest first.
+    /// Returns the counterexamples for a level, simplest first.
     pub fn evidence(&self, level: Level) -> Vec<Evidence> {
         self.evidence_at(level.into())
     }
 
-    /// The same for any level.
+    /// Like [`Analysis::evidence`], for any [`IsolationLevel`].
     pub fn evidence_at(&self, level: IsolationLevel) -> Vec<Evidence> {
         if let Some(searched) = self.searched_evidence(level) {
             return vec![searched.clone()];
@@ -374,10 +374,12 @@ impl Analysis<'_> {
         evidence
     }
 
-    /// All transactions in an order that shows the strongest kind of serializability that holds, a line each; none if none does.
+    /// Describes a serial order for the strongest kind of serializability that holds, one line per transaction. Returns `None`
+    /// if no such order was found.
     pub fn serial_order(&self) -> Option<impl Iterator<Item = String>> {
         let serial = self.find_serial_order()?;
-        Some(serial.iter().map(|&number| {
+        let precision = self.transactions.precision(serial.iter().copied());
+        Some(serial.iter().map(move |&number| {
             let operation = self.transactions.to_operation(number);
             let did = if operation.completion.outcome == Outcome::Ok {
                 &operation.completion.value
@@ -387,7 +389,7 @@ impl Analysis<'_> {
             format!(
                 "process {} ({}): {}",
                 operation.process,
-                words::describe_window(&operation),
+                precision.describe_window(&operation),
                 words::short_value(did)
             )
         }))

@@ -1,4 +1,4 @@
-//! Accounts among which money is moved: together they hold the same at every instant.
+//! The bank test: transfers between accounts must keep the total constant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,10 +11,10 @@ use crate::words;
 /// The most witnesses that a finding carries.
 const MAX_WITNESSES: usize = 4;
 
-/// The promises of a bank.
+/// The invariants of a bank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank {
-    /// The total of all accounts; none for the one that most reads saw.
+    /// The total of all accounts. `None` uses the total that most reads saw.
     pub total: Option<i64>,
     /// Whether a balance may be negative.
     pub overdrafts: bool,
@@ -179,13 +179,14 @@ struct Audit {
 }
 
 impl Bank {
-    /// Checks every read of all accounts: `{account balance, …}` as Jepsen's tests have it, a list of balances, or a
-    /// transaction of reads. Balances may be decimals, and an account that a read lacks holds 0. Each key is a bank.
+    /// Checks every read of all accounts. A read is a map `{account balance, …}` as in Jepsen, a list of balances, or a
+    /// transaction of reads. Balances may be decimals, and an account missing from a read counts as 0. Each key is a separate
+    /// bank.
     pub fn check(&self, history: &History) -> Finding {
         self.check_total(history, self.total.map(Amount::whole))
     }
 
-    /// The same for a total that is written as a decimal; none if it is not a number.
+    /// Like [`Bank::check`], with the total given as a decimal string. Returns `None` if it is not a number.
     #[doc(hidden)]
     pub fn check_decimal_total(&self, history: &History, total: &str) -> Option<Finding> {
         Some(self.check_total(history, Some(Amount::parse(total)?)))
@@ -231,8 +232,9 @@ impl Bank {
             (Some(problem), ..) => (
                 Verdict::Invalid,
                 format!(
-                    "{} of {} reads saw impossible balances. {problem}",
-                    audit.wrong, audit.reads
+                    "{} of {} saw impossible balances. {problem}",
+                    audit.wrong,
+                    words::count(audit.reads, "read")
                 ),
             ),
             (None, Some(reason), _) => (Verdict::Unknown, words::describe_undecided(&[reason])),
@@ -273,16 +275,12 @@ impl Bank {
         audit.summary = expected.filter(|_| accounts > 0).map(|total| (total, accounts));
         audit.reads += reads.len();
         if reads.len() == 1 && total.is_none() && audit.has_transfers {
-            let reason =
-                "only one read succeeded, so there is no total to compare it with; --total gives one";
+            let reason = "only one read succeeded, so there is no total to compare it with; pass --total";
             audit.unknown.get_or_insert(reason.to_owned());
         }
         for (read, balances) in reads {
             if is_partial(read) {
-                let reason = format!(
-                    "operation {} asked for only some of the {accounts} accounts",
-                    read.id
-                );
+                let reason = format!("operation {} read only some of the {accounts} accounts", read.id);
                 audit.unknown.get_or_insert(reason);
             }
             let expected = expected.filter(|_| !is_partial(read));
@@ -297,9 +295,8 @@ impl Bank {
                 operations.sort_by_key(|operation| operation.id);
                 audit.witnesses.push(Witness {
                     key: None,
-                    story: operations
-                        .iter()
-                        .map(words::describe_operation)
+                    story: words::describe_operations(&operations)
+                        .into_iter()
                         .chain([problem])
                         .collect(),
                     operations,
@@ -313,7 +310,7 @@ impl Bank {
     fn find_problem(self, balances: &Balances, expected: Option<Amount>) -> Option<String> {
         if let Some(expected) = expected.filter(|total| total.differs_from(balances.total)) {
             return Some(format!(
-                "Together the accounts hold {expected}, but this read saw {} in {}.",
+                "This read saw a total of {} in {} instead of {expected}.",
                 balances.total,
                 words::count(balances.accounts.len(), "account")
             ));
@@ -324,7 +321,7 @@ impl Bank {
         Some(format!("Account {account} has a negative balance of {balance}."))
     }
 
-    /// Watches a history while it grows, for the first read that is wrong.
+    /// Returns an incremental checker that detects the first invalid read.
     pub fn watch(self) -> impl Watch {
         BankWatch {
             bank: self,

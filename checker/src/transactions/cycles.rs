@@ -1,8 +1,7 @@
-//! The exact search for each kind of cycle, and for a short one of each.
+//! Decides exactly which kinds of dependency cycles exist, and finds a short cycle of each kind.
 //!
-//! Existence of a kind is decided by passes over the edges, never by enumerating paths: strongly connected components of
-//! what the kind allows, and for cycles with one rw edge, which no component tells from others, sets of transactions that
-//! reach each other, 64 at a time.
+//! It never enumerates paths. Most kinds follow from the strongly connected components of the edges that they allow. Cycles
+//! with exactly one rw edge need reachability, which is computed with bit sets for 64 transactions at a time.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The verdict for each level: from the anomalies that were found, or else from a search.
+//! Derives the verdict for each level from the anomalies found, or else from a search.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::OnceLock;
@@ -138,9 +138,10 @@ impl Analysis<'_> {
         Some(match (&self.fault, self.decisions.cut_short) {
             (Some(fault), _) => (Verdict::Unknown, fault.clone()),
             _ if self.has_anomaly_against(level) => (Verdict::Invalid, String::new()),
-            _ if self.lacks_real_time_for(level) => {
-                (Verdict::Unknown, "the history has no real time".to_owned())
-            }
+            _ if self.lacks_real_time_for(level) => (
+                Verdict::Unknown,
+                "the history does not record real-time order".to_owned(),
+            ),
             _ if self.decisions.is_shown(level) => (Verdict::Valid, String::new()),
             _ if self.needs_search(level) => return None,
             (None, Some(spent)) => (Verdict::Unknown, spent.to_string()),
@@ -166,12 +167,12 @@ impl Analysis<'_> {
         }
     }
 
-    /// Whether the history has a level.
+    /// Returns whether the history satisfies a level.
     pub fn verdict(&self, level: Level) -> Verdict {
         self.verdict_at(level.into())
     }
 
-    /// The same for any level.
+    /// Like [`Analysis::verdict`], for any [`IsolationLevel`].
     pub fn verdict_at(&self, level: IsolationLevel) -> Verdict {
         self.decide(level).0
     }
@@ -217,13 +218,13 @@ impl Analysis<'_> {
         (held, undecided)
     }
 
-    /// The strongest levels that hold.
+    /// Returns the strongest levels that hold.
     pub fn strongest(&self) -> Vec<Level> {
         let (held, _) = self.find_strongest(Level::all().map(IsolationLevel::from), true);
         held.into_iter().filter_map(IsolationLevel::as_level).collect()
     }
 
-    /// The weakest levels that are refuted.
+    /// Returns the weakest levels that are violated.
     pub fn weakest_refuted(&self) -> Vec<Level> {
         let mut refuted: Vec<Level> = Vec::new();
         for level in Level::all() {

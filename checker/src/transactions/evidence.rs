@@ -1,4 +1,4 @@
-//! The proof of an anomaly, in words: a few transactions, of each only what matters, and why each has to come before the next.
+//! Explains an anomaly: a few transactions, their relevant steps, and why each must precede the next.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -12,25 +12,25 @@ use super::graph::{CycleShape, EdgeKind, Order};
 use super::levels::Anomaly;
 use super::record::{MicroOp, NONE};
 
-/// A few transactions that show an anomaly.
+/// A counterexample: a few transactions that show an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
     /// The anomaly.
     pub anomaly: Anomaly,
-    /// The order that a cycle needs besides its dependencies.
+    /// The session or real-time order that the cycle needs in addition to its dependencies.
     pub order: Order,
-    /// The transactions: first those of the cycle in its order, then others that show an order of versions.
+    /// The transactions of the cycle in order, followed by any that establish a version order.
     pub members: Vec<Member>,
-    /// Why each has to come before the next; none if no cycle is needed.
+    /// The edges of the cycle. Empty if the anomaly is not a cycle.
     pub legs: Vec<Leg>,
-    /// The violation, where no cycle is needed; otherwise what follows from the legs.
+    /// What follows from the cycle, or a description of the violation if there is no cycle.
     pub conclusion: String,
-    /// Whether the conclusion says all that the legs say.
+    /// Whether the conclusion already covers all the edges.
     pub is_whole: bool,
 }
 
 impl Evidence {
-    /// The phenomenon that this is one instance of.
+    /// Returns the phenomenon of which this is one instance.
     pub fn phenomenon(&self) -> Phenomenon {
         Phenomenon {
             anomaly: self.anomaly,
@@ -39,7 +39,7 @@ impl Evidence {
         }
     }
 
-    /// The anomaly by its plain and its technical name: `A write skew (G2-item)`.
+    /// Returns the anomaly's common and technical names: `A write skew (G2-item)`.
     pub fn title(&self) -> String {
         let phenomenon = self.phenomenon();
         if phenomenon.is_lost_write() {
@@ -52,7 +52,7 @@ impl Evidence {
         )
     }
 
-    /// An explanation of the anomaly for readers who know SQL and not the literature.
+    /// Explains the anomaly for readers who know SQL but not the literature.
     pub fn explanation(&self) -> &'static str {
         if self.phenomenon().is_lost_write() {
             return "The system acknowledged a commit and later continued from a state without it. Typical causes are a crash \
@@ -63,30 +63,30 @@ impl Evidence {
     }
 }
 
-/// A transaction of some evidence.
+/// One transaction of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// The number of its operation.
+    /// The id of its operation.
     pub operation: usize,
     pub(super) number: u32,
     /// The transaction's label in the proof: `T1`.
     pub label: String,
     /// The process that ran it, its node and its times.
     pub run: String,
-    /// The steps that matter, in their order.
+    /// The relevant steps, in order.
     pub steps: Vec<String>,
 }
 
-/// Why one transaction has to come before another.
+/// An edge of a cycle: why one transaction must precede another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leg {
-    /// Places among the members.
+    /// The earlier transaction, as an index into [`Evidence::members`].
     pub from: usize,
-    /// Places among the members.
+    /// The later transaction, as an index into [`Evidence::members`].
     pub to: usize,
-    /// A few words: `missed 5`.
+    /// A short label: `missed 5`.
     pub label: String,
-    /// A sentence.
+    /// The full reason.
     pub reason: String,
 }
 
@@ -175,7 +175,7 @@ impl<'a> EvidenceBuilder<'a> {
         match kind {
             EdgeKind::Session => {
                 let label = format!("earlier in process {}", frame(from).process);
-                let reason = format!("{one} was before {other} in process {}", frame(from).process);
+                let reason = format!("{one} ran before {other} in process {}", frame(from).process);
                 (label, reason)
             }
             EdgeKind::Realtime => {
@@ -413,6 +413,7 @@ impl<'a> EvidenceBuilder<'a> {
         conclusion: String,
     ) -> Evidence {
         let transactions = self.analysis.transactions;
+        let precision = transactions.precision(self.members.iter().map(|member| member.0));
         let members = self.members.into_iter().enumerate().map(|(at, (number, noted))| {
             let noted: FxHashMap<MicroOp, String> = noted.into_iter().collect();
             let text_of = |step: &MicroOp| noted.get(step).cloned();
@@ -427,7 +428,7 @@ impl<'a> EvidenceBuilder<'a> {
             let failed = match operation.completion.outcome {
                 Outcome::Ok => "",
                 Outcome::Fail => ", failed",
-                Outcome::Info => ", never answered",
+                Outcome::Info => ", outcome unknown",
             };
             Member {
                 operation: operation.id,
@@ -436,7 +437,7 @@ impl<'a> EvidenceBuilder<'a> {
                 run: format!(
                     "process {}{node}, {}{failed}",
                     operation.process,
-                    words::describe_window(&operation)
+                    precision.describe_window(&operation)
                 ),
                 steps,
             }
@@ -515,6 +516,6 @@ fn describe_stale_read(teller: &mut EvidenceBuilder, reader: u32, writer: u32) -
     let saw = teller.read(reader, read.0, read.1, read.2);
     let wrote = teller.describe_write(writer, key, value);
     Some(format!(
-        "{one} {saw} although {other} had {wrote} and been acknowledged{gap} before"
+        "{one} {saw}, although {other} had {wrote} and committed{gap} before {one} began"
     ))
 }

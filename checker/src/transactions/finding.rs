@@ -1,28 +1,25 @@
-//! The result of an analysis at one level: its sentence and its counterexamples.
+//! Turns an analysis into the finding for one level: its summary and counterexamples.
 
 use crate::history::{Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::words;
 
-use super::analysis::{Analysis, MAX_WITNESSES};
+use super::analysis::{Analysis, MAX_WITNESSES, Phenomenon};
 use super::evidence::Evidence;
 use super::isolation::IsolationLevel;
 use super::levels::Level;
 
 impl Analysis<'_> {
-    /// The answer to whether the history has a level.
+    /// Returns the finding for a level. If it is violated, the first sentence names the anomaly of the first counterexample.
     pub fn finding(&self, level: Level) -> Finding {
         self.finding_at(level.into())
     }
 
-    /// The same for any level.
+    /// Like [`Analysis::finding`], for any [`IsolationLevel`].
     pub fn finding_at(&self, level: IsolationLevel) -> Finding {
         let frames = &self.transactions.frames;
         let (verdict, why_unknown) = if frames.iter().all(|frame| frame.outcome != Outcome::Ok) {
-            (
-                Verdict::Unknown,
-                "the history has no transaction that succeeded".to_owned(),
-            )
+            (Verdict::Unknown, "no transaction committed".to_owned())
         } else {
             self.decide(level)
         };
@@ -33,10 +30,12 @@ impl Analysis<'_> {
         };
         let mut sentence = match verdict {
             Verdict::Valid if level == IsolationLevel::STRICT_SERIALIZABLE => {
-                "One transaction after the other, in real time, explains all that was read.".to_owned()
+                "The history is strict-serializable: a serial order that respects real time explains \
+                 every read."
+                    .to_owned()
             }
             Verdict::Valid => format!(
-                "The history is {level}; the strongest that holds: {}.",
+                "The history is {level}. Strongest level that holds: {}.",
                 self.describe_strongest(level)
             ),
             Verdict::Unknown => format!("Not decided: {why_unknown}."),
@@ -46,13 +45,9 @@ impl Analysis<'_> {
                     Some(searched) => vec![searched.phenomenon()],
                     None => self.anomalies_against(level).collect(),
                 };
-                let counted = found.into_iter().map(|one| match one.count {
-                    1 => format!("{} ({})", one.anomaly.plain(), one.name()),
-                    count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
-                });
-                let counted = counted.collect::<Vec<_>>().join("; ");
                 format!(
-                    "Not {level}: {counted}. What still holds: {}.",
+                    "Not {level}: {} What still holds: {}.",
+                    describe_anomalies(found, evidence.first()),
                     self.describe_strongest(level)
                 )
             }
@@ -65,13 +60,8 @@ impl Analysis<'_> {
             .take(MAX_WITNESSES)
             .map(|evidence| self.build_witness(evidence))
             .collect();
-        Finding::new(
-            level.name().to_owned(),
-            verdict,
-            sentence,
-            "the graph of dependencies",
-        )
-        .with_evidence(self.transactions.len() as u64, witnesses)
+        Finding::new(level.name().to_owned(), verdict, sentence, "dependency graph")
+            .with_evidence(self.transactions.len() as u64, witnesses)
     }
 
     /// Names Adya's levels, and the others too if one of them was asked for.
@@ -93,7 +83,7 @@ impl Analysis<'_> {
             1 => "a lost write (a committed append has disappeared)".to_owned(),
             count => format!("lost writes (at least {count} committed appends have disappeared)"),
         };
-        let mut kinds = vec![lost];
+        let mut kinds = Vec::new();
         for other in evidence.iter().map(Evidence::phenomenon) {
             let kind = format!("{} ({})", other.anomaly.plain(), other.name());
             if !other.is_lost_write() && !kinds.contains(&kind) {
@@ -105,7 +95,7 @@ impl Analysis<'_> {
         } else {
             ""
         };
-        format!("Not {level}: {}.{scope}", kinds.join("; "))
+        format!("Not {level}: {lost}.{scope}{}", also_found(&kinds))
     }
 
     fn build_witness(&self, evidence: &Evidence) -> Witness {
@@ -140,7 +130,33 @@ impl Analysis<'_> {
     }
 }
 
-/// The first and the last of many lines.
+/// Ends the headline with the anomaly that the first counterexample shows, and lists the others in a second sentence.
+fn describe_anomalies(mut found: Vec<Phenomenon>, first: Option<&Evidence>) -> String {
+    if let Some(first) = first {
+        found.sort_by_key(|one| {
+            (
+                one.anomaly != first.anomaly,
+                one.anomaly == first.anomaly && one.order != first.order,
+            )
+        });
+    }
+    let mut counted = found.iter().map(|one| match one.count {
+        1 => format!("{} ({})", one.anomaly.plain(), one.name()),
+        count => format!("{} ({}, {count} times)", one.anomaly.plain(), one.name()),
+    });
+    let headline = counted.next().unwrap_or_default();
+    format!("{headline}.{}", also_found(&counted.collect::<Vec<_>>()))
+}
+
+/// A sentence, with a leading space, that lists further anomalies. Empty if there are none.
+fn also_found(anomalies: &[String]) -> String {
+    match anomalies {
+        [] => String::new(),
+        _ => format!(" Also found: {}.", anomalies.join("; ")),
+    }
+}
+
+/// Keeps the first and the last lines of a long list.
 fn abridge_lines(mut lines: Vec<String>, what: &str) -> Vec<String> {
     const FIRST: usize = 6;
     const LAST: usize = 2;

@@ -1,4 +1,4 @@
-//! The dependency graph: who has to come before whom, and why.
+//! The dependency graph of transactions, and its strongly connected components.
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
@@ -53,20 +53,20 @@ impl CycleShape {
     ];
 }
 
-/// The order among transactions that counts besides their dependencies.
+/// The order among transactions that a level preserves in addition to their dependencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Order {
-    /// None.
+    /// No additional order.
     #[default]
     Free,
-    /// That of each session.
+    /// The order within each session.
     Session,
-    /// Real time, and so that of each session.
+    /// Real-time order, which includes session order.
     Realtime,
 }
 
 impl Order {
-    /// All, the weakest first.
+    /// All orders, weakest first.
     pub const ALL: [Order; 3] = [Order::Free, Order::Session, Order::Realtime];
 }
 

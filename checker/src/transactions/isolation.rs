@@ -110,12 +110,12 @@ impl IsolationLevel {
         IsolationLevel { rule, order }
     }
 
-    /// All levels, weaker ones first.
+    /// Returns all levels, weaker ones first.
     pub fn all() -> impl DoubleEndedIterator<Item = IsolationLevel> {
         LEVELS.into_iter().map(|(_, rule, order)| Self::new(rule, order))
     }
 
-    /// The name on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         let own = LEVELS
             .iter()
@@ -123,7 +123,7 @@ impl IsolationLevel {
         own.map_or("no level", |level| level.0)
     }
 
-    /// The order among transactions that it preserves.
+    /// Returns the order among transactions that the level preserves.
     pub fn order(self) -> Order {
         self.order
     }
@@ -234,7 +234,7 @@ impl fmt::Display for UnknownLevel {
         let names: Vec<&str> = LEVELS.iter().map(|level| level.0).collect();
         write!(
             f,
-            "there is no isolation level {:?}; the levels are {}",
+            "unknown isolation level {:?}; expected one of: {}",
             self.0,
             names.join(", ")
         )

@@ -6,43 +6,43 @@ use std::str::FromStr;
 use super::graph::{CycleShape, Order};
 use super::isolation::IsolationLevel;
 
-/// A phenomenon, in the words of Adya, Liskov and O'Neil ("Generalized Isolation Level Definitions", 2000) and of Elle.
+/// An anomaly as defined by Adya, Liskov and O'Neil ("Generalized Isolation Level Definitions", 2000) or by Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Anomaly {
-    /// A read returned what nobody ever wrote.
+    /// A read returned a value that was never written.
     GarbageRead,
-    /// A list held an element twice.
+    /// A list contained an element twice.
     DuplicateElements,
-    /// A register's values would have to replace each other in a circle.
+    /// The version order of a key has a cycle.
     CyclicVersions,
-    /// G0: transactions overwrote each other in a circle.
+    /// G0: a cycle of write-write dependencies.
     DirtyWrite,
-    /// G1a: a read returned what an aborted transaction had written.
+    /// G1a: a read returned a write of an aborted transaction.
     AbortedRead,
-    /// Something was built on what an aborted transaction had written.
+    /// A committed write was applied on top of an aborted one.
     DirtyUpdate,
-    /// Two reads show one list in orders that exclude each other.
+    /// Neither of two reads of a list is a prefix of the other.
     IncompatibleOrder,
-    /// G1b: a read returned what its writer replaced itself.
+    /// G1b: a read returned a version that its writer later replaced in the same transaction.
     IntermediateRead,
-    /// A transaction read what it wrote only later.
+    /// A transaction read a value that it wrote only later.
     FutureRead,
-    /// G1c: transactions saw each other's writes in a circle.
+    /// G1c: a cycle of write-read and write-write dependencies.
     CircularInformation,
-    /// A transaction did not see what it had read or written itself.
+    /// A transaction's read contradicts its own earlier reads or writes.
     Internal,
     /// Two transactions read the same version, and both replaced it. With [`Order::Realtime`], a lost write.
     LostUpdate,
-    /// G-single: a transaction saw one effect of another, and missed one that came before.
+    /// G-single: a cycle with exactly one anti-dependency.
     ReadSkew,
-    /// G-nonadjacent: transactions saw two writes in different orders.
+    /// G-nonadjacent: a cycle with no two adjacent anti-dependencies, as when readers see two writes in different orders.
     LongFork,
-    /// G2: each of several transactions missed what the next one wrote.
+    /// G2: any other cycle with anti-dependencies, as when each transaction misses the next one's write.
     WriteSkew,
 }
 
 impl Anomaly {
-    /// The name in Elle's results, without the order that a cycle needs.
+    /// Returns the name that Elle uses, without a suffix for the order.
     pub fn name(self) -> &'static str {
         match self {
             Anomaly::GarbageRead => "garbage-read",
@@ -63,7 +63,7 @@ impl Anomaly {
         }
     }
 
-    /// The common name.
+    /// Returns the common name, with its article.
     pub fn plain(self) -> &'static str {
         match self {
             Anomaly::GarbageRead => "a value that nobody wrote",
@@ -84,7 +84,7 @@ impl Anomaly {
         }
     }
 
-    /// An explanation for readers who know SQL and not the literature.
+    /// Explains the anomaly for readers who know SQL but not the literature.
     pub fn explanation(self) -> &'static str {
         match self {
             Anomaly::GarbageRead => "A read returned a value that no transaction had written.",
@@ -94,13 +94,16 @@ impl Anomaly {
             }
             Anomaly::DirtyWrite => "The writes of these transactions were applied in contradictory orders.",
             Anomaly::AbortedRead | Anomaly::DirtyUpdate => {
-                "A transaction was recorded as rolled back, and what it wrote was visible all the same. If it only timed out, \
-                 the recorder has to call that `info`, not `fail`."
+                "A transaction was recorded as aborted, but its write was visible. If it only timed out, \
+                 the recorder must log it as `info`, not `fail`."
             }
             Anomaly::IncompatibleOrder => {
-                "A list only grows, so of two reads one has to begin with the other. These do not."
+                "A list only grows, so of any two reads one must be a prefix of the other. These two are \
+                 not."
             }
-            Anomaly::IntermediateRead => "A transaction saw the half-done work of another.",
+            Anomaly::IntermediateRead => {
+                "A transaction saw a value that its writer replaced before committing."
+            }
             Anomaly::FutureRead => "A transaction read a value before it wrote that value itself.",
             Anomaly::CircularInformation => {
                 "A transaction saw the write of another that cannot have committed before it."
@@ -119,10 +122,11 @@ impl Anomaly {
                 "Readers disagree about which of two writes came first: each saw one without the other."
             }
             Anomaly::WriteSkew => {
-                "Transactions ran at the same time, read keys that the others were changing, and all committed without seeing \
-                 those changes. Run one after the other, the later would have seen the earlier. This breaks rules that a SELECT \
-                 checks before an UPDATE: two doctors each see that the other is on call, and both sign off. Snapshot isolation \
-                 allows it; SERIALIZABLE has to abort one of them."
+                "Concurrent transactions each read a key that another was changing, and all committed \
+                 without seeing those changes. In a serial order, the later one would have seen the \
+                 earlier one. This breaks constraints that a SELECT checks before an UPDATE: two doctors \
+                 each see that the other is on call, and both sign off. Snapshot isolation allows it; \
+                 SERIALIZABLE must abort one of them."
             }
         }
     }
@@ -138,34 +142,34 @@ impl Anomaly {
     }
 }
 
-/// How much transactions are shielded from each other, order apart.
+/// An isolation level without its session or real-time requirement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Isolation {
-    /// PL-1: writes are not mixed.
+    /// PL-1: forbids dirty writes.
     ReadUncommitted,
-    /// PL-2: and only what is final and committed is read.
+    /// PL-2: also forbids reads of aborted or intermediate data, and circular information flow.
     ReadCommitted,
-    /// PL-2+: and nothing is missed that came before something seen.
+    /// PL-2+: also forbids read skew.
     ConsistentView,
-    /// PL-2.99: and nothing that was read is replaced meanwhile.
+    /// PL-2.99: also forbids all cycles of item anti-dependencies.
     RepeatableRead,
-    /// Every transaction reads from one snapshot, and no two that overlap write the same key.
+    /// Every transaction reads from one snapshot, and concurrent transactions do not write the same key.
     SnapshotIsolation,
-    /// PL-3: as if one came after the other.
+    /// PL-3: equivalent to some serial execution.
     Serializable,
 }
 
-/// One of Adya's isolation levels, and the order among transactions that it has to keep. [`IsolationLevel`] has all levels.
+/// One of Adya's isolation levels, with the order that it preserves. [`IsolationLevel`] covers more levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level {
-    /// Besides the order.
+    /// The isolation requirement.
     pub isolation: Isolation,
-    /// None, that of sessions, or real time.
+    /// The order requirement: none, session order or real time.
     pub order: Order,
 }
 
 impl Level {
-    /// The strongest: one after the other, in real time.
+    /// The strongest level: a serial order that respects real time.
     pub const STRICT_SERIALIZABLE: Level = Level {
         isolation: Isolation::Serializable,
         order: Order::Realtime,
@@ -176,18 +180,18 @@ impl Level {
         IsolationLevel::all().filter_map(IsolationLevel::as_level)
     }
 
-    /// The name as it is written on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         IsolationLevel::from(self).name()
     }
 
-    /// Whether everything that has this level has the other one, too.
+    /// Whether every history that satisfies this level satisfies the other.
     pub fn implies(self, other: Level) -> bool {
         IsolationLevel::from(self).implies(other.into())
     }
 
-    /// Whether the anomaly refutes it; a cycle that needs an order refutes only levels that keep that. A lost update in real
-    /// time is a lost write, which refutes every level.
+    /// Whether the level forbids the anomaly. A cycle that needs an order violates only levels that preserve that order. A lost
+    /// update with [`Order::Realtime`] is a lost write, which violates every level.
     pub fn forbids(self, anomaly: Anomaly, order: Order) -> bool {
         IsolationLevel::from(self).forbids(anomaly, order)
     }
@@ -205,7 +209,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// No level has this name.
+/// The error for an unknown isolation level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownLevel(pub String);
 

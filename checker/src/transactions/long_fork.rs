@@ -1,4 +1,4 @@
-//! Long forks, in histories in which every key is written once and groups of keys are read together.
+//! Finds long forks in histories in which every key is written once and keys are read in groups.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use crate::words;
 
 use super::record::{MicroOp, Transactions};
 
-/// Checks that any two reads of the same keys can be put in an order: of what one of them saw, the other saw all.
+/// Checks that, of any two reads of the same keys, one saw every write that the other saw.
 ///
-/// Two that each saw a write which the other missed are a long fork. Snapshot isolation forbids it; parallel snapshot
-/// isolation does not.
+/// Two reads that each saw a write that the other missed form a long fork. Snapshot isolation forbids this; parallel snapshot
+/// isolation allows it.
 pub fn check(transactions: &Transactions) -> Finding {
     // By the keys that were read: what was seen of them, and by whom.
     let mut groups: BTreeMap<Vec<u32>, BTreeMap<Vec<u32>, u32>> = BTreeMap::new();
@@ -54,13 +54,13 @@ pub fn check(transactions: &Transactions) -> Finding {
     let mut finding = Finding::new(
         "long-fork",
         Verdict::Valid,
-        "All reads of the same keys saw their writes in one order.".to_owned(),
-        "reads in the order of what they saw",
+        "All reads of the same keys saw the writes in the same order.".to_owned(),
+        "reads sorted by the writes they saw",
     )
     .with_evidence(transactions.len() as u64, Vec::new());
     if reads == 0 {
         finding.verdict = Verdict::Unknown;
-        finding.sentence = "No transaction read several keys and nothing else.".to_owned();
+        finding.sentence = "Not decided: no read-only transaction read several keys.".to_owned();
     }
     // Only reads of the same group are compared.
     let mut grouped = vec![false; transactions.keys.len()];
@@ -70,15 +70,16 @@ pub fn check(transactions: &Transactions) -> Finding {
     if has_other_shape {
         finding.verdict = Verdict::Unknown;
         finding.sentence =
-            "This check needs transactions that write one key, or read one of several disjoint groups of \
-                            keys. Try rw-register."
+            "Not decided: the transactions do not fit the long-fork model. Each must write one key, or \
+             read one of several disjoint groups of keys. Try --model rw-register."
                 .to_owned();
     }
     if let Some(key) = repeated {
         let name = words::short_value(transactions.key_names.get(key));
         finding.verdict = Verdict::Unknown;
         finding.sentence = format!(
-            "{name} had several values; this check is for keys that are written once. Try rw-register."
+            "Not decided: {name} had several values, but long-fork needs keys that are written once. Try \
+             --model rw-register."
         );
         return finding;
     }
@@ -98,8 +99,8 @@ pub fn check(transactions: &Transactions) -> Finding {
     if !finding.witnesses.is_empty() {
         finding.verdict = Verdict::Invalid;
         finding.sentence = match finding.witnesses.len() {
-            1 => "Two reads saw two writes in different orders.".to_owned(),
-            count => format!("Reads saw writes in different orders, {count} times."),
+            1 => "A long fork: two reads saw two writes in different orders.".to_owned(),
+            count => format!("{count} long forks: reads saw writes in different orders."),
         };
         finding.witnesses.truncate(4);
     }
@@ -113,12 +114,13 @@ fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)
         transactions.to_operation(other.0),
     ];
     operations.sort_by_key(|operation| operation.id);
+    let precision = words::Precision::of(&operations);
     let told = |(number, saw): (u32, u32), missed: u32| {
         let operation = transactions.to_operation(number);
         let name = |key: u32| words::short_value(transactions.key_names.get(key));
-        let (process, when) = (operation.process, words::describe_window(&operation));
+        let (process, when) = (operation.process, precision.describe_window(&operation));
         format!(
-            "Process {process} ({when}) saw what was written to {}, and missed what was written to {}.",
+            "Process {process} ({when}) saw the write to {} and missed the write to {}.",
             name(saw),
             name(missed)
         )
@@ -126,7 +128,7 @@ fn build_witness(transactions: &Transactions, one: (u32, u32), other: (u32, u32)
     let story = vec![
         told(one, other.1),
         told(other, one.1),
-        "Whichever was written first, one of them is wrong: a long fork.".to_owned(),
+        "Whichever write came first, one of these reads is impossible: a long fork.".to_owned(),
     ];
     Witness {
         key: None,

@@ -1,14 +1,15 @@
-//! Lost writes: committed appends that have disappeared from their list.
+//! Finds lost writes: committed appends that have disappeared from their list.
 //!
-//! An element that a read lacks may only be late, which most isolation levels allow. It is lost if the list went on without it:
+//! A read that lacks an element may just be stale, which most isolation levels allow. The element is lost if the list continued
+//! without it:
 //!
 //! 1. A transaction that began after the element was acknowledged, and after it was last read, appended to the list.
-//! 2. A third transaction read that later element and not the earlier one. It ran on the node that gave the acknowledgement, or
-//!    after all writes had ended. Before that, another node may not have received the element yet.
+//! 2. A third transaction read the later element but not the earlier one. It ran on the node that acknowledged the earlier one,
+//!    or after all writes had ended. Until then, other nodes may not have received the element.
 //! 3. No concurrent transaction can have overwritten the element. That would be a lost update, which weak levels allow.
 //!
-//! In a history of a cluster this violates durability, so it refutes every isolation level. A history that names no nodes and no
-//! faults is checked by the definition of its level alone, which may order the transaction after all others.
+//! In a history of a cluster this violates durability, and therefore every isolation level. A history with no nodes and no
+//! faults is checked only against the definition of its level, which may order the transaction after all others.
 
 use rustc_hash::FxHashMap;
 

@@ -1,4 +1,4 @@
-//! Transactions: which isolation a history has, exactly, and what proves it.
+//! Checks transaction isolation levels exactly, and explains each anomaly with a counterexample.
 //!
 //! ```
 //! use perjury_checker::transactions::{Level, analyse, read};
@@ -19,23 +19,23 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # How it is decided
+//! # Algorithm
 //!
-//! A transaction *depends* on another if it read or overwrote what that one wrote, or if the other overwrote what it had read
-//! (wr, ww and rw; Adya, Liskov and O'Neil, 2000). A list that is read as a whole shows the order in which it was written, so
-//! these dependencies are known, and isolation levels are properties of the graph that they make.
+//! A transaction *depends* on another if it read or overwrote the other's write, or overwrote a version that the other read
+//! (wr, ww and rw edges; Adya, Liskov and O'Neil, 2000). A read of a whole list reveals the order of its appends, so these
+//! dependencies are known. Isolation levels are properties of the resulting graph.
 //!
-//! 1. If lists can be put in an order that respects all dependencies and real time, the history is strictly serializable. That
-//!    takes one pass.
-//! 2. Otherwise further passes find the anomalies of single reads and the kinds of cycles, and a short cycle of each kind.
-//! 3. A level that none of these refutes is decided by a search for a commit order, which also settles the order of a register's
-//!    versions. Serial orders and snapshot schedules are then replayed by a function that knows nothing of graphs.
+//! 1. If transactions on lists can be ordered consistently with all dependencies and with real time, the history is strictly
+//!    serializable. This takes one pass.
+//! 2. Otherwise, further passes find the anomalies of single reads, the kinds of cycles, and a short cycle of each kind.
+//! 3. A level that these do not refute is decided by a search for a commit order, which also orders the versions of registers.
+//!    Serial orders and snapshot schedules are then verified by a replay that does not use the graph.
 //!
 //! The search is exact, and exponential in the worst case. If its [`Budget`](crate::budget::Budget) runs out, the verdict is
 //! `unknown`.
 //!
-//! A committed append that has disappeared from its list is a *lost write* ([`Phenomenon::is_lost_write`]). It refutes every level
-//! if the history names nodes or records a fault.
+//! A committed append that has disappeared from its list is a *lost write* ([`Phenomenon::is_lost_write`]). It violates every
+//! level if the history names nodes or records a fault.
 
 mod analysis;
 mod bank;

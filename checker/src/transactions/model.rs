@@ -1,4 +1,4 @@
-//! The models of transactions, by name.
+//! The transaction models, by name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +10,7 @@ use crate::verdict::{Finding, Verdict};
 use super::record::MicroOp;
 use super::{Bank, IsolationLevel, Level, Transactions, analyse, analyse_within, long_fork};
 
-/// The kind of data that transactions work on, which decides how they are judged.
+/// The kind of data that transactions operate on, which determines the checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionModel {
     /// Lists that are appended to and read as a whole.
@@ -32,7 +32,7 @@ impl TransactionModel {
         TransactionModel::LongFork,
     ];
 
-    /// The name as it is written on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             TransactionModel::ListAppend => "list-append",
@@ -42,26 +42,26 @@ impl TransactionModel {
         }
     }
 
-    /// One line on what it judges.
+    /// Returns a one-line description.
     pub fn describe(self) -> &'static str {
         match self {
             TransactionModel::ListAppend => {
                 "transactions that append to lists and read them; any isolation level"
             }
             TransactionModel::RwRegister => "transactions that read and write registers; any isolation level",
-            TransactionModel::Bank => "transfers among accounts: what they hold together never changes",
+            TransactionModel::Bank => "transfers between accounts; the total never changes",
             TransactionModel::LongFork => {
-                "keys written once and read in groups: no two reads see two writes in different orders"
+                "keys written once and read in groups; all reads agree on the order of writes"
             }
         }
     }
 
-    /// Judges the transactions of a history; a level matters to lists and registers alone.
+    /// Checks the transactions of a history. `level` applies only to lists and registers.
     pub fn check(self, history: &History, level: Level) -> Finding {
         self.check_within(history, level.into(), &Budget::default())
     }
 
-    /// The same for any level, within a budget.
+    /// Like [`TransactionModel::check`], for any [`IsolationLevel`] and within a budget.
     pub fn check_within(self, history: &History, level: IsolationLevel, budget: &Budget) -> Finding {
         if self == TransactionModel::Bank {
             return Bank {
@@ -83,7 +83,7 @@ impl TransactionModel {
         }
     }
 
-    /// The same for transactions that were parsed.
+    /// Like [`TransactionModel::check`], for transactions that are already parsed.
     pub fn judge(self, transactions: &Transactions, level: Level) -> Finding {
         match self {
             TransactionModel::LongFork => long_fork::check(transactions),
@@ -103,12 +103,12 @@ impl Transactions {
         self.all_steps().any(|step| matches!(step, MicroOp::Write { .. }))
     }
 
-    /// Why a check of these transactions would pass whatever the database did, if it would.
+    /// Returns a reason if the check would pass regardless of what the database did.
     #[doc(hidden)]
     pub fn why_vacuous(&self) -> Option<&'static str> {
         let is_value = |step: &MicroOp| !matches!(step, MicroOp::Read { len: 0, .. });
         if !self.all_steps().any(|step| matches!(step, MicroOp::Read { .. })) {
-            Some("no transaction that succeeded read anything")
+            Some("no committed transaction read anything")
         } else if !self.all_steps().any(is_value) {
             Some("no value was written or read")
         } else {
@@ -134,7 +134,7 @@ impl FromStr for TransactionModel {
     }
 }
 
-/// No model of transactions has this name.
+/// The error for an unknown transaction model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownTransactionModel(pub String);
 
@@ -143,7 +143,7 @@ impl fmt::Display for UnknownTransactionModel {
         let names: Vec<&str> = TransactionModel::ALL.iter().map(|model| model.name()).collect();
         write!(
             f,
-            "no model of transactions is called {:?}; there are {}",
+            "unknown transaction model {:?}; expected one of: {}",
             self.0,
             names.join(", ")
         )

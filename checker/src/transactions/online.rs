@@ -1,4 +1,4 @@
-//! Checking transactions while the history grows.
+//! Checks transactions while the history is being recorded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +21,9 @@ struct OpenInvocation {
     argument: Value,
 }
 
-/// Watches transactions for the first proven violation of a level.
+/// Detects the first proven violation of a level in a history that is being recorded.
 ///
-/// What a history proves wrong, none of its continuations mends. It says nothing about histories that hold anything else
-/// than transactions of lists and registers.
+/// No later event can undo a violation that it reports. It supports only transactions on lists and registers.
 #[derive(Debug)]
 pub struct Online {
     level: IsolationLevel,
@@ -37,12 +36,12 @@ pub struct Online {
 }
 
 impl Online {
-    /// Watches for violations of a level.
+    /// Creates a checker for a level.
     pub fn new(level: Level) -> Self {
         Self::at(level.into())
     }
 
-    /// The same for any level.
+    /// Like [`Online::new`], for any [`IsolationLevel`].
     pub fn at(level: IsolationLevel) -> Self {
         Online {
             level,

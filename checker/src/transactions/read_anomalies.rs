@@ -1,4 +1,4 @@
-//! Anomalies without a cycle, in words.
+//! Explains anomalies that are not dependency cycles.
 
 use crate::history::Outcome;
 
@@ -28,13 +28,15 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
         Anomaly::CyclicVersions => describe_circle(&mut teller, key, &analysis.circles[value as usize]),
         Anomaly::IncompatibleOrder => {
             let [one, other] = [reader, other].map(|number| describe_read(&mut teller, key, NONE, number));
-            format!("{one}, and {other}: no list begins with both")
+            format!("{one}, and {other}: neither list is a prefix of the other")
         }
         _ => {
             let saw = describe_read(&mut teller, key, value, reader);
             match anomaly {
-                Anomaly::GarbageRead => format!("{saw}, but nobody ever wrote {}", teller.value(key, value)),
-                Anomaly::DuplicateElements => format!("{saw}, where {} is twice", teller.value(key, value)),
+                Anomaly::GarbageRead => format!("{saw}, but {} was never written", teller.value(key, value)),
+                Anomaly::DuplicateElements => {
+                    format!("{saw}, which contains {} twice", teller.value(key, value))
+                }
                 Anomaly::FutureRead => {
                     let wrote = teller.describe_write(reader, key, value);
                     format!("{saw} before it {wrote} itself")
@@ -45,10 +47,12 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
                     match anomaly {
                         Anomaly::AbortedRead => format!("{saw}, although {other}, which {wrote}, had failed"),
                         Anomaly::DirtyUpdate => format!(
-                            "{saw}: something was added after what {other} wrote, which {wrote} and failed"
+                            "{saw}: an element was appended after that of {other}, which {wrote} and \
+                             failed"
                         ),
                         _ => format!(
-                            "{saw}, although {other}, which {wrote}, wrote it again in the same transaction"
+                            "{saw}, although {other}, which {wrote}, wrote that key again before \
+                             committing"
                         ),
                     }
                 }
@@ -61,7 +65,7 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
 /// `T1 read x = [1, 2]`: the last read that shows a value, or any.
 fn describe_read(teller: &mut EvidenceBuilder, key: u32, value: u32, number: u32) -> String {
     if number == NONE {
-        return format!("somebody read {}", teller.key(key));
+        return format!("a transaction read {}", teller.key(key));
     }
     let transactions = teller.analysis.transactions;
     let shows = |step: &&MicroOp| {
@@ -95,7 +99,7 @@ fn explain_contradiction(teller: &mut EvidenceBuilder, key: u32, reader: u32) ->
         describe_step(teller, reader, step);
     }
     let (name, key) = (teller.name(reader), teller.key(key));
-    format!("what {name} read of {key} contradicts what it had read or written of it before")
+    format!("{name}'s read of {key} contradicts its own earlier read or write of {key}")
 }
 
 fn lost_update(teller: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String {
@@ -111,7 +115,7 @@ fn lost_update(teller: &mut EvidenceBuilder, key: u32, both: [u32; 2]) -> String
             .collect();
         format!("{name} {}", told.join(" and "))
     });
-    format!("{one}, and {other}: neither took account of the other")
+    format!("{one}, and {other}: neither saw the other's write")
 }
 
 /// A transaction's own elements in an order that it did not append them in, or only the later of them.

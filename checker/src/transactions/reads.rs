@@ -1,4 +1,4 @@
-//! Anomalies of single reads: no cycle is needed to see it.
+//! Finds anomalies in single reads, which need no dependency graph.
 
 use std::collections::BTreeMap;
 

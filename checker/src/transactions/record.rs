@@ -1,4 +1,4 @@
-//! Transactions as a checker needs them: parsed once, numbered, and small.
+//! A compact representation of transactions, with interned keys and values.
 
 use std::sync::Arc;
 
@@ -129,10 +129,10 @@ pub enum Object {
     Registers,
 }
 
-/// The transactions of a history, parsed: steps over numbered keys and values.
+/// The parsed transactions of a history.
 ///
-/// A read of a list is kept as a number of elements of the longest list that was read of that key, so that a history
-/// takes no more memory than what was written, however often it was read.
+/// A read of a list is stored as the length of a prefix of the longest list read from that key. Memory therefore depends on the
+/// data written, not on how often it was read.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
     /// In the order in which they ended.
@@ -153,17 +153,17 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// How many there are, whatever became of them.
+    /// Returns the number of transactions, with any outcome.
     pub fn len(&self) -> usize {
         self.frames.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no transactions.
     pub fn is_empty(&self) -> bool {
         self.frames.is_empty()
     }
 
-    /// The kind of object that they write and read; lists if nothing shows it.
+    /// Returns the kind of object that the transactions use; lists if the history does not show it.
     pub fn object(&self) -> Object {
         self.object.unwrap_or(Object::Lists)
     }
@@ -195,10 +195,10 @@ impl Transactions {
         self.has_faults || !self.nodes.is_empty()
     }
 
-    /// Sets the value that every register has before its first write, instead of null.
+    /// Sets the initial value of every register, which is null by default.
     ///
     /// # Errors
-    /// If the transactions append to lists, which always start empty, or if the value is a list.
+    /// Fails if the transactions append to lists, which always start empty, or if the value is a list.
     pub fn set_initial(&mut self, initial: &Value) -> Result<(), String> {
         let is_empty_list = matches!(initial, Value::List(elements) if elements.is_empty());
         if *initial == self.initial || is_empty_list && self.object != Some(Object::Registers) {
@@ -250,6 +250,13 @@ impl Transactions {
             .get(at + 1)
             .map_or(self.steps.len(), |next| next.steps as usize);
         &self.steps[self.frames[at].steps as usize..end]
+    }
+
+    /// The precision that keeps the times of these transactions apart.
+    pub(super) fn precision(&self, transactions: impl Iterator<Item = u32>) -> words::Precision {
+        let frames = transactions.map(|number| &self.frames[number as usize]);
+        let moments = frames.flat_map(|frame| [frame.invoked, frame.ended]).flatten();
+        words::Precision::of_times(moments.map(|moment| moment.time))
     }
 
     pub(crate) fn last_step_count(&self) -> usize {
@@ -370,7 +377,7 @@ impl Transactions {
         let Value::List(steps) = steps else {
             return match steps {
                 Value::Nil => Ok(()),
-                other => Err(format!("{other} is no list of steps")),
+                other => Err(format!("{other} is not a list of transaction steps")),
             };
         };
         for step in steps.iter() {
@@ -378,7 +385,7 @@ impl Transactions {
             let (f, key, value) = match parts {
                 [Value::Text(f), key] => (f, key, &Value::Nil),
                 [Value::Text(f), key, value] => (f, key, value),
-                _ => return Err(format!("{step} is no step of a transaction")),
+                _ => return Err(format!("{step} is not a transaction step")),
             };
             match &**f {
                 "append" | "w" | "write" => {
@@ -401,16 +408,20 @@ impl Transactions {
                         self.read_value(key, value);
                     }
                 }
-                other => return Err(format!("a transaction cannot {other:?}: it has r, append and w")),
+                other => {
+                    return Err(format!(
+                        "unknown transaction step {other:?}; expected one of: r, append, w"
+                    ));
+                }
             }
         }
         Ok(())
     }
 
-    /// Takes the transactions out of a history; other operations are left out.
+    /// Extracts the transactions from a history, ignoring other operations.
     ///
     /// # Errors
-    /// What is not a transaction's step, in words.
+    /// Fails if a step is malformed, or a successful completion omits a write of its invocation.
     pub fn of(history: &History) -> Result<Self, String> {
         let mut transactions = Transactions {
             has_faults: history.has_real_time() && !history.faults.is_empty(),
@@ -441,7 +452,8 @@ impl Transactions {
             if ok && let Some(write) = omitted_write(&operation.argument, &completion.value) {
                 let write = words::short_value(write);
                 return Err(format!(
-                    "a transaction was invoked with {write}, which its successful completion lacks"
+                    "a transaction was invoked with {write}, but its successful completion omits that \
+                     step"
                 ));
             }
             let steps = if ok {

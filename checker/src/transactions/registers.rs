@@ -1,9 +1,8 @@
-//! The versions of registers. A register shows only its last value, so their order has to be concluded.
+//! Infers the version order of registers, whose reads reveal only the latest value.
 //!
-//! Some conclusions are sure: nothing comes before the initial state, and one transaction's writes follow each other. Others
-//! follow from the level that is to be refuted. If transactions read only what is committed, and information does not flow in
-//! circles, then what a transaction wrote comes after what it had read. If they are strictly serializable, then every single
-//! register keeps to real time, and so do its versions.
+//! Two facts always hold: the initial state comes first, and one transaction's writes are ordered. Others follow from the level
+//! being checked. Under read committed, a transaction's write follows the version that it read. Under strict serializability,
+//! the versions of each register follow real time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,14 +12,14 @@ use super::graph::{EdgeKind, Order, strong_components};
 use super::record::{MicroOp, NONE, Transactions};
 use super::versions::{Edges, Writers};
 
-/// The facts that order the versions of a register.
+/// Assumptions that order the versions of a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facts {
-    /// What a transaction writes comes after what it had read.
+    /// A transaction's write follows the version that it read.
     pub writes_follow_reads: bool,
-    /// The order that every single register keeps: none, that of each session, or real time.
+    /// The order that each register preserves: none, session order or real time.
     pub keys: Order,
-    /// The store tells the place of each change in its order (`version`), and is believed.
+    /// The `version` that the store reports gives the order of its writes.
     pub versions: bool,
 }
 

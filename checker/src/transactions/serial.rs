@@ -1,4 +1,4 @@
-//! A serial order of transactions: how it is found, and how it is verified without knowing how it was found.
+//! Finds a serial order of transactions, and verifies orders independently by replaying them.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,4 @@
-//! The writes of a transaction that its completion does not confirm.
+//! Reconciles the writes in a transaction's invocation with those in its completion.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -1,4 +1,4 @@
-//! The writers of values, the transactions that count, and the order of a list's versions.
+//! Determines the writer of each value, the transactions that took effect, and the version order of lists.
 
 use rustc_hash::FxHashMap;
 

@@ -1,16 +1,16 @@
-//! The wording that witnesses, the terminal, JUnit and the report share. Internal: no part of the promised interface.
+//! Text formatting shared by counterexamples, the terminal, JUnit and the report. Not part of the stable API.
 
 mod operations;
 mod values;
 
+pub(crate) use operations::{Precision, describe_operations, is_account_of, name_operation};
 pub use operations::{Predicate, Timing, describe_call, describe_operation, error_suffix, predicate};
-pub(crate) use operations::{describe_window, is_account_of, name_operation};
 pub use values::{
     abridge, common_prefix_length, is_unprintable, observed_value, sanitize, sanitize_lines, short_value,
     truncate,
 };
 
-/// A duration with three digits or so: `850 µs`, `3.1 ms`, `1.20 s`, `2 min 5 s`.
+/// Formats a duration with about three digits: `850 µs`, `3.1 ms`, `1.20 s`, `2 min 5 s`.
 pub fn duration(nanoseconds: u64) -> String {
     let ns = nanoseconds as f64;
     match nanoseconds {
@@ -27,7 +27,7 @@ pub fn duration(nanoseconds: u64) -> String {
     }
 }
 
-/// The sentence with a capital letter at its head, unless a node's name stands there.
+/// Capitalises the first letter, unless the text starts with a node name such as `n1`.
 pub fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     match letters.next() {
@@ -38,17 +38,19 @@ pub fn capitalize(text: &str) -> String {
     }
 }
 
-/// Seconds with as many digits as a person compares.
-pub(crate) fn format_seconds(nanoseconds: u64) -> String {
-    format!("{:.4} s", nanoseconds as f64 / 1e9)
-}
-
 /// `1 read`, `2 reads`.
-pub(crate) fn count(number: usize, what: &str) -> String {
-    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
+pub(crate) fn count(number: impl std::fmt::Display, what: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {what}{}", if number == "1" { "" } else { "s" })
 }
 
-/// `a, b and c`.
+/// A count with its verb: `1 read is`, `2 reads are`.
+pub(crate) fn count_is(number: impl std::fmt::Display, what: &str) -> String {
+    let verb = if number.to_string() == "1" { "is" } else { "are" };
+    format!("{} {verb}", count(number, what))
+}
+
+/// Joins items as in `a, b and c`.
 pub fn join_with_and<T: AsRef<str>>(items: &[T]) -> String {
     let items: Vec<&str> = items.iter().map(AsRef::as_ref).collect();
     match &items[..] {
@@ -58,14 +60,20 @@ pub fn join_with_and<T: AsRef<str>>(items: &[T]) -> String {
     }
 }
 
-/// The most reasons for `unknown` that are told one by one.
+/// The maximum number of reasons for `unknown` that are listed.
 const MAX_REASONS: usize = 3;
 
-/// Why nothing was decided, in a sentence.
+/// Describes an `unknown` verdict. The first reason is the headline, and the others follow in a second sentence.
 pub(crate) fn describe_undecided(reasons: &[String]) -> String {
-    let mut told = reasons[..reasons.len().min(MAX_REASONS)].join("; ");
-    if reasons.len() > MAX_REASONS {
-        told += &format!("; {} more", reasons.len() - MAX_REASONS);
+    let (first, others) = reasons.split_at(reasons.len().min(1));
+    let mut sentence = format!("Not decided: {}.", first.concat());
+    if !others.is_empty() {
+        let (listed, rest) = others.split_at(others.len().min(MAX_REASONS - 1));
+        sentence += &format!(" Also: {}", listed.join("; "));
+        if !rest.is_empty() {
+            sentence += &format!("; {} more", rest.len());
+        }
+        sentence.push('.');
     }
-    format!("Not decided: {told}.")
+    sentence
 }

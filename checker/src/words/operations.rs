@@ -1,36 +1,117 @@
-//! Operations in words.
+//! Describes operations in text, and formats their times.
 
+use super::duration;
 use super::values::{LONGEST, observed_value, sanitize, short_value, truncate};
-use super::{duration, format_seconds};
-use crate::history::{Function, Operation, Outcome, Value};
+use crate::history::{Function, Moment, Operation, Outcome, Value};
 
-/// An operation's account in a witness: `Process 3 read x through n1 (4.2990 s – 4.3050 s); it was told 4.`
+/// Describes an operation for a counterexample: `Process 3 read x through n1 (4.2990 s – 4.3050 s); it returned 4.`
 pub fn describe_operation(operation: &Operation) -> String {
-    format!(
-        "Process {} {}",
-        operation.process,
-        predicate(operation, Timing::Window, 0)
-    )
+    Precision::of([operation]).describe_operation(operation)
 }
 
-/// Whether a sentence is the account of this operation. Only the subject and the window count, so that stored witnesses
-/// are understood however the rest is worded.
+/// One sentence per operation, with enough decimal places to show the order of all their times.
+pub(crate) fn describe_operations<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Vec<String> {
+    let operations: Vec<&Operation> = operations.into_iter().collect();
+    let precision = Precision::of(operations.iter().copied());
+    let describe = |operation| precision.describe_operation(operation);
+    operations.into_iter().map(describe).collect()
+}
+
+/// The number of decimal places with which times are printed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Precision(u32);
+
+impl Precision {
+    /// The default, and the precision of all times in runs that earlier versions stored.
+    const COARSEST: Precision = Precision(4);
+    /// Nanoseconds.
+    const FINEST: Precision = Precision(9);
+
+    fn all() -> impl Iterator<Item = Precision> {
+        (Self::COARSEST.0..=Self::FINEST.0).map(Precision)
+    }
+
+    /// The coarsest precision that keeps the invocation and completion times of the operations apart.
+    pub(crate) fn of<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Self {
+        let moments = operations
+            .into_iter()
+            .flat_map(|operation| [Some(operation.invoked), known_end(operation)]);
+        Self::of_times(moments.flatten().map(|moment| moment.time))
+    }
+
+    /// The coarsest precision at which different times, in nanoseconds, are sure to print differently.
+    pub(crate) fn of_times(times: impl IntoIterator<Item = u64>) -> Self {
+        let mut times: Vec<u64> = times.into_iter().collect();
+        times.sort_unstable();
+        times.dedup();
+        let suffices = |precision: &Precision| {
+            let unit = 10_u64.pow(Self::FINEST.0 - precision.0);
+            let is_exact = |time: &u64| time.is_multiple_of(unit);
+            times
+                .windows(2)
+                .all(|pair| pair[1] - pair[0] > unit || pair.iter().all(is_exact))
+        };
+        Self::all().find(suffices).unwrap_or(Self::FINEST)
+    }
+
+    /// A time in seconds: `4.2990 s`.
+    pub(crate) fn seconds(self, nanoseconds: u64) -> String {
+        format!("{:.*} s", self.0 as usize, nanoseconds as f64 / 1e9)
+    }
+
+    /// When an operation ran: its times if they were recorded, otherwise the indexes of its events.
+    pub(crate) fn describe_window(self, operation: &Operation) -> String {
+        let from = operation.invoked;
+        match known_end(operation) {
+            Some(to) if to.time == 0 && from.time == 0 => format!("events {} – {}", from.index, to.index),
+            None if from.time == 0 => format!("from event {} on", from.index),
+            _ => self.describe_times(operation),
+        }
+    }
+
+    fn describe_times(self, operation: &Operation) -> String {
+        let from = self.seconds(operation.invoked.time);
+        match known_end(operation) {
+            Some(to) => format!("{from} – {}", self.seconds(to.time)),
+            None => format!("from {from} on"),
+        }
+    }
+
+    /// Like [`describe_operation`], at this precision.
+    pub(crate) fn describe_operation(self, operation: &Operation) -> String {
+        let predicate = predicate_with(operation, Some(self), 0);
+        format!("Process {} {predicate}", operation.process)
+    }
+}
+
+/// The completion of an operation whose outcome is known.
+fn known_end(operation: &Operation) -> Option<Moment> {
+    let completion = &operation.completion;
+    completion.at.filter(|_| completion.outcome != Outcome::Info)
+}
+
+/// Whether a sentence describes this operation. It compares only the process and the window, at any precision, so it also
+/// recognises the wording of earlier versions.
 pub(crate) fn is_account_of(sentence: &str, operation: &Operation) -> bool {
     sentence
         .strip_prefix(&format!("Process {} ", operation.process))
-        .is_some_and(|rest| rest.contains(&format!(" ({})", describe_window(operation))))
+        .is_some_and(|rest| {
+            let times = Precision::all().map(|precision| precision.describe_times(operation));
+            let mut windows = times.chain([Precision::COARSEST.describe_window(operation)]);
+            windows.any(|window| rest.contains(&format!(" ({window})")))
+        })
 }
 
-/// The times that a [`Predicate`] gives.
+/// Which times a [`Predicate`] includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
     /// The invocation and the completion.
     Window,
-    /// The latency alone, where the time of the invocation stands beside the sentence.
+    /// Only the latency, for callers that show the invocation time themselves.
     Latency,
 }
 
-/// An operation in words, without its subject, the value that it saw apart: `read x through n1; it was told `, `5`,
+/// An operation's description without its subject, split around the returned value: `read x through n1; it returned `, `5`,
 /// ` after 3.1 ms.`
 pub struct Predicate {
     pub before: String,
@@ -44,8 +125,14 @@ impl std::fmt::Display for Predicate {
     }
 }
 
-/// The request and the answer of an operation. For `alike` see [`observed_value`].
+/// Describes the request and the response of an operation. For `alike`, see [`observed_value`].
 pub fn predicate(operation: &Operation, timing: Timing, alike: usize) -> Predicate {
+    let window = (timing == Timing::Window).then(|| Precision::of([operation]));
+    predicate_with(operation, window, alike)
+}
+
+/// Gives the operation's window at a precision, or else its latency.
+fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize) -> Predicate {
     let key = operation.key.as_deref().map(|key| sanitize(key, 40));
     let on = key.as_ref().map(|key| format!(" {key}")).unwrap_or_default();
     let to = key.as_ref().map(|key| format!(" to {key}")).unwrap_or_default();
@@ -66,19 +153,19 @@ pub fn predicate(operation: &Operation, timing: Timing, alike: usize) -> Predica
         (Function::Txn, _) => format!("ran the transaction {argument}"),
         (Function::Other(name), _) if &**name == "enqueue" => format!("enqueued {argument}{to}"),
         (Function::Other(name), _) if &**name == "push" => format!("pushed {argument}{to}"),
-        _ => format!("asked to {}{on}", describe_call(operation, LONGEST)),
+        _ => format!("called {}{on}", describe_call(operation, LONGEST)),
     };
     let node = completion.node.as_ref().or(operation.node.as_ref());
     let through = node
         .map(|node| format!(" through {}", sanitize(node, 40)))
         .unwrap_or_default();
-    let request = match timing {
-        Timing::Window => format!("{asked}{through} ({})", describe_window(operation)),
-        Timing::Latency => format!("{asked}{through}"),
+    let request = match window {
+        Some(precision) => format!("{asked}{through} ({})", precision.describe_window(operation)),
+        None => format!("{asked}{through}"),
     };
     let after = completion
         .at
-        .filter(|_| timing == Timing::Latency)
+        .filter(|_| window.is_none())
         .map(|at| match at.time {
             0 => format!(" at event {}", at.index),
             time => format!(" after {}", duration(time.saturating_sub(operation.invoked.time))),
@@ -91,16 +178,16 @@ pub fn predicate(operation: &Operation, timing: Timing, alike: usize) -> Predica
     };
     let told = match completion.outcome {
         Outcome::Ok if returns_value(operation) => {
-            return saw("it was told", &completion.value, &after);
+            return saw("it returned", &completion.value, &after);
         }
         Outcome::Ok => format!("acknowledged{after}"),
         Outcome::Fail if operation.precondition_failed() => match &completion.observed {
-            Some(observed) => return saw(&format!("refused{after}: it saw"), observed, ""),
-            None if operation.f == Function::Cas => format!("refused{after}: the value differed"),
-            None => format!("refused{after}: its condition was not met"),
+            Some(observed) => return saw(&format!("rejected{after}: it saw"), observed, ""),
+            None if operation.f == Function::Cas => format!("rejected{after}: the value differed"),
+            None => format!("rejected{after}: its precondition did not hold"),
         },
-        Outcome::Fail => format!("surely failed{after}{}", error_suffix(operation)),
-        Outcome::Info => format!("whether that happened is unknown{}", error_suffix(operation)),
+        Outcome::Fail => format!("definitely failed{after}{}", error_suffix(operation)),
+        Outcome::Info => format!("outcome unknown{}", error_suffix(operation)),
     };
     Predicate {
         before: format!("{request}; {told}."),
@@ -120,7 +207,7 @@ fn returns_value(operation: &Operation) -> bool {
     }
 }
 
-/// The operation's error in parentheses, after a space; empty if it has none.
+/// Returns the operation's error in parentheses with a leading space, or an empty string.
 pub fn error_suffix(operation: &Operation) -> String {
     operation
         .completion
@@ -130,7 +217,7 @@ pub fn error_suffix(operation: &Operation) -> String {
         .unwrap_or_default()
 }
 
-/// A call, in short: `write 5`, `cas 3 → 5`, `read`. Without the key.
+/// Formats a call without its key: `write 5`, `cas 3 → 5`, `read`.
 pub fn describe_call(operation: &Operation, limit: usize) -> String {
     let argument = &operation.argument;
     match (&operation.f, argument) {
@@ -145,21 +232,6 @@ pub fn describe_call(operation: &Operation, limit: usize) -> String {
         (Function::Other(name), _) => format!("{} {}", sanitize(name, 24), truncate(argument, limit)),
         (f, Value::Nil) => f.name().to_owned(),
         (f, _) => format!("{f} {}", truncate(argument, limit)),
-    }
-}
-
-/// When it ran: times where they were recorded, positions otherwise.
-pub(crate) fn describe_window(operation: &Operation) -> String {
-    let from = operation.invoked;
-    match operation
-        .completion
-        .at
-        .filter(|_| operation.completion.outcome != Outcome::Info)
-    {
-        Some(to) if to.time == 0 && from.time == 0 => format!("events {} – {}", from.index, to.index),
-        Some(to) => format!("{} – {}", format_seconds(from.time), format_seconds(to.time)),
-        None if from.time == 0 && from.index > 0 => format!("from event {} on", from.index),
-        None => format!("from {} on", format_seconds(from.time)),
     }
 }
 
@@ -184,7 +256,7 @@ pub(crate) fn name_operation(operation: &Operation) -> String {
             _ => format!("compare-and-set{of} with {argument}"),
         },
         Function::Append => format!("append of {argument}"),
-        Function::Delete => format!("deletion{of}"),
+        Function::Delete => format!("delete{of}"),
         Function::Increment => format!("increment by {argument}"),
         Function::Add => format!("add of {argument}"),
         Function::Txn => format!("transaction {argument}"),

@@ -1,4 +1,4 @@
-//! Values and foreign text, cut to what a sentence has room for.
+//! Truncates and sanitises values and untrusted text for use in messages.
 
 use std::fmt::{self, Write};
 
@@ -7,7 +7,7 @@ use crate::history::{Function, Operation, Outcome, Value};
 /// The longest value that is written out.
 pub(super) const LONGEST: usize = 60;
 
-/// A value, cut where it is long.
+/// Formats a value, truncated if it is long.
 pub fn short_value(value: &Value) -> String {
     observed_value(value, LONGEST, 0)
 }
@@ -31,7 +31,7 @@ impl Write for LimitedWriter {
     }
 }
 
-/// Anything's text, cut after `limit` characters with an ellipsis.
+/// Formats a value, and truncates it with an ellipsis after `limit` characters.
 pub fn truncate(value: &impl fmt::Display, limit: usize) -> String {
     let mut limited = LimitedWriter {
         text: String::new(),
@@ -43,15 +43,16 @@ pub fn truncate(value: &impl fmt::Display, limit: usize) -> String {
     limited.text
 }
 
-/// Whether a character controls a terminal, turns the direction of writing, or is not allowed in XML.
+/// Whether a character controls a terminal, changes the text direction, or is not allowed in XML.
 pub fn is_unprintable(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
         || matches!(c, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Text from outside on one line, cut after `limit` characters. Unprintable characters are replaced, and a backslash
-/// breaks what a CI runner would take for a command: `::` at the start of a line, `##[` and `##vso[` anywhere.
+/// Makes untrusted text safe to print on one line, truncated after `limit` characters. Replaces unprintable characters, and
+/// inserts a backslash into sequences that CI runners treat as commands: `::` at the start of a line, and `##[` or `##vso[`
+/// anywhere.
 pub fn sanitize(text: &str, limit: usize) -> String {
     let mut tame: String = text
         .chars()
@@ -70,14 +71,14 @@ pub fn sanitize(text: &str, limit: usize) -> String {
     tame
 }
 
-/// Text of several lines, each sanitized and none cut.
+/// Sanitises each line of a text without truncating it.
 pub fn sanitize_lines(text: &str) -> String {
     let lines = text.split('\n');
     let lines = lines.map(|line| sanitize(&line.trim_end_matches('\r').replace('\t', "    "), usize::MAX));
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// A sentence that may quote huge values, sanitized. A very long word loses its middle, and so does a very long sentence.
+/// Sanitises a sentence that may quote huge values, and removes the middle of very long words and sentences.
 pub fn abridge(text: &str) -> String {
     const LONGEST_WORD: usize = 300;
     const LONGEST_SENTENCE: usize = 2_000;
@@ -106,8 +107,8 @@ fn push_ends(out: &mut String, text: &str, limit: usize, kept: usize) {
     out.push_str(&text[tail..]);
 }
 
-/// How many elements all the lists that these operations saw begin with alike; 0 if leaving them out would not
-/// make the difference plainer.
+/// Returns the length of the prefix shared by all lists that these operations read, or 0 if it is too short to be worth
+/// omitting.
 pub fn common_prefix_length(operations: &[Operation]) -> usize {
     const WORTH_IT: usize = 4;
     let lists: Vec<&[Value]> = operations
@@ -129,8 +130,8 @@ pub fn common_prefix_length(operations: &[Operation]) -> usize {
     if common >= WORTH_IT { common } else { 0 }
 }
 
-/// A value, cut after some `limit` characters; of a list or a text that is too long the first and the last elements are
-/// shown, without the `alike` first ones that other lists have too.
+/// Formats a value in about `limit` characters. A long list or string keeps its start and its end. A long list also omits its
+/// first `alike` elements, which it shares with other lists.
 pub fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
     let whole = truncate(value, limit);
     let elements = match value {
@@ -168,7 +169,7 @@ pub fn observed_value(value: &Value, limit: usize, alike: usize) -> String {
     tail.reverse();
     let mut parts = Vec::new();
     if alike > 0 {
-        parts.push(format!("({alike} alike)"));
+        parts.push(format!("({alike} shared)"));
     }
     parts.append(&mut head);
     if from < to {
@@ -190,7 +191,7 @@ mod tests {
         assert_eq!(observed_value(&list(&long), 30, 0), "[100 101 102 … 137 138 139]");
         assert_eq!(
             observed_value(&list(&long), 30, 36),
-            "[(36 alike) 136 137 138 139]"
+            "[(36 shared) 136 137 138 139]"
         );
     }
 

@@ -181,7 +181,7 @@ fn a_store_is_what_its_clients_saw() {
             AP,
             Promise::Linearizable,
             Kind::Broken,
-            "breaks its promise",
+            "violates its guarantee",
         ),
         (
             "serves nobody",
@@ -191,7 +191,7 @@ fn a_store_is_what_its_clients_saw() {
             },
             Promise::Linearizable,
             Kind::Neither,
-            "Nobody",
+            "No side",
         ),
         (
             "serves only the minority",
@@ -231,7 +231,7 @@ fn a_store_is_what_its_clients_saw() {
             },
             Promise::Eventual,
             Kind::Broken,
-            "different values",
+            "did not converge",
         ),
         (
             "may only be slow",
@@ -249,7 +249,7 @@ fn a_store_is_what_its_clients_saw() {
             Store { returns: false, ..CP },
             Promise::Linearizable,
             Kind::Broken,
-            "not served again",
+            "did not become available",
         ),
     ];
     for (name, store, promise, kind, words) in cases {

@@ -4,7 +4,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use perjury_checker::budget::Budget;
+use perjury_checker::budget::{Budget, Spent};
 use perjury_checker::formats::{FileFormat, read};
 use perjury_checker::generate::{Load, Recipe, linearizable, make_stale};
 use perjury_checker::models::{Cell, Model, ModelName, ModelOptions, Unsupported};
@@ -26,9 +26,12 @@ fn a_spent_budget_is_unknown_and_says_so() {
     };
     let history = history(&recipe);
     for (budget, reason) in [
-        (Budget::unlimited().with_states(10), "limit of 10 configurations"),
+        (
+            Budget::unlimited().with_states(10),
+            &*Spent::States(10).to_string(),
+        ),
         (Budget::unlimited().with_bytes(10), "memory"),
-        (Budget::unlimited().until(|| true), "time was up"),
+        (Budget::unlimited().until(|| true), &*Spent::Time.to_string()),
     ] {
         let options = Options {
             budget,
@@ -123,10 +126,10 @@ fn budgets_hold_inside_a_users_model() {
         let clock = Arc::clone(&steps);
         let late = Budget::unlimited().until(move || clock.load(Ordering::Relaxed) > 1000);
         let (sentence, taken) = within(late);
-        assert!(sentence.contains("the time was up"), "{sentence}");
+        assert!(sentence.contains(&Spent::Time.to_string()), "{sentence}");
         assert!(taken <= 1000 + 2 * 17, "{method:?} took {taken} steps");
         let (sentence, _) = within(Budget::unlimited().with_states(5000));
-        assert!(sentence.contains("5000 configurations"), "{sentence}");
+        assert!(sentence.contains(&Spent::States(5000).to_string()), "{sentence}");
         let (sentence, taken) = within(Budget::unlimited().with_bytes(1 << 20));
         assert!(sentence.contains("1 MiB"), "{sentence}");
         assert!(taken < 100_000, "{method:?} took {taken} steps");
@@ -388,8 +391,8 @@ const ELLE_JSON: &str = r#"[{"index":0,"process":0,"type":"invoke","value":[["w"
 #[test]
 fn what_is_no_history_is_refused_with_the_mend() {
     for (text, word) in [
-        (&b""[..], "nothing in it"),
-        (b"\n \n", "nothing in it"),
+        (&b""[..], "empty"),
+        (b"\n \n", "empty"),
         (b"<xml/>", "jsonl, edn"),
         (b"\x1f\x8b\x08", "gunzip"),
         (b"{\"index\":0,\"process\":\"\xff\"}", "iconv"),
@@ -513,8 +516,8 @@ fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
     let (sentence, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A].concat());
     assert_eq!(
         story,
-        "The append of \"b\" by process 2 had completed 10.0 ms before the read of x by process 4 began, yet what that \
-         read returned does not contain \"b\": a lost write."
+        "The append of \"b\" by process 2 had completed 10.0 ms before the read of x by process 4 began, but the \
+         result of that read does not contain \"b\": a lost write."
     );
     assert_eq!(
         sentence,
@@ -523,10 +526,7 @@ fn a_text_that_was_shorter_before_is_not_called_a_phantom() {
     let (_, story) = told(&[ONE_APPENDS_A, TWO_APPENDS_B, FOUR_READS_A, THREE_READS_AB].concat());
     assert!(story.ends_with("a stale read."), "{story}");
     let (_, story) = told(&[ONE_APPENDS_A, THREE_READS_AB, FOUR_READS_A].concat());
-    assert!(
-        story.ends_with("which nobody ever appended: a phantom.") || story.contains("put together"),
-        "{story}"
-    );
+    assert!(story.ends_with("a phantom value."), "{story}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! Transactions against what Elle answered, on its own test histories and others, and against what real databases are known
-//! to do. The histories lie outside the repository: `PERJURY_HISTORIES` names their folder, and without it these tests say
-//! that they are skipped.
+//! Compares transaction verdicts with Elle's, and with the known behaviour of real databases.
+//!
+//! The histories are not in the repository. Set `PERJURY_HISTORIES` to their folder and pass `--ignored`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,15 +13,7 @@ use perjury_checker::transactions::{
 use perjury_checker::{Verdict, formats};
 use serde_json::Value;
 
-fn folder(name: &str) -> Option<PathBuf> {
-    match std::env::var_os("PERJURY_HISTORIES") {
-        Some(root) => Some(Path::new(&root).join(name)),
-        None => {
-            println!("skipped: PERJURY_HISTORIES is not set");
-            None
-        }
-    }
-}
+use crate::support::recorded_histories;
 
 fn json(path: &Path) -> Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
@@ -79,8 +71,9 @@ fn refuted(analysis: &Analysis, level: Level) -> bool {
 
 /// Elle's test histories, with its options. Where it does not look for values that nobody wrote, they are found in addition.
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn verdicts_on_its_test_histories_are_those_of_elle() {
-    let Some(folder) = folder("elle") else { return };
+    let folder = recorded_histories("elle");
     let table = &json(&folder.join("elle-lattice.json"))["anomaly_implies"];
     let mut paths: Vec<PathBuf> = fs::read_dir(folder.join("elle-unit"))
         .unwrap()
@@ -169,8 +162,9 @@ fn verdicts_on_its_test_histories_are_those_of_elle() {
 
 /// Whole histories, with what is true of them.
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn known_histories_get_their_true_verdicts() {
-    let Some(folder) = folder("elle") else { return };
+    let folder = recorded_histories("elle");
     let expected: BTreeMap<&str, (&[&str], &[&str])> = BTreeMap::from([
         (
             "elle-unit/paper-example.edn",
@@ -255,8 +249,9 @@ fn known_histories_get_their_true_verdicts() {
 
 /// Histories of other models than lists and registers.
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn banks_and_long_forks_get_their_true_verdicts() {
-    let Some(folder) = folder("elle") else { return };
+    let folder = recorded_histories("elle");
     let parsed = |name: &str| {
         let text = fs::read(folder.join("elle-cli").join(name)).unwrap();
         formats::read(&text[..], None).unwrap_or_else(|error| panic!("{name}: {error}"))
@@ -283,8 +278,9 @@ fn banks_and_long_forks_get_their_true_verdicts() {
 
 /// Histories that were recorded on MariaDB and PostgreSQL: what must be found, what must hold, and what must not.
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn real_databases_are_convicted_of_what_they_do_and_of_nothing_else() {
-    let Some(folder) = folder("real") else { return };
+    let folder = recorded_histories("real");
     let expected: [(&str, &[&str], &str, &str); 6] = [
         (
             "maria-rr-append-1",

@@ -146,7 +146,7 @@ fn a_stale_read_is_not_blamed_on_a_write_that_failed() {
         (1, "read", Value::Nil, Outcome::Ok, int(5)),
     ]);
     let sentence = quorum::regularity(&dirty).sentence;
-    assert!(sentence.contains("surely failed"), "{sentence}");
+    assert!(sentence.contains("definitely failed"), "{sentence}");
 }
 
 #[test]

@@ -173,11 +173,7 @@ fn what_says_nothing_about_a_lease_is_unknown() {
     let untimed = lease(&[(0, 0, "acquire", Ok, 50, 0)]);
     assert_eq!(untimed.verdict, Verdict::Unknown, "{}", untimed.sentence);
     let backwards = lease(&[(0, 1, "acquire", Ok, -5, 2)]);
-    assert!(
-        backwards.sentence.contains("less than nothing"),
-        "{}",
-        backwards.sentence
-    );
+    assert!(backwards.sentence.contains("negative"), "{}", backwards.sentence);
     let foreign = lease(&[(0, 1, "acquire", Ok, 5, 2), (0, 3, "steal", Ok, 5, 4)]);
     assert!(foreign.sentence.contains("`steal`"), "{}", foreign.sentence);
 }

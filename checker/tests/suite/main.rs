@@ -21,3 +21,4 @@ mod released;
 mod shared_histories;
 mod support;
 mod transactions;
+mod wording;

@@ -1,5 +1,6 @@
-//! Histories of real systems with known verdicts. They lie outside the repository: `PERJURY_HISTORIES` names
-//! their folder, and without it these tests say that they are skipped.
+//! Histories of real systems with known verdicts.
+//!
+//! The histories are not in the repository. Set `PERJURY_HISTORIES` to their folder and pass `--ignored`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,15 +11,7 @@ use perjury_checker::judging::{Question, judge as judge_reading};
 use perjury_checker::models::{ModelName, ModelOptions};
 use perjury_checker::{Finding, Method, Options, Value, Verdict};
 
-fn folder(name: &str) -> Option<PathBuf> {
-    match std::env::var_os("PERJURY_HISTORIES") {
-        Some(root) => Some(Path::new(&root).join(name)),
-        None => {
-            println!("skipped: PERJURY_HISTORIES is not set");
-            None
-        }
-    }
-}
+use crate::support::recorded_histories;
 
 fn files(folder: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
@@ -94,10 +87,9 @@ fn expect(file: &Path, finding: &Finding, valid: bool) {
 }
 
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn etcd_logs_get_their_known_verdicts() {
-    let Some(folder) = folder("etcd-jepsen") else {
-        return;
-    };
+    let folder = recorded_histories("etcd-jepsen");
     let valid = [
         "002", "018", "038", "048", "056", "076", "080", "092", "098", "100", "102",
     ];
@@ -109,8 +101,9 @@ fn etcd_logs_get_their_known_verdicts() {
 }
 
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn key_value_logs_get_their_known_verdicts() {
-    let Some(folder) = folder("kv-log") else { return };
+    let folder = recorded_histories("kv-log");
     for file in files(&folder) {
         let finding = judge(&file, ModelName::KeyValue, None);
         expect(&file, &finding, file.to_string_lossy().ends_with("ok.txt"));
@@ -118,8 +111,9 @@ fn key_value_logs_get_their_known_verdicts() {
 }
 
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn knossos_fixtures_get_their_known_verdicts() {
-    let Some(folder) = folder("knossos") else { return };
+    let folder = recorded_histories("knossos");
     for (path, model, valid) in [
         ("cas-register/good", ModelName::CasRegister, true),
         ("cas-register/bad", ModelName::CasRegister, false),
@@ -156,8 +150,9 @@ fn as_recorded(file: &Path, initial: Option<Value>) -> String {
 }
 
 #[test]
+#[ignore = "needs the recorded histories in PERJURY_HISTORIES"]
 fn what_other_recorders_wrote_is_read_as_they_meant_it() {
-    let Some(folder) = folder("readers") else { return };
+    let folder = recorded_histories("readers");
     for (name, right) in [
         ("elle-cli-lines.json", "valid"),
         ("lost-value-read-as-null.jsonl", "unknown"),
@@ -183,13 +178,13 @@ fn what_other_recorders_wrote_is_read_as_they_meant_it() {
         ("test.jepsen", "history.edn"),
         ("phantom-among-many-unknown.jsonl", "invalid"),
         ("later-failed-write.edn", "--initial 0"),
-        ("pair-with-an-id.edn", "not taken apart"),
+        ("pair-with-an-id.edn", "treated as one value"),
         ("counter-with-decrements.edn", "valid"),
         ("queue-drain.edn", "valid"),
         ("fences-in-maps.edn", "invalid"),
         (
             "timeout-recorded-as-fail.edn",
-            "invalid: The recorder called a time-out a failure",
+            "invalid: The recorder logged a timeout",
         ),
         ("infinities.edn", "invalid"),
     ] {

@@ -1,6 +1,6 @@
-//! The fields of events and operation records, sorted by role. Every reader of named fields or columns goes through here.
+//! Assigns roles to the fields of events and operation records. All readers of named fields or columns use it.
 //!
-//! A field either has a role and is used, or is passed to the [`audit`], which reports it or rejects the file.
+//! A field without a role goes to the [`audit`], which lists it as unused or rejects the file.
 
 mod audit;
 mod roles;
@@ -217,9 +217,7 @@ impl<'o> Fields<'o> {
             return Err(UNCLOSED_MAP);
         }
         if matches!(name, Datum::Text(name) | Datum::Escaped(name) if name.contains(&b'\n')) {
-            return Err(ScanError::Malformed(
-                "a field's name lacks its closing quotation mark",
-            ));
+            return Err(ScanError::Malformed("a field name has no closing quotation mark"));
         }
         // This also fails if the end of the text may have cut the name short.
         scanner.peek()?;
@@ -342,7 +340,7 @@ impl<'o> Fields<'o> {
             let fields = &self.fields[1..];
             if !fields.iter().any(|field| same_name(name, &field.name)) {
                 let names: Vec<String> = fields.iter().take(20).map(|field| quote(&field.name)).collect();
-                let mend = format!("its fields are {}", names.join(", "));
+                let mend = format!("the file has the fields {}", names.join(", "));
                 return Err(FormatError::new(
                     1,
                     format!("{option}: the file has no such field"),

@@ -1,4 +1,4 @@
-//! The roles of fields, and their usual names.
+//! The roles of fields, and their default names.
 
 /// What a field holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Anomalies of appends: lost, doubled, out of order, seen late, or made up.
+//! Classifies anomalies of appends: lost, duplicated, reordered, stale or phantom elements.
 
 use super::diagnosis::{Diagnosis, WitnessContext, describe_gap};
 use crate::history::{Function, Operation, Outcome, Value};
@@ -38,9 +38,9 @@ impl<'a> WitnessContext<'a> {
             && pieces.split_text(&text) == Decomposition::None
         {
             return Some(Diagnosis::new(
-                self.attribute_to_culprit("a phantom, read"),
+                self.attribute_to_culprit("a phantom value read"),
                 format!(
-                    "{} {}, which cannot be put together from what was appended: a phantom.",
+                    "{} {}, which is not a concatenation of appended strings: a phantom value.",
                     words::name_operation(self.culprit),
                     self.describe_observation()
                 ),
@@ -68,9 +68,9 @@ impl<'a> WitnessContext<'a> {
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
             Diagnosis::new(
-                self.attribute_to_culprit("a double append, seen"),
+                self.attribute_to_culprit("a duplicated append read"),
                 format!(
-                    "{} saw {} twice, which was appended once: a double append.",
+                    "{} saw {} twice, but it was appended once: a duplicated append.",
                     words::name_operation(self.culprit),
                     words::short_value(twice)
                 ),
@@ -95,20 +95,20 @@ impl<'a> WitnessContext<'a> {
                     Some(failed) => Diagnosis::new(
                         self.attribute_to_culprit("a dirty read"),
                         format!(
-                            "{brief} saw {text}, but {} was told that it failed: a dirty read.",
+                            "{brief} saw {text}, but {} had failed: a dirty read.",
                             words::name_operation(failed)
                         ),
                     ),
                     None => Diagnosis::new(
-                        self.attribute_to_culprit("a phantom, read"),
-                        format!("{brief} saw {text}, which nobody ever appended: a phantom."),
+                        self.attribute_to_culprit("a phantom value read"),
+                        format!("{brief} saw {text}, which was never appended: a phantom value."),
                     ),
                 });
             };
             if append.invoked.index > self.culprit.returned() {
                 return Some(Diagnosis::new(
                     self.attribute_to_culprit("a read from the future"),
-                    format!("{brief} saw {text} before anyone had asked to append it."),
+                    format!("{brief} saw {text} before its append was invoked."),
                 ));
             }
         }
@@ -177,8 +177,8 @@ impl<'a> WitnessContext<'a> {
                 culprit.process
             ),
             format!(
-                "{} was acknowledged, but {} and all later reads lack {element}, although they go on to show later appends: \
-                 a lost write.",
+                "{} was acknowledged, but {element} is missing from {} and from all later reads, which do \
+                 contain later appends: a lost write.",
                 words::name_operation(append),
                 words::name_operation(culprit),
             ),
@@ -216,7 +216,8 @@ impl<'a> WitnessContext<'a> {
                 culprit.process
             ),
             format!(
-                "{} had completed{} before {} began, yet what that read returned does not contain {}: {kind}.",
+                "{} had completed{} before {} began, but the result of that read does not contain {}: \
+                 {kind}.",
                 words::name_operation(append),
                 describe_gap(append, culprit),
                 words::name_operation(culprit),
@@ -241,7 +242,8 @@ impl<'a> WitnessContext<'a> {
                     first.process, second.process
                 ),
                 format!(
-                    "{} and {} disagree about the order of the appends: neither saw what the other began with.",
+                    "{} and {} disagree about the order of the appends: neither result is a prefix of the \
+                     other.",
                     words::name_operation(first),
                     words::name_operation(second),
                 ),
@@ -265,7 +267,7 @@ impl<'a> WitnessContext<'a> {
         Some(Diagnosis::new(
             format!("{kind} (process {})", second.process),
             format!(
-                "{} did not see the last {} that {} had seen, which had completed{} before that read began: {kind}.",
+                "{} did not see the last {} seen by {}, which had completed{} before it began: {kind}.",
                 words::name_operation(second),
                 if missing == 1 {
                     "append".to_owned()
@@ -294,10 +296,10 @@ impl<'a> WitnessContext<'a> {
         let regressed = early.len() > late.len() && early.starts_with(&*late);
         (regressed && first.returned() < second.invoked.index).then(|| {
             Diagnosis::new(
-                self.attribute_to_culprit("a stale read or a lost write, found"),
+                self.attribute_to_culprit("a stale read or a lost write seen"),
                 format!(
-                    "{} had completed{} before {} began, which returned only the beginning of what the former had \
-                     returned: a stale read or a lost write.",
+                    "{} had completed{} before {} began, but the later read returned only a prefix of the \
+                     earlier result: a stale read or a lost write.",
                     words::name_operation(first),
                     describe_gap(first, second),
                     words::name_operation(second),
@@ -325,7 +327,7 @@ impl<'a> WitnessContext<'a> {
                     one.process, other.process
                 ),
                 format!(
-                    "{} had completed before {} began, yet the value has {} before {}: reordered appends.",
+                    "{} had completed before {} began, but the value has {} before {}: reordered appends.",
                     words::name_operation(one),
                     words::name_operation(other),
                     words::short_value(second),

@@ -1,4 +1,4 @@
-//! The diagnosis of a cell's witness.
+//! Classifies the violation in a cell's counterexample.
 
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Pieces;
@@ -30,7 +30,7 @@ pub(crate) fn general_diagnosis(culprit: &Operation) -> Diagnosis {
     let brief = words::name_operation(culprit);
     Diagnosis::new(
         format!("no legal order explains {brief}"),
-        format!("no order that agrees with real time explains how {brief} could complete as it did."),
+        format!("no order of the operations that respects real time explains the result of {brief}."),
     )
 }
 
@@ -147,7 +147,8 @@ impl<'a> WitnessContext<'a> {
                     culprit.process
                 ),
                 format!(
-                    "{brief} was told that the value differs from {value}, and at once that it is {value}."
+                    "{brief} failed because the value was not {value}, but reported {value} as the \
+                     current value."
                 ),
             );
         }
@@ -165,17 +166,18 @@ impl<'a> WitnessContext<'a> {
         let lie = self
             .diagnose_unwritten_value(&value)
             .or_else(|| self.diagnose_ruled_out_value(&value));
-        lie.or_else(|| self.diagnose_stale_read(&value)).unwrap_or_else(|| {
-            let found = self.describe_observation();
-            let text = words::short_value(&value);
-            Diagnosis::new(
-                format!("no legal order explains {brief}"),
-                format!(
-                    "{brief} {found}, but in no order that agrees with real time, whatever became of the operations \
-                     that never learned their outcome, is {text} the value then."
-                ),
-            )
-        })
+        lie.or_else(|| self.diagnose_stale_read(&value))
+            .unwrap_or_else(|| {
+                let found = self.describe_observation();
+                let text = words::short_value(&value);
+                Diagnosis::new(
+                    format!("no legal order explains {brief}"),
+                    format!(
+                        "{brief} {found}, but the value cannot have been {text} then in any order that \
+                     respects real time, whether or not the indeterminate operations took effect."
+                    ),
+                )
+            })
     }
 
     /// `returned 4`, or how else the culprit says what it saw.
@@ -186,7 +188,7 @@ impl<'a> WitnessContext<'a> {
             .unwrap_or_default();
         match (&self.culprit.f, self.culprit.completion.outcome) {
             (Function::Read, _) => format!("returned {value}"),
-            (_, Outcome::Fail) => format!("was told that the value was {value}"),
+            (_, Outcome::Fail) => format!("failed and saw {value}"),
             _ => format!("found {value}"),
         }
     }
@@ -217,10 +219,10 @@ impl<'a> WitnessContext<'a> {
         }
         let text = words::short_value(value);
         Some(Diagnosis::new(
-            self.attribute_to_culprit("a value that had been ruled out was found"),
+            self.attribute_to_culprit("a contradiction of a failed compare-and-set, seen"),
             format!(
-                "{} was told that the value is not {text}, yet {}, which began later, {}, although nobody wrote {text} \
-                 in between.",
+                "{} failed because the value was not {text}, but {}, which began later, {}, and {text} \
+                 was not written in between.",
                 words::name_operation(denial),
                 words::name_operation(self.culprit),
                 self.describe_observation(),
@@ -238,8 +240,8 @@ impl<'a> WitnessContext<'a> {
                 Some(Diagnosis::new(
                     format!("a lost update (processes {} and {})", one.process, other.process),
                     format!(
-                        "two compare-and-sets from {from} succeeded, to {} and to {}, although {from} was there only \
-                         once: a lost update.",
+                        "two compare-and-sets from {from} succeeded, to {} and to {}, although the value \
+                         was {from} only once: a lost update.",
                         words::short_value(&one_to),
                         words::short_value(&other_to),
                     ),
@@ -266,14 +268,14 @@ impl<'a> WitnessContext<'a> {
                 Some(failed) => Diagnosis::new(
                     self.attribute_to_culprit("a dirty read"),
                     format!(
-                        "{brief} {found}, but the only operation that ever asked to write that, {}, was told that it \
-                         failed: a dirty read.",
+                        "{brief} {found}, but the only attempt to write that value, {}, failed: a dirty \
+                         read.",
                         words::name_operation(failed)
                     ),
                 ),
                 None => Diagnosis::new(
-                    self.attribute_to_culprit("a phantom, read"),
-                    format!("{brief} {found}, which nobody ever wrote: a phantom."),
+                    self.attribute_to_culprit("a phantom value read"),
+                    format!("{brief} {found}, which was never written: a phantom value."),
                 ),
             });
         }
@@ -285,7 +287,7 @@ impl<'a> WitnessContext<'a> {
             return Some(Diagnosis::new(
                 self.attribute_to_culprit("a read from the future"),
                 format!(
-                    "{brief} {found} before anyone had asked to write it{}.",
+                    "{brief} {found} before any write of that value was invoked{}.",
                     first.unwrap_or_default()
                 ),
             ));
@@ -332,10 +334,10 @@ impl<'a> WitnessContext<'a> {
                 ("a stale read", "a stale read".to_owned())
             } else {
                 let lost = format!(
-                    "a stale read or, since nobody ever saw {}, a lost write",
+                    "a stale read or, since {} was never read, a lost write",
                     words::short_value(&new)
                 );
-                ("a stale read or a lost write, found", lost)
+                ("a stale read or a lost write seen", lost)
             };
             return Some(Diagnosis::new(
                 self.attribute_to_culprit(what),

@@ -1,9 +1,9 @@
-//! From a violation to its explanation. A method has decided the verdict; nothing here changes it.
+//! Builds the counterexample for a violation. Nothing here changes the verdict.
 //!
-//! 1. `witness.rs` shrinks the evidence to the fewest operations that are still illegal.
-//! 2. `diagnosis.rs` names the violation: a stale read, a lost write, a phantom. `appends.rs` does so for lists.
-//! 3. `orders.rs` finds the longest legal orders of those operations, and why they end.
-//! 4. `story.rs` puts it all into sentences.
+//! 1. `witness.rs` shrinks the evidence to a minimal illegal set of operations.
+//! 2. `diagnosis.rs` classifies the violation, for example as a stale read or a lost write. `appends.rs` does so for lists.
+//! 3. `orders.rs` finds the longest legal orders of those operations, and why each ends.
+//! 4. `story.rs` writes the explanation.
 
 mod appends;
 pub(super) mod diagnosis;

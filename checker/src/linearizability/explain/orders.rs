@@ -1,4 +1,4 @@
-//! The longest legal orders of a few operations, and why they cannot go on.
+//! Finds the longest legal orders of a few operations, and why they cannot be extended.
 
 use crate::history::{Operation, Outcome};
 use crate::models::Model;

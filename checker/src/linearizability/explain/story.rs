@@ -1,4 +1,4 @@
-//! A witness in words that an engineer understands in one read.
+//! Writes the explanation of a counterexample.
 
 use super::diagnosis::{Diagnosis, WitnessContext, general_diagnosis};
 use super::orders;
@@ -112,10 +112,13 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
             .filter_map(|other| Some((token(other)?, other)))
             .max_by_key(|one| one.0)?;
         (before >= given).then(|| {
-            let what = format!("a fencing token that did not rise, given to process {}", culprit.process);
+            let what = format!(
+                "a non-increasing fencing token granted to process {}",
+                culprit.process
+            );
             let sentence = format!(
-                "{} was given the token {given} after {} had been given {before}: tokens have to rise, or whoever was \
-                 only slow can still do harm.",
+                "{} received token {given} after {} had received {before}: tokens must increase, or they \
+                 cannot fence off a former holder.",
                 words::name_operation(culprit),
                 words::name_operation(earlier)
             );
@@ -138,8 +141,8 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
         match &pending[..] {
             [] => None,
             [one] => Some(format!(
-                "{} never learned its outcome; that it took effect, at any time from then on, was considered, and that \
-                 it never did.",
+                "{} has an unknown outcome; the violation holds whether it took effect at any later time \
+                 or never.",
                 words::capitalize(&named(one))
             )),
             many => {
@@ -148,8 +151,8 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
                     names.push(format!("{} more", many.len() - SHOWN_PENDING));
                 }
                 Some(format!(
-                    "{} operations never learned their outcome ({}); of each was considered that it took effect, at any \
-                     time from then on, and that it never did.",
+                    "{} operations have unknown outcomes ({}); the violation holds whether each took \
+                     effect at any later time or never.",
                     many.len(),
                     names.join(", ")
                 ))
@@ -200,25 +203,17 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
     ) -> (Witness, Option<String>) {
         shown.sort_by_key(|operation| operation.id);
         shown.dedup_by_key(|operation| operation.id);
-        let mut story: Vec<String> = shown
-            .iter()
-            .take(SHOWN_OPERATIONS)
-            .map(|operation| words::describe_operation(operation))
-            .collect();
+        let mut story = words::describe_operations(shown.iter().copied().take(SHOWN_OPERATIONS));
         if shown.len() > SHOWN_OPERATIONS {
             story.push(format!(
-                "{} more operations take part.",
-                shown.len() - SHOWN_OPERATIONS
+                "The counterexample has {}.",
+                words::count(shown.len() - SHOWN_OPERATIONS, "more operation")
             ));
         }
         let (what, sentence) = lie.map(|Diagnosis { what, sentence }| (what, sentence)).unzip();
         story.extend(sentence.map(|sentence| words::capitalize(&sentence)));
         if perhaps_idle {
-            story.push(
-                "Together these are a violation; perhaps fewer of them would be one too, which was not tried to the \
-                 end."
-                    .to_owned(),
-            );
+            story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
         }
         story.extend(culprit.and_then(|culprit| self.describe_unknown_outcomes(culprit)));
         let orders = match self.orders_mislead(&shown) {

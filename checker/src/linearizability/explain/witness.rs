@@ -1,11 +1,10 @@
-//! The fewest operations that are still illegal.
+//! Shrinks a violation to a minimal set of operations.
 //!
-//! Leaving operations out of a history is only sound if what is left over still *proves* something: a read of a
-//! value whose writer was left out is no proof. So nothing is really left out. A *kernel* is a set of operations
-//! that are taken at their word, while every other operation of the history becomes optional: it may take effect
-//! at any instant of its window, or never, and whatever it answered is ignored. Every legal order of the history
-//! is a legal order of that weaker one; hence if the kernel has none, the history has none. A kernel is minimal if
-//! weakening any one of its operations as well makes an order possible.
+//! Deleting operations from a history is unsound: a read whose write was deleted proves nothing. So operations are weakened
+//! instead. A *kernel* is a set of operations that must take effect with their recorded results. Every other operation becomes
+//! optional: it may take effect at any instant of its window, or never, and its result is ignored. Every legal order of the
+//! history is also legal for this weaker history, so if the kernel has no legal order, neither has the history. A kernel is
+//! minimal if weakening any one of its operations makes an order possible.
 
 use crate::budget::Budget;
 use crate::linearizability::Method;

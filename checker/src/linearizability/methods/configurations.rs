@@ -1,4 +1,4 @@
-//! Sets of configurations of which none can do all that another can.
+//! Sets of configurations in which none dominates another.
 
 /// One bit for each operation in flight.
 pub(crate) type Bits<const N: usize> = [u64; N];

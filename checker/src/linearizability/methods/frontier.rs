@@ -1,29 +1,28 @@
-//! The frontier: all configurations that the history so far allows, event by event. Exact for every model.
+//! The frontier method: tracks, event by event, all configurations that the history allows. Exact for every model.
 //!
-//! A *configuration* is a state, which of the operations in flight have taken effect in it, and how many of the
-//! operations that never completed were used. The history is linearizable exactly if some configuration survives
-//! all events. Effects are put off until a completion forces them (just in time); when an operation completes
-//! that has not taken effect, every order of operations in flight that ends with it is tried from every
-//! configuration. Nothing is kept of the past, so the memory follows the concurrency and not the length of the
-//! history, and the events may come while a test is running.
+//! A *configuration* consists of a model state, the in-flight operations that have taken effect, and the number of
+//! indeterminate operations used. The history is linearizable if and only if some configuration survives all events. Effects
+//! are deferred until a completion forces them (just-in-time linearization). When an operation completes without having taken
+//! effect, every order of in-flight operations that ends with it is tried from every configuration. Past events are not kept,
+//! so memory depends on the concurrency rather than the length of the history, and events can be fed in during a test.
 //!
-//! - **Greedy pure actions.** A read in flight takes effect as soon as it is legal.
-//! - **Hidden writes.** A blind write may take effect just before another one, and nobody will ever know. Once
-//!   any blind write takes effect, all others that are in flight are *free*: they have been hidden before it, or
-//!   will take effect later, as it suits. So they need not be told apart:
+//! - **Greedy pure actions.** An in-flight read takes effect as soon as it is legal.
+//! - **Hidden writes.** A blind write that takes effect just before another one is unobservable. Once any blind write takes
+//!   effect, all other in-flight blind writes become *free*: each was either hidden before it or takes effect later, as needed.
+//!   The two cases need not be distinguished:
 //!
 //! ```text
 //!  process 0   [────── write 1 ──────]           when write 2 takes effect, write 1 becomes free: it was hidden
 //!  process 1        [─ write 2 ─]                just before it, or explains a read of 1 that comes later
 //! ```
 //!
-//!   This is why a write whose outcome is unknown is of use even where its value is there already: it can hide
-//!   another.
-//! - **Dominance.** A configuration is dropped if another with the same state can do all that it can: a free
-//!   operation is worth more than one that waits or has been used, a read that is done more than one that waits,
-//!   and an operation of unknown outcome more if it has been used less.
-//! - **Symmetry.** Of operations in flight that cannot be told apart, the one that completes first goes first.
-//!   Those that never completed are counted.
+//! So an indeterminate write is useful even if the register already has its value, because it can hide another write.
+//!
+//! - **Dominance.** A configuration is dropped if another with the same state can do everything that it can. A free operation
+//!   dominates a waiting or used one, a finished read dominates a waiting one, and fewer uses of an indeterminate operation
+//!   dominate more.
+//! - **Symmetry.** Among indistinguishable in-flight operations, the one that completes first goes first. Indeterminate
+//!   operations are only counted.
 
 use super::configurations::{Bits, Configuration, ConfigurationSet, clear, has_bit, set, set_bits};
 use crate::linearizability::problem::Spec;

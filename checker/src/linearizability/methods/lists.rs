@@ -1,15 +1,14 @@
-//! Append-only lists in which every element is appended at most once, in linear time.
+//! Decides append-only lists with unique elements in linear time.
 //!
-//! A read shows the whole past: the elements of the longest list that was read are the first appends in their
-//! order, and every other read must be a prefix of it. So the order is given, up to reads of the same list, and
-//! up to appends that nobody saw, which come last.
+//! The longest read gives the order of the appends that it contains, and every other read must be a prefix of it. This fixes
+//! the whole order, except among reads of the same list and among appends that were never read, which come last.
 //!
 //! ```text
 //!  given:   append a   read [a]   append b   read [a b]   append c (acknowledged, never seen)
 //! ```
 //!
-//! It is legal exactly if it agrees with real time, that is if nothing in it completed before something that
-//! stands earlier was invoked.
+//! The order is legal if and only if it respects real time: no operation completed before an earlier one in the order was
+//! invoked.
 
 use crate::linearizability::cells::{CellEffect, CellSpec};
 use crate::linearizability::problem::{MethodResult, Op};

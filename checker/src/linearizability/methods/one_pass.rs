@@ -1,18 +1,17 @@
-//! Zones straight from the history: registers whose written values are integers, each written once.
+//! A fast path for the [`zones`](super::zones) method: registers whose writes are unique integers.
 //!
-//! The method is that of [`zones`](super::zones), for the commonest histories and without compiling them first:
-//! one pass over the operations keeps, for each value, when its write was invoked and completed, the earliest
-//! completion and the latest invocation of its reads, and nothing else. The zones are then sorted by their lower
-//! ends, and one sweep compares each with the forward zone that it stands in.
+//! It works directly on the history, without compiling it. One pass records, for each value, the invocation and completion of
+//! its write, and the earliest completion and latest invocation of its reads. The zones are then sorted by their lower ends,
+//! and one sweep compares each with the forward zone in which it starts.
 //!
-//! Where there are several keys, or several threads to share a long history, the pass only deals the operations out
-//! to their keys, sixteen bytes each; and then each key is judged on its own, close together in memory.
+//! With several keys, or with several threads on a long history, the pass only distributes the operations to their keys, at 16
+//! bytes each. Each key is then checked in contiguous memory.
 //!
-//! Where clusters are in conflict, the operations on their values are all that matters: every conflict of a
-//! prefix of the history is one of the whole history, and no other value can excuse it. So the explanation of a
-//! violation looks at these operations only, however long the history is.
+//! If clusters conflict, only the operations on their values matter: a conflict in a prefix of the history is a conflict in the
+//! whole history, and no other value can resolve it. The counterexample is built from those operations alone, however long the
+//! history is.
 //!
-//! Whatever does not fit (compare-and-sets, a value written twice, texts) is left to the general way.
+//! Keys with compare-and-sets, repeated values or strings fall back to the general path.
 
 use std::hint::select_unpredictable;
 use std::sync::Mutex;

@@ -1,9 +1,10 @@
-//! A value that was seen although no operation could have written it refutes every order, so no search is needed.
+//! Finds a read of a value that no operation can have written. This refutes every order without a search.
 
 use crate::linearizability::cells::CellSpec;
 use crate::linearizability::problem::Op;
 
-/// The first operation to complete that surely saw such a value. Appends make values that no operation names: none is found there.
+/// The first operation to complete that definitely saw such a value. Keys with appends are not checked, because appends create
+/// values that no operation names.
 pub(crate) fn find(ops: &[Op], spec: &CellSpec) -> Option<usize> {
     if !spec.pieces.is_empty() {
         return None;

@@ -1,17 +1,16 @@
-//! The frontier and the depth-first search, raced against each other within one budget.
+//! Alternates between the frontier and the depth-first search within one budget.
 //!
-//! Each is exact, and each is hopeless on histories that the other decides at once: the depth-first search finds
-//! one legal order among many, the frontier sees soonest that there is none. So they take turns. The depth-first
-//! search goes on as long as it gets further in the history; when it is stuck, the others get as many
-//! configurations as it had, and so on with ever longer turns:
+//! Both are exact, but each is very slow on some histories that the other decides at once. The search quickly finds one legal
+//! order among many, and the frontier quickly proves that there is none. The search runs while it makes progress. When it is
+//! stuck, the following methods get as many configurations as it used, and the turns grow longer:
 //!
-//! - **Refinement.** The frontier begins by treating operations of unknown outcome as inexhaustible. If not even
-//!   then there is a legal order, there is none. If the order found uses some of them more often than they are
-//!   there, only these are counted from now on; if it uses none too often, it is a legal order.
-//! - **Looking back.** If the few events before the one at which the depth-first search is stuck have no legal order
-//!   on their own, whatever the state at their beginning, the history has none.
-//! - **Beam.** A frontier that keeps only its best configurations. If one survives, there is a legal order; if
-//!   none does, that proves nothing, and the next beam is wider.
+//! - **Refinement.** The frontier starts by allowing indeterminate operations to take effect any number of times. If there is
+//!   no legal order even then, there is none. If the order that it finds overuses some of them, those are counted from then on.
+//!   If it overuses none, it is a legal order.
+//! - **Looking back.** If the last few events before the point where the search is stuck have no legal order from any starting
+//!   state, the history has none.
+//! - **Beam.** A frontier that keeps only its best configurations. If one survives, there is a legal order. If none does,
+//!   nothing is proven, and the next beam is wider.
 
 mod window;
 

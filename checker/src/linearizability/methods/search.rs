@@ -1,21 +1,18 @@
-//! Depth-first search for a legal order: exact for every model.
+//! Depth-first search for a legal order. Exact for every model.
 //!
-//! After Wing and Gong (1993) and Lowe ("Testing for linearizability", 2017), with these reductions, each of
-//! which keeps at least one legal order if there is any:
+//! It follows Wing and Gong (1993) and Lowe ("Testing for linearizability", 2017). Each of these reductions preserves at least
+//! one legal order if there is any:
 //!
-//! - **Just in time.** Effects are put off until a completion forces them. When an operation completes without
-//!   having taken effect, some sequence of operations in flight ending with it takes effect right then.
-//! - **Greedy pure actions.** A read in flight takes effect as soon as it is legal: that changes nothing for
-//!   the others and frees the read.
-//! - **Memo.** A configuration is the position in the history, the state, and which operations in flight have
-//!   taken effect; the past beyond that does not matter. It is explored once. Its size follows the concurrency
-//!   and not the length of the history. Where nothing is in flight (a quiescent cut) it is the state alone. What is
-//!   remembered of the past is forgotten when the search has got well past it, so that the memo does not grow with
-//!   the history either; should the search ever come back there, it explores once more.
-//! - **Symmetry.** Of several operations in flight with equal actions, the one that completes first goes first.
-//!   Operations that never completed are counted, not told apart.
-//! - **Dominance.** A configuration that has used up more of the never-completed operations than another that
-//!   is equal otherwise can do nothing that the other cannot.
+//! - **Just in time.** Effects are deferred until a completion forces them. When an operation completes without having taken
+//!   effect, some sequence of in-flight operations that ends with it takes effect at that point.
+//! - **Greedy pure actions.** An in-flight read takes effect as soon as it is legal, which cannot affect other operations.
+//! - **Memoisation.** A configuration consists of the position in the history, the state, and the in-flight operations that
+//!   have taken effect. Each is explored once. Its size depends on the concurrency, not on the length of the history; at a
+//!   quiescent point it is just the state. Entries far behind the search are evicted to bound memory, and are explored again if
+//!   the search backtracks that far.
+//! - **Symmetry.** Among in-flight operations with equal actions, the one that completes first goes first. Indeterminate
+//!   operations are only counted.
+//! - **Dominance.** A configuration is skipped if an otherwise equal one has used fewer indeterminate operations.
 //!
 //! ```text
 //!  process 0   [──── write 1 ────]

@@ -1,4 +1,4 @@
-//! Values of a register, and when each was written and read.
+//! A hash table from the values of a register to the times at which each was written and read.
 
 /// Positions are shifted by one, so that 0 is before everything, and are less than this.
 pub(crate) const NEVER: u32 = (1 << 31) - 1;

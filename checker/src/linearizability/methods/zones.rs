@@ -1,10 +1,10 @@
-//! Zones and chains: cells in which every value is written at most once, in O(n log n).
+//! Decides cells in which every value is written at most once, in O(n log n).
 //!
-//! After Gibbons and Korach, "Testing shared memories" (1997). Where each value has one writer, every read names
-//! the write that it saw. A write and the reads of its value form a *cluster*, and in a legal order each cluster
-//! stands in one piece, the write first. What remains is to order the clusters. With `f` the earliest completion
-//! in a cluster and `s` its latest invocation, cluster A must come before B if something in A completed before
-//! something in B was invoked, that is if `A.f < B.s`. The stretch between `f` and `s` is the cluster's *zone*:
+//! It follows Gibbons and Korach, "Testing shared memories" (1997). If each value has one writer, every read identifies its
+//! write. A write and the reads of its value form a *cluster*. In a legal order each cluster is contiguous and starts with the
+//! write, so it remains to order the clusters. Let `f` be the earliest completion in a cluster and `s` its latest invocation.
+//! Cluster A must precede B if an operation of A completed before one of B was invoked, that is, if `A.f < B.s`. The interval
+//! between `f` and `s` is the cluster's *zone*:
 //!
 //! ```text
 //!  [─ write 1 ─]                                             f < s: a forward zone. During all of it the
@@ -15,23 +15,21 @@
 //!                       s ├─┤ f                              overlaps; any one instant in it will do.
 //! ```
 //!
-//! A legal order exists exactly if no read completed before its write was invoked, no two forward zones
-//! overlap, and no backward zone lies inside a forward one (as that of 2 does in the drawing). For if the
-//! relation had a cycle, a shortest one would have length two: in a longer one, `A → B → C` without `A → C`
-//! means `A.f ≥ C.s > B.f`, and going round the cycle `f` would decrease for ever. The clusters in the order of
-//! the lower ends of their zones are then a legal order.
+//! A legal order exists if and only if no read completed before its write was invoked, no two forward zones overlap, and no
+//! backward zone lies inside a forward zone (as the zone of 2 does above). Pairs suffice because a shortest cycle has length
+//! two: in a longer one, `A → B → C` without `A → C` implies `A.f ≥ C.s > B.f`, so `f` would decrease all the way round.
+//! Sorting the clusters by the lower ends of their zones gives a legal order.
 //!
-//! **Chains.** A compare-and-set from `a` to `b` both sees `a` and writes `b`, so the cluster of `b` follows
-//! that of `a` at once. Clusters linked so are a block that stands in one piece, and the same argument applies
-//! to blocks; inside a block the order is given and only has to be compared with real time. Two successes from
-//! the same `a`, or a cycle, are violations by themselves.
+//! **Chains.** A compare-and-set from `a` to `b` reads `a` and writes `b`, so the cluster of `b` immediately follows that of
+//! `a`. Linked clusters form a contiguous block, and the same argument applies to blocks. The order within a block is fixed and
+//! only has to respect real time. Two successes from the same `a`, or a cycle, are violations in themselves.
 //!
-//! **Unknown outcomes** cost nothing. A write that never completed has taken effect exactly if its value was
-//! seen, and then completes at infinity; otherwise leaving it out loses nothing.
+//! **Indeterminate writes** add no cost. If the value was read, the write took effect and is treated as completing at infinity.
+//! Otherwise it can be ignored.
 //!
-//! **Failed compare-and-sets** that do not tell what they saw say only "not `a`". If the rest has no legal
-//! order, neither has the whole; if it has, they are fitted into the order found, and only if that fails the
-//! question goes to the search.
+//! **Failed compare-and-sets** that do not report the value they saw only assert "not `a`". If the other operations have no
+//! legal order, neither has the history. Otherwise the failures are inserted into the order that was found, and the key goes to
+//! the search only if they do not fit.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

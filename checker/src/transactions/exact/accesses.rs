@@ -1,4 +1,4 @@
-//! What each transaction read from others and what it installed, independent of any level.
+//! The versions that each transaction read and installed, independent of the isolation level.
 
 use crate::history::Outcome;
 

@@ -1,8 +1,9 @@
-//! The exact decision of a level from read committed upwards: is there a commit order that satisfies it?
+//! Decides exactly whether some commit order satisfies a level, from read committed upwards.
 //!
-//! Registers do not show the order of their versions, nor do lists for elements that were never read. `problem` builds the graph
-//! of what is known, `rules` states the level as clauses, and `solver` orders the graph or proves that impossible. `saturation` gives
-//! it a head start where the history has no times. `shrink` and `proof` turn a refutation into a few transactions and the reasons why they cannot be ordered.
+//! Reads do not reveal the version order of registers, or of list elements that were never read. `problem` builds the graph of
+//! known dependencies, `rules` expresses the level as clauses, and `solver` orders the graph or proves that no order exists.
+//! `saturation` speeds this up for histories without times. `shrink` and `proof` reduce a refutation to a few transactions and
+//! explain why they cannot be ordered.
 
 mod accesses;
 mod problem;
@@ -203,7 +204,8 @@ fn confirm(problem: &Problem, order: &Sequence) -> Decision {
         Rule::MonotonicAtomicView | Rule::ReadAtomic | Rule::Causal | Rule::ConsistentView => {
             let mut reads = (0..problem.members.len() as u32).flat_map(|member| problem.reads.get(member));
             if reads.any(|read| read.source == Source::Ambiguous) {
-                let why = "this level depends on which write a read saw, and some values were written more than once";
+                let why = "this level depends on which write a read saw, and some values were written more than \
+                 once";
                 return Decision::Open(why.to_owned());
             }
             true
@@ -213,6 +215,9 @@ fn confirm(problem: &Problem, order: &Sequence) -> Decision {
     if confirmed {
         Decision::Holds(serial)
     } else {
-        Decision::Open("the order that was found failed its replay; please report this history".to_owned())
+        Decision::Open(
+            "internal error: the order that was found failed verification; please report this history"
+                .to_owned(),
+        )
     }
 }

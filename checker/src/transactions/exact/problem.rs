@@ -1,4 +1,4 @@
-//! The graph whose nodes have to be ordered so that some transactions satisfy a level.
+//! The graph that the solver must order to show that a set of transactions satisfies a level.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

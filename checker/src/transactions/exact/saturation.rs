@@ -1,8 +1,8 @@
-//! Derives the dependencies that serializability or snapshot isolation forces, before any choice is made.
+//! Derives the dependencies that serializability or snapshot isolation forces, before the solver makes any choice.
 //!
-//! The solver is fast if it starts near a solution. Recorded times give it such a start. A history that has only sessions gets
-//! one from here. Reachability is two vectors for each node, with an entry for each session. If T read W's version, the last
-//! other writer that reaches T must precede W, and the first other writer that W reaches must follow T.
+//! The solver is fast if it starts near a solution. Recorded times provide such a start; this module provides one for histories
+//! that have only sessions. Reachability is stored as two vectors per node, with one entry per session. If T read W's version,
+//! the last other writer that reaches T must precede W, and the first other writer that W reaches must follow T.
 
 use crate::budget::Spent;
 use crate::history::Outcome;

@@ -1,9 +1,10 @@
-//! Finds a total order of a graph's nodes that satisfies clauses such as "A before B, or C before D", or proves that there is none.
+//! Finds a total order of a graph's nodes that satisfies clauses such as "A before B, or C before D", or proves that none
+//! exists.
 //!
-//! The solver always holds a topological order of the edges that it has chosen so far, and asks [`Constraints`] for a clause
-//! that this order violates. A literal of the clause is impossible if its edge would close a cycle. If several are possible, the
-//! solver decides on the one that moves the fewest nodes. If one is, it is implied. If none is, the solver learns a clause and
-//! takes decisions back, as a CDCL SAT solver does. Clauses that the order happens to satisfy cost nothing, and memory is linear.
+//! The solver maintains a topological order of the edges chosen so far, and asks [`Constraints`] for a clause that this order
+//! violates. A literal is impossible if its edge would close a cycle. If several literals are possible, the solver decides on
+//! the one that moves the fewest nodes. If one is, it is implied. If none is, the solver learns a clause and backtracks, as a
+//! CDCL SAT solver does. Clauses that the order already satisfies cost nothing, and memory is linear.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
@@ -218,7 +219,8 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Stores the negation of contradictory choices, reduced to one choice of the highest level (the first unique implication point).
+    /// Stores the negation of contradictory choices, reduced to one choice of the highest level (the first unique implication
+    /// point).
     fn learn(&mut self, conflict: &[u32]) -> Vec<Literal> {
         let with_level = |&number: &u32| (self.choices[number as usize].level, number);
         let mut blamed: BTreeSet<(u32, u32)> = conflict.iter().map(with_level).collect();

@@ -250,7 +250,7 @@ fn what_cannot_be_used_is_rejected() {
     for (file, mapping, words) in [
         (&*events, "key=nowhere", "no such field"),
         (&events, "start=value", "does not apply"),
-        (log, "key=k", "are fixed"),
+        (log, "key=k", "fixed fields"),
         (
             &events.replace(":value 1", ":value 1 :value 2"),
             "",
@@ -323,7 +323,7 @@ fn keys_in_values_have_several_spellings() {
     ] {
         for (seen, verdict) in [("2", Verdict::Valid), ("5", Verdict::Invalid)] {
             let file = before.clone() + &ok(1, "read", argument, &result.replace('N', seen));
-            expect(&file, verdict, &["keys taken out"]);
+            expect(&file, verdict, &["keys taken from"]);
         }
     }
     let keyed = ok(0, "write", "1 :key :x", "1") + &ok(0, "cas", "[:x 1 2] :key :x", "[:x 1 2]");

@@ -65,7 +65,7 @@ fn keys_in_the_values_of_lines_with_index_and_time_are_taken_out() {
     expect(
         &file,
         Verdict::Valid,
-        &["keys taken out of [key value]", "model register"],
+        &["keys taken from [key value]", "model register"],
     );
 }
 
@@ -126,11 +126,7 @@ fn what_an_operation_did_stands_in_its_completion() {
     let blind = "{:process 9, :type :invoke, :f :write, :value nil}\n".to_owned()
         + &ok(0, "write", "nil", "5")
         + &ok(1, "read", "nil", "6");
-    expect(
-        &blind,
-        Verdict::Unknown,
-        &["do not tell what they would have written"],
-    );
+    expect(&blind, Verdict::Unknown, &["the value to write is missing"]);
 }
 
 #[test]
@@ -171,7 +167,7 @@ fn keys_may_be_anything() {
     let file = ok(0, "write", "[[1 2] 5]", "[[1 2] 5]")
         + &ok(0, "write", "[[1 3] 6]", "[[1 3] 6]")
         + &ok(0, "read", "[[1 2] nil]", "[[1 2] 5]");
-    expect(&file, Verdict::Valid, &["keys taken out"]);
+    expect(&file, Verdict::Valid, &["keys taken from"]);
 }
 
 #[test]
@@ -196,7 +192,7 @@ fn events_are_put_in_order_by_their_index_or_else_by_their_time() {
         timed(process, "invoke", f, argument, from, index(from))
             + &timed(process, "ok", f, result, to, index(to))
     };
-    for (indexed, by) in [(false, "order by time"), (true, "order by index")] {
+    for (indexed, by) in [(false, "sorted by time"), (true, "sorted by index")] {
         let apart = operation(0, "write", "1", "1", 10, 20, indexed)
             + &operation(0, "write", "2", "2", 50, 60, indexed)
             + &operation(1, "read", "nil", "1", 30, 40, indexed);
@@ -219,7 +215,7 @@ fn what_has_the_same_time_may_have_overlapped() {
         + &timed(1, "ok", "read", "nil", 30, None)
         + &timed(0, "invoke", "write", "1", 10, None)
         + &timed(0, "ok", "write", "1", 20, None);
-    expect(&file, Verdict::Valid, &["order by time"]);
+    expect(&file, Verdict::Valid, &["sorted by time"]);
 }
 
 #[test]
@@ -424,7 +420,7 @@ fn a_time_out_that_was_called_a_failure_is_said_first() {
     expect(&file, Verdict::Invalid, &[]);
     let sentence = judged(&file).finding.sentence;
     assert!(
-        sentence.starts_with("The recorder called a time-out a failure"),
+        sentence.starts_with("The recorder logged a timeout"),
         "{sentence}"
     );
 }
@@ -432,7 +428,7 @@ fn a_time_out_that_was_called_a_failure_is_said_first() {
 #[test]
 fn a_value_that_was_not_taken_apart_is_named() {
     let file = ok(0, "write", "3", "3") + &ok(1, "read", "nil", "[\"id\" 3]");
-    expect(&file, Verdict::Invalid, &["[\"id\" 3]", "not taken apart"]);
+    expect(&file, Verdict::Invalid, &["[\"id\" 3]", "treated as one value"]);
 }
 
 #[test]
@@ -481,7 +477,7 @@ fn fences_in_maps_are_tokens() {
     expect(
         &file,
         Verdict::Invalid,
-        &["model fenced-lock", "the token 4", "had been given 5"],
+        &["model fenced-lock", "token 4", "had received 5"],
     );
     expect(&file.replace(":fence 4", ":fence 6"), Verdict::Valid, &[]);
 }
@@ -499,7 +495,7 @@ fn completions_alone_prove_what_holds_whenever_the_operations_began() {
         |process: &str, f: &str, value: &str| format!("{{{process}:type :ok, :f :{f}, :value {value}}}\n");
     for (process, verdict, word) in [
         ("", Verdict::Unknown, "--in-order"),
-        (":process 3, ", Verdict::Invalid, "only completions"),
+        (":process 3, ", Verdict::Invalid, "completions only"),
     ] {
         let file =
             ended(process, "write", "1") + &ended(process, "write", "2") + &ended(process, "read", "1");
@@ -528,7 +524,7 @@ fn what_has_the_same_time_is_not_told_apart_by_its_line() {
             + &timed(1, "ok", "read", "1", 30, None)
     };
     expect(&file(21), Verdict::Invalid, &["stale read"]);
-    expect(&file(20), Verdict::Unknown, &["same time", "--in-order"]);
+    expect(&file(20), Verdict::Unknown, &["same timestamp", "--in-order"]);
     let reading = open(file(20).as_bytes(), None).unwrap();
     let in_order = reading.in_order.expect("the lines may tell the order");
     let judgement = judge(&in_order, &Question::default(), &Options::default()).unwrap();

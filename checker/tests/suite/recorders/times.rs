@@ -21,7 +21,7 @@ fn times_with_a_fraction_are_seconds_from_the_first_on() {
         line(2, "ok", "write", "2", "0.75"),
     ]
     .concat();
-    expect(&file, Verdict::Valid, &["order by time"]);
+    expect(&file, Verdict::Valid, &["sorted by time"]);
     assert_eq!(
         open(file.as_bytes(), None).unwrap().history.operations[1]
             .invoked

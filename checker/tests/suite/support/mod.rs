@@ -4,6 +4,8 @@
 
 pub mod plays;
 
+use std::path::{Path, PathBuf};
+
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Event, EventKind, Function, History, Operation, Outcome, Process, Value};
 
@@ -376,4 +378,13 @@ fn legal(operation: &Operation, state: &Value, empty: bool) -> Option<Value> {
         }
         (f, _) => apply(state, f, &operation.argument),
     }
+}
+
+/// A subfolder of the recorded histories. Panics if it is missing, so that no test passes without checking anything.
+pub fn recorded_histories(name: &str) -> PathBuf {
+    let root =
+        std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES names the folder of histories");
+    let folder = Path::new(&root).join(name);
+    assert!(folder.is_dir(), "{} is not a folder", folder.display());
+    folder
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use perjury_checker::budget::Budget;
+use perjury_checker::budget::{Budget, Spent};
 use perjury_checker::transactions::{analyse_within, read};
 
 use super::stores::{Load, Store};
@@ -237,6 +237,6 @@ fn an_expired_budget_gives_unknown_whenever_it_expires() {
         .collect();
     assert!(!undecided.is_empty());
     for finding in undecided {
-        assert_eq!(finding.sentence, "Not decided: the time was up.");
+        assert_eq!(finding.sentence, format!("Not decided: {}.", Spent::Time));
     }
 }

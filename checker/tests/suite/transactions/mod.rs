@@ -9,9 +9,9 @@ mod stores;
 
 use std::collections::BTreeMap;
 
+use crate::support::Rng;
 use perjury_checker::transactions::{IsolationLevel, Level, Object, Order, Transactions, analyse};
 use perjury_checker::{Event, EventKind, Function, History, Outcome, Process, Value, Verdict};
-use crate::support::Rng;
 
 #[derive(Clone, Debug, PartialEq)]
 enum Step {

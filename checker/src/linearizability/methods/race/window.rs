@@ -1,5 +1,4 @@
-//! Looking back: a proof that there is no legal order, from the few events before the one at which the depth-first
-//! search is stuck.
+//! Refutes a history from the last few events before the point where the depth-first search is stuck.
 
 use super::{Budget, Method, Op, Race, RaceResult, Rules, SearchEvent, SearchResult, Spec, race_methods};
 
