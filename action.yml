@@ -1,42 +1,42 @@
 name: Perjury
-description: Puts a cluster under oath. Runs a test, keeps its report, and fails on a proven violation, or if nothing could be proven.
+description: Runs a Jepsen-style consistency test and uploads its report. Fails on a violation or an inconclusive run.
 inputs:
   command:
-    description: What to run, test, hunt, matrix or merge.
+    description: The subcommand to run (test, hunt, matrix or merge).
     default: test
   arguments:
-    description: The options of the command, as on a command line without quotes.
+    description: The subcommand's options, separated by spaces. Quoting is not supported.
     default: --nemesis partition,kill --time-limit 30s
   store:
-    description: The folder that runs are kept in.
+    description: The directory in which runs are stored.
     default: results/runs
   artifact:
-    description: The name of the artifact that the runs are uploaded as.
+    description: The name of the artifact that contains the stored runs.
     default: perjury
 outputs:
   exit-code:
-    description: The exit code of perjury. 0 valid, 1 a proven violation, 2 unknown, 254 wrong usage, 255 the harness failed.
+    description: The exit code of perjury. 0 valid, 1 violation, 2 inconclusive, 254 usage error, 255 harness error.
     value: ${{ steps.run.outputs.exit-code }}
 runs:
   using: composite
   steps:
-    - name: Name the program
+    - name: Compute the cache key
       id: program
       shell: bash
       run: |
         cd "$GITHUB_ACTION_PATH"
-        # Only the crates count: with `uses: ./`, this directory also holds downloaded shards and stored runs.
+        # Hash only the crates: with `uses: ./`, this directory also holds downloaded shards and stored runs.
         crates=$(sed -n 's/^members = //p' Cargo.toml | tr -d '[]",')
         sources=$(find Cargo.toml Cargo.lock $crates -type f ! -name '*.md' \( -name 'Cargo.*' -o -path '*/src/*' -o -path '*/assets/*' -o -path '*/templates/*' -o -path '*/schemas/*' \) \
           ! -path 'results/runs/*' -print0 | LC_ALL=C sort -z | xargs -0 cat | git hash-object --stdin)
         echo "folder=$RUNNER_TEMP/perjury-$sources" >> "$GITHUB_OUTPUT"
         echo "key=perjury-$RUNNER_OS-$RUNNER_ARCH-$sources" >> "$GITHUB_OUTPUT"
-    - name: Keep the program for later jobs
+    - name: Cache the binary
       uses: actions/cache@v6
       with:
         path: ${{ steps.program.outputs.folder }}
         key: ${{ steps.program.outputs.key }}
-    - name: Take the released program, or build it
+    - name: Download or build the binary
       shell: bash
       env:
         PERJURY_PROGRAM: ${{ steps.program.outputs.folder }}
@@ -51,12 +51,12 @@ runs:
         PERJURY_ARGUMENTS: ${{ inputs.arguments }}
         PERJURY_STORE: ${{ inputs.store }}
       run: |
-        set -f # the options are split into words, but never taken for patterns of file names
+        set -f # split the options into words, but do not expand globs
         code=0
         "$PERJURY_PROGRAM/perjury" "$PERJURY_COMMAND" $PERJURY_ARGUMENTS || code=$?
         echo "exit-code=$code" >> "$GITHUB_OUTPUT"
         exit "$code"
-    - name: Keep the runs
+    - name: Upload the runs
       if: ${{ always() }}
       uses: actions/upload-artifact@v7
       with:

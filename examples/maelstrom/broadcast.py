@@ -1,4 +1,4 @@
-"""A node for Maelstrom's workload `broadcast` that tells each neighbour once. Under a partition it loses messages."""
+"""A node for Maelstrom's `broadcast` workload. It sends each message once, so a partition loses messages."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ messages: set[int] = set()
 
 
 def send(dest: str, body: dict[str, Any]) -> None:
-    """Sends a message: one line on standard output."""
+    """Writes a message to standard output as one line."""
     print(json.dumps({"src": node_id, "dest": dest, "body": body}), flush=True)
 
 

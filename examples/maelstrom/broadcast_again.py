@@ -1,4 +1,4 @@
-"""The same node, but it tells each neighbour again until that one has answered, and keeps what it knows on disk."""
+"""A `broadcast` node that retransmits each message until it is acknowledged, and stores its messages on disk."""
 
 import json
 import os
@@ -17,12 +17,12 @@ disk = pathlib.Path(os.environ["PERJURY_DATA"]) / "messages"
 
 
 def send(dest: str, body: dict[str, Any]) -> None:
-    """Sends a message: one line on standard output."""
+    """Writes a message to standard output as one line."""
     print(json.dumps({"src": node_id, "dest": dest, "body": body}), flush=True)
 
 
 def learn(new: set[int], source: str) -> None:
-    """Keeps messages, and has all neighbours told but the one that they came from."""
+    """Stores new messages and queues them for every neighbour except the sender."""
     new -= messages
     if new:
         with disk.open("a") as log:
@@ -34,7 +34,7 @@ def learn(new: set[int], source: str) -> None:
 
 
 def tell() -> None:
-    """Tells neighbours what they have not answered yet, ten times a second."""
+    """Retransmits unacknowledged messages ten times a second."""
     while True:
         time.sleep(0.1)
         with lock:
@@ -56,7 +56,7 @@ for line in sys.stdin:
                     messages = {int(message) for message in disk.read_text().split()}
             case "topology":
                 neighbours = body["topology"][node_id]
-                # After a crash, neighbours may lack what this node knew.
+                # After a crash, neighbours may be missing messages that this node stored.
                 unanswered = {neighbour: set(messages) for neighbour in neighbours}
             case "read":
                 reply["messages"] = sorted(messages)

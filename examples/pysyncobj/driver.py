@@ -1,6 +1,6 @@
-"""Carries out what Perjury's clients do: a JSON object a line comes in, a JSON object a line goes out.
+"""A driver for node.py. It exchanges JSON Lines with Perjury over standard input and output.
 
-An answer is "ok" if it happened, "fail" only if it surely did not, and "info" if nobody knows.
+A response is "ok" if the operation took effect, "fail" only if it definitely did not, and "info" otherwise.
 """
 
 import json
@@ -14,7 +14,7 @@ print(json.dumps({"hello": 1, "ops": ["read", "append"]}), flush=True)
 
 
 def carry_out(operation: dict[str, Any]) -> dict[str, Any]:
-    """Asks the node, and says what came of it."""
+    """Sends an operation to its node and returns the outcome."""
     host, port = hello["nodes"][operation["node"]]["client"].rsplit(":", 1)
     try:
         node = socket.create_connection((host, int(port)), operation["timeout_ms"] / 1000)
@@ -26,12 +26,12 @@ def carry_out(operation: dict[str, Any]) -> dict[str, Any]:
             print(json.dumps(call), file=lines, flush=True)
             answer = json.loads(lines.readline())
     except (OSError, ValueError) as error:
-        return {"info": str(error)}  # It may have happened, or happen later.
+        return {"info": str(error)}  # Indeterminate: it may have taken effect, or may do so later.
     return {"info": answer["error"]} if isinstance(answer, dict) else {"ok": True, "value": answer}
 
 
 def answer(operation: dict[str, Any]) -> None:
-    """Carries an operation out and answers; many do so at once."""
+    """Executes an operation and writes its response. Each call runs in its own thread."""
     print(json.dumps({"id": operation["id"], **carry_out(operation)}) + "\n", end="", flush=True)
 
 

@@ -1,8 +1,8 @@
-"""A node of a replicated store of lists, for which PySyncObj does the work.
+"""A node of a list store that PySyncObj replicates.
 
     node.py LISTEN RAFT_LISTEN RAFT_ADDRESS OTHERS DATA
 
-Clients send a line, ["append", "k0", 7] or ["read", "k0"], and get one: what the call returned, or {"error": ...}.
+A request is one line, ["append", "k0", 7] or ["read", "k0"]. The response is the result, or {"error": ...}.
 """
 
 import json
@@ -16,7 +16,7 @@ listen, raft_listen, raft_address, others, data = sys.argv[1:]
 
 
 class Store(SyncObj):
-    """Lists by their keys, the same at every node."""
+    """The replicated state: one list for each key."""
 
     def __init__(self) -> None:
         self.lists: dict[str, list[Any]] = {}
@@ -30,7 +30,7 @@ class Store(SyncObj):
 
     @replicated
     def read(self, key: str) -> list[Any]:
-        """The list. This goes through the log too, so that it sees everything that was acknowledged before."""
+        """Returns a list. Reads go through the log too, so they observe every acknowledged append."""
         return list(self.lists.get(key, []))
 
 

@@ -1,4 +1,4 @@
-# A hunt in 16 jobs. Copy it to .github/workflows/. In another repository, name the one that holds Perjury in place of ./
+# A hunt in 16 jobs. Copy it to .github/workflows/. Outside Perjury's repository, replace ./ with OWNER/REPOSITORY@REF.
 name: sharded hunt
 on: workflow_dispatch
 permissions:
@@ -16,7 +16,7 @@ jobs:
       - uses: ./
         with:
           command: hunt
-          # Each run of the workflow has a million seeds of its own.
+          # Each workflow run gets its own range of a million seeds.
           arguments: --runs 100000 --seed ${{ github.run_number }}000000 --shard ${{ matrix.shard }}/${{ strategy.job-total }}
           artifact: shard-${{ matrix.shard }}-attempt-${{ github.run_attempt }}
   merge:

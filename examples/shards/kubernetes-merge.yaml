@@ -1,4 +1,4 @@
-# Joins the results of kubernetes.yaml; `kubectl logs job/perjury-merge` shows the summary.
+# Merges the results of kubernetes.yaml; `kubectl logs job/perjury-merge` shows the summary.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-# A hunt in 16 pods. When all have ended, kubernetes-merge.yaml joins their results.
+# A hunt in 16 pods. When all have finished, kubernetes-merge.yaml merges their results.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -20,7 +20,7 @@ spec:
   backoffLimitPerIndex: 2
   podFailurePolicy:
     rules:
-      # A violation or a wrong option would be the same in another attempt.
+      # Do not retry a violation or a usage error: both are deterministic.
       - action: FailIndex
         onExitCodes:
           operator: In

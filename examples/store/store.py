@@ -1,11 +1,11 @@
-"""A small replicated key-value store, with a mistake in it that tests find.
+"""A small replicated key-value store, with a bug that the tutorial detects and fixes.
 
     GET /kv/KEY        the value, or 404
     PUT /kv/KEY        stores the body
     GET /health        200
 
-The first node that is up is the primary. It answers everybody, and copies each write to the others before it says yes;
-all other nodes pass requests on to it.
+The first node that is up is the primary. It serves every request, and replicates each write before it acknowledges it.
+The other nodes forward requests to it.
 """
 
 import argparse
@@ -17,7 +17,7 @@ import urllib.parse
 
 
 class Store:
-    """The values of one node, and the way to the others."""
+    """The state of one node and the addresses of its peers."""
 
     def __init__(self, me: str, peers: list[str], file: pathlib.Path) -> None:
         self.me = me
@@ -31,24 +31,24 @@ class Store:
                 self.values[key] = value
 
     def keep(self, key: str, value: str) -> None:
-        """Stores a value here, where it outlives the process."""
+        """Stores a value in memory and appends it to the log."""
         self.values[key] = value
         with self.file.open("a") as log:
             log.write(f"{key} {value}\n")
 
     def carry_out(self, method: str, key: str, value: str) -> tuple[int, str]:
-        """Carries a request out here or at the primary: the first node that is up."""
+        """Executes a request if this node is the primary, and forwards it otherwise."""
         for peer in self.peers:
             if peer == self.me:
                 return self.lead(method, key, value)
             try:
                 return ask(peer, method, f"/kv/{key}", value)
             except ConnectionRefusedError:
-                continue  # It is down: the next one is the primary.
-        return 503, "nobody is up"
+                continue  # That node is down, so the next one is the primary.
+        return 503, "no node is up"
 
     def lead(self, method: str, key: str, value: str) -> tuple[int, str]:
-        """What the primary does."""
+        """Executes a request as the primary."""
         with self.lock:
             if method == "GET":
                 return (200, self.values[key]) if key in self.values else (404, "")
@@ -58,7 +58,7 @@ class Store:
                     try:
                         ask(peer, "PUT", f"/copy/{key}", value)
                     except ConnectionRefusedError:
-                        continue  # It is down, and misses this write.
+                        continue  # That node is down and misses this write.
             return 200, ""
 
 
@@ -74,19 +74,19 @@ def ask(peer: str, method: str, path: str, body: str) -> tuple[int, str]:
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Requests of clients and of other nodes."""
+    """Handles requests from clients and from other nodes."""
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     store: Store
 
     def answer(self) -> None:
-        """Answers any request."""
+        """Routes a request and sends the response."""
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         _, kind, *rest = urllib.parse.unquote(self.path).split("/", 2)
         key = rest[0] if rest else ""
         if kind == "health":
-            status, text = 200, "well"
+            status, text = 200, "ok"
         elif kind == "copy":
             self.store.keep(key, body)
             status, text = 200, ""
@@ -100,19 +100,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
     do_GET = do_PUT = answer
 
     def log_message(self, format: str, *args: object) -> None:
-        """Says nothing about requests."""
+        """Disables the access log."""
 
 
 def main() -> None:
     """Runs a node until it is killed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--listen", required=True, help="HOST:PORT")
-    parser.add_argument("--me", required=True, help="how the others call this node")
-    parser.add_argument("--peers", required=True, help="all nodes, by commas")
-    parser.add_argument("--data", required=True, type=pathlib.Path, help="a directory")
+    parser.add_argument("--me", required=True, help="this node's address in --peers")
+    parser.add_argument("--peers", required=True, help="the addresses of all nodes, comma-separated")
+    parser.add_argument("--data", required=True, type=pathlib.Path, help="the data directory")
     options = parser.parse_args()
     Handler.store = Store(options.me, options.peers.split(","), options.data / "values")
     host, _, port = options.listen.partition(":")
+    http.server.ThreadingHTTPServer.request_queue_size = 128  # The default of 5 drops concurrent connections.
     http.server.ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
 
 
