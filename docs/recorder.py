@@ -1,4 +1,4 @@
-"""Records what five threads do to a store, as perjury reads it."""
+"""Records the operations of five client threads as a history for `perjury check`."""
 
 import itertools
 import json
@@ -10,14 +10,14 @@ store, lock = {}, threading.Lock()
 indexes, processes, began = itertools.count(), itertools.count(), time.monotonic_ns()
 
 
-def request(f, key, value):  # put your client in place of this dictionary
+def request(f, key, value):  # replace this dictionary with your client
     if f == "write":
         store[key] = value
     return store.get(key)
 
 
 def record(process, type, f, key, value):
-    with lock:  # one place, one order
+    with lock:  # one lock gives all events a total order
         index = next(indexes)
         event = {"perjury": 1} if index == 0 else {}
         event |= {"index": index, "time": time.monotonic_ns() - began, "process": process}
@@ -32,7 +32,7 @@ def client():
         record(process, "invoke", f, key, value)
         try:
             record(process, "ok", f, key, request(f, key, value))
-        except OSError:  # perhaps it happened, perhaps not: the process goes on under a new number
+        except OSError:  # indeterminate: continue as a new process
             record(process, "info", f, key, None)
             process = next(processes)
 

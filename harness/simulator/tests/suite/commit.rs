@@ -54,7 +54,7 @@ fn a_swarm_run_is_the_same_every_time() {
     }
 }
 
-/// Prints the table of `docs/commit.md`, which tells the command.
+/// Prints the costs of each scheme. `docs/reference/measurements.md` has the command and part of the table.
 #[test]
 #[ignore = "a measurement, which takes minutes"]
 fn what_the_schemes_cost_and_that_only_the_textbook_breaks_its_promises() {
