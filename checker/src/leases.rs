@@ -10,7 +10,7 @@
 //!              │                  ├──── holds it for certain ────┤
 //!              └───────────────────── 100 ms ────────────────────┘
 //!  process 1                              [─ acquire 100 ms ─]
-//!                                                            ├── holds it, too: broken
+//!                                                            ├── also holds it: a violation
 //! ```
 //!
 //! The history is invalid if and only if two processes definitely hold a lease at the same time. This does not depend on when,

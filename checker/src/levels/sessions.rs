@@ -16,7 +16,7 @@
 //!
 //! ```text
 //!  process 0   [─ write 1 ─] [─ write 2 ─]
-//!  process 1                               [─ read 2 ─] [─ read 1 ─]     monotonic writes are broken
+//!  process 1                               [─ read 2 ─] [─ read 1 ─]     violates monotonic writes
 //! ```
 
 use std::collections::BTreeMap;

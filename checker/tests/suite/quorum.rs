@@ -354,7 +354,7 @@ fn a_node_that_is_no_replica_is_told_as_a_stand_in() {
     let found = evidence(&bad, Promise::Regular).expect("quorums are told");
     let story = &found.witnesses[0].story;
     let told = "Of its replicas n1, n2 and n3, n2 (version 2.n1) and n3 (version 2.n1) stored it; n5 (version 2.n1), which \
-                is none of them, was counted in place of n1; 3 were needed.";
+                is not a replica, was counted in place of n1; 3 were needed.";
     assert!(story.iter().any(|line| line == told), "{story:#?}");
 }
 
@@ -382,10 +382,10 @@ fn a_read_that_went_back_behind_what_its_process_knew_is_the_one_that_lied() {
     let own = asked(&[write(3, 1), write(4, 2), read(4, 1), read(4, 2)]);
     let other = asked(&[write(3, 1), write(3, 2), read(4, 2), read(4, 1)]);
 
-    let said = "The read of x by process 4 returned 1, though the same process had written 2 before, and saw 2 again \
+    let said = "The read of x by process 4 returned 1, although the same process had written 2 before, and saw 2 again \
                 afterwards.";
     assert_eq!(own, (Some(2), said.to_owned()));
-    let said = "The read of x by process 4 returned 1, though the same process had seen 2 before, which process 3 wrote after \
+    let said = "The read of x by process 4 returned 1, although the same process had seen 2 before, which process 3 wrote after \
                 it.";
     assert_eq!(other, (Some(3), said.to_owned()));
 }
