@@ -58,7 +58,7 @@
       for (const row of rows) row.classList.toggle("off-node", !all && row.cells[1].textContent !== chooser.value);
     });
     const label = document.createElement("label");
-    label.append("Lines of ", chooser);
+    label.append("Node ", chooser);
     filter.append(label);
     filter.hidden = false;
   }

@@ -36,7 +36,7 @@
   const shown = Object.assign(document.createElement("span"), { className: "found" });
   shown.setAttribute("role", "status");
   const label = document.createElement("label");
-  label.append("Show those with ", words);
+  label.append("Filter ", words);
   controls.prepend(label, shown);
   words.addEventListener("input", () => {
     const wanted = words.value.toLowerCase().split(/\s+/).filter(Boolean);

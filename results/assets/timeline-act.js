@@ -33,7 +33,7 @@ const explain = () => {
   panel.replaceChildren();
   if (selected < 0) {
     panel.append(make("h3", { textContent: "Select an operation" }),
-      make("p", { textContent: "Click one, or press , and . to go through them. Click the timeline and turn the wheel to zoom; drag to move; drag with Shift to filter the page to a span of time; ? shows all keys." }));
+      make("p", { textContent: "Click an operation, or step through them with the comma and full stop keys. Click the timeline, then scroll to zoom. Drag to pan; Shift-drag to filter the page to an interval. Press ? for all shortcuts." }));
     return;
   }
   const i = selected;
@@ -41,21 +41,21 @@ const explain = () => {
   const role = inWitness.get(ops.id[i]);
   const list = make("dl", {},
     ...line("outcome", OUTCOMES[ops.o[i]]),
-    ...line("asked", data.strings[ops.a[i]]),
+    ...line("request", data.strings[ops.a[i]]),
     ...line("key", key),
     ...line("result", data.strings[ops.r[i]]),
     ...line("client", String(ops.p[i])),
     ...line("node", ops.n[i] < 0 ? "–" : data.nodes[ops.n[i]]),
     ...line("invoked", seconds(ops.t[i], 6)),
     ...line("returned", ops.d[i] < 0 ? "never" : seconds(ops.t[i] + ops.d[i], 6)),
-    ...line("took", ops.d[i] < 0 ? "–" : `${(ops.d[i] / 1000).toFixed(2)} ms`));
+    ...line("latency", ops.d[i] < 0 || data.untimed ? "–" : `${(ops.d[i] / 1000).toFixed(2)} ms`));
   const active = data.faults.filter((fault) => fault.from <= ops.t[i] + Math.max(0, ops.d[i]) && (fault.to ?? end) >= ops.t[i]);
   const seen = data.views.filter((one) => one.t <= ops.t[i]).pop();
   if (led) list.append(...line("leader", seen?.term ? `${seen.leader}, term ${seen.term}` : seen?.leader ?? "–"));
   list.append(
     ...line("faults", active.length ? active.map((fault) => fault.text).join("; ") : "none"));
   panel.append(make("h3", { textContent: `#${ops.id[i]} ${data.strings[ops.a[i]]} ${data.strings[ops.r[i]]}` }), list);
-  if (role) panel.append(make("p", { textContent: role === "lie" ? "▼ This is the operation that lied." : "It is part of a witness." }));
+  if (role) panel.append(make("p", { textContent: role === "lie" ? "▼ This operation's result violates the model." : "This operation is part of a counterexample." }));
 };
 const select = (i, bring = false) => {
   selected = i;
@@ -179,10 +179,10 @@ overview.addEventListener("pointermove", (event) => { if (event.buttons) jumpTo(
 
 const help = make("dialog");
 help.setAttribute("aria-label", "Keys");
-const keys = [["← →", "move"], ["+ −", "zoom"], ["0", "the whole run"], [", .", "operation, or message, before and after"],
+const keys = [["← →", "pan"], ["+ −", "zoom"], ["0", "show the whole run"], [", .", "previous, next operation or message"],
   ["n p", "next, previous anomaly"], ["k", "lanes by client or by key"], ["o", "real time or order of events"],
-  ["/", "search"], ["s", "filter the page to the span in view"], ["Esc", "select nothing"], ["?", "these keys"]];
-help.append(make("h2", { textContent: "Keys of the timeline" }),
+  ["/", "search"], ["s", "filter the page to the visible interval"], ["Esc", "clear the selection"], ["?", "show this help"]];
+help.append(make("h2", { textContent: "Keyboard shortcuts" }),
   make("table", {}, make("tbody", {}, ...keys.map(([key, does]) => make("tr", {},
     make("th", { scope: "row" }, ...key.split(" ").flatMap((one) => [make("kbd", { textContent: one }), " "])),
     make("td", { textContent: does }))))),
@@ -227,10 +227,10 @@ const begin = () => {
       make("label", {}, "Lanes ", lanesBy), make("label", {}, "Axis ", axisOf),
       button("−", "Zoom out", () => zoom(1.6)), button("+", "Zoom in", () => zoom(0.6)),
       button("Whole run", "Show the whole run", fit),
-      button("Filter to this", "Filter the page to the span in view (s)", selectView),
+      button("Filter to view", "Filter the page to the visible interval (s)", selectView),
       ...(anomalies.length ? [button("Previous anomaly", "Previous anomaly (p)", () => jump(-1)), button("Next anomaly", "Next anomaly (n)", () => jump(1))] : []),
       make("label", {}, "Find ", search), found,
-      button("?", "Show all keys", () => help.showModal())),
+      button("?", "Show keyboard shortcuts", () => help.showModal())),
     stage, panel, help);
   document.body.append(spanBar);
   app.hidden = false;

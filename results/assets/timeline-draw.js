@@ -8,7 +8,7 @@ const redraw = () => {
   requestAnimationFrame(() => { scheduled = false; draw(); });
 };
 
-const seconds = (time, digits) => `${(time / 1e6).toFixed(digits)} s`;
+const seconds = (time, digits) => (data.untimed ? `event ${Math.round(time)}` : `${(time / 1e6).toFixed(digits)} s`);
 
 const clipText = (pen, text, left, right, baseline) => {
   const room = right - left;

@@ -11,7 +11,7 @@ const TABLED_MESSAGES = 200;
 const postCanvas = make("canvas", { tabIndex: 0 });
 postCanvas.setAttribute("role", "application");
 postCanvas.setAttribute("aria-label",
-  "Messages between nodes over time. Arrow keys move, plus and minus zoom, comma and full stop select the message before and after; the table below has the same in words.");
+  "Messages between nodes over time. Arrow keys pan, plus and minus zoom, comma and full stop select the previous and next message. The table below has the same information.");
 const postPanel = make("div", { className: "details", tabIndex: 0 });
 postPanel.setAttribute("aria-live", "polite");
 postPanel.setAttribute("role", "region");
@@ -28,12 +28,12 @@ const postTable = make("tbody");
 const postNote = make("p", { className: "note" });
 const postRows = make("details", {}, make("summary", { textContent: "The messages in view as a table" }),
   scrolled("Messages in view, can be scrolled", make("table", {},
-    make("thead", {}, make("tr", {}, ...["sent", "from", "to", "kind", "what became of it", "under way for"].map((text) =>
+    make("thead", {}, make("tr", {}, ...["sent", "from", "to", "kind", "outcome", "latency"].map((text) =>
       make("th", { scope: "col", textContent: text })))),
     postTable)), postNote);
 const kindOf = make("select", {}, option("", "all kinds"));
 const nodeOf = make("select", {}, option("", "all nodes"));
-const fateOf = make("select", {}, option("", "whatever became of them"), option("odd", "all but delivered"),
+const fateOf = make("select", {}, option("", "all outcomes"), option("odd", "all but delivered"),
   ...FATES.map((fate, place) => option(String(place), fate)));
 
 let postHeight = 100, postRow = 40, postSelected = -1, postVisible = [];
@@ -183,7 +183,7 @@ const drawMessages = () => {
   for (const i of postVisible) counts[post.f[i]]++;
   const parts = FATES.map((fate, place) => (counts[place] ? `${counts[place]} ${fate}` : "")).filter(Boolean);
   const text = `${postVisible.length} in view${parts.length ? `: ${parts.join(", ")}` : ""}`;
-  const hint = crowded ? " (too many to draw those that arrived: zoom in, or filter)" : "";
+  const hint = crowded ? " (too many to draw the delivered ones: zoom in or filter)" : "";
   if (postStatus.textContent !== text + hint) postStatus.textContent = text + hint;
   tableSoon();
 };
@@ -197,7 +197,7 @@ const tableSoon = () => {
       ...[seconds(post.t[i], 6), data.cluster[post.a[i] - 1], data.cluster[post.b[i] - 1], post.kinds[post.k[i]], FATES[post.f[i]], underWay(i)]
         .map((textContent) => make("td", { textContent })))));
     const more = postVisible.length - TABLED_MESSAGES;
-    postNote.textContent = more > 0 ? `${more} more are in view: zoom in, or filter.` : "";
+    postNote.textContent = more > 0 ? `${more} more in view: zoom in or filter.` : "";
   }, 120);
 };
 
@@ -206,7 +206,7 @@ const explainMessage = () => {
   const i = postSelected;
   if (i < 0) {
     postPanel.append(make("h3", { textContent: "Select a message" }),
-      make("p", { textContent: "Click one, or press , and . to go through those in view. The diagram moves with the timeline: wheel, drag, + and −." }));
+      make("p", { textContent: "Click a message, or step through them with the comma and full stop keys. The diagram pans and zooms together with the timeline." }));
     return;
   }
   postPanel.append(make("h3", { textContent: told(i) }), make("dl", {},
@@ -215,8 +215,8 @@ const explainMessage = () => {
     ...line("to", data.cluster[post.b[i] - 1]),
     ...line("sent", seconds(post.t[i], 6)),
     ...line("arrived", post.d[i] < 0 ? "never" : seconds(post.t[i] + post.d[i], 6)),
-    ...line("took", underWay(i)),
-    ...line("became", post.f[i] === 3 ? "a second copy" : FATES[post.f[i]])));
+    ...line("latency", underWay(i)),
+    ...line("outcome", FATES[post.f[i]])));
 };
 const selectMessage = (i) => {
   postSelected = i;

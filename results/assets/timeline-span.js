@@ -49,8 +49,8 @@ const measure = () => {
   const broken = data.faults.filter((fault) => fault.from <= to && (fault.to ?? end) >= from).length;
   return [
     `${whole ? "" : "about "}${counts.map((count, outcome) => `${Math.round(count)} ${OUTCOMES[outcome]}`).join(", ")}`,
-    `${(counts[0] / length).toFixed(1)} ok/s`,
-    ...(latencies.length ? [`median ${quantile(0.5)}, 95 % ${quantile(0.95)}, 99 % ${quantile(0.99)}, max ${quantile(1)}`] : []),
+    ...(data.untimed ? [] : [`${(counts[0] / length).toFixed(1)} ok/s`]),
+    ...(latencies.length && !data.untimed ? [`median ${quantile(0.5)}, 95 % ${quantile(0.95)}, 99 % ${quantile(0.99)}, max ${quantile(1)}`] : []),
     broken === 1 ? "1 fault" : `${broken} faults`,
   ].join(" · ");
 };
@@ -101,7 +101,7 @@ const clearSpan = () => {
   applySpan();
 };
 const selectView = () => selectSpan(unwarp(view.from), unwarp(view.to));
-spanBar.append(make("strong", { textContent: "Only this span" }), spanText, button("Whole run again", "Show all of the run again (Esc)", clearSpan));
+spanBar.append(make("strong", { textContent: "Filtered to" }), spanText, button("Clear filter", "Show the whole run (Esc)", clearSpan));
 
 // Dragging over a chart selects a span as well.
 for (const chart of document.querySelectorAll("svg.chart")) {

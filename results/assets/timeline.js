@@ -26,7 +26,7 @@ const button = (text, title, act) => {
 };
 const option = (value, text) => make("option", { value, textContent: text });
 const lanesBy = make("select", {}, option("clients", "by client"), option("keys", "by key"));
-const axisOf = make("select", {}, option("time", "real time"), option("order", "order of events"));
+const axisOf = make("select", {}, option("time", data.untimed ? "event index" : "real time"), option("order", "order of events"));
 const search = make("input", { type: "search", placeholder: "x, 42, client 3, n2, timeout …" });
 const found = make("span", { className: "found" });
 found.setAttribute("role", "status");
@@ -35,7 +35,7 @@ overview.setAttribute("aria-hidden", "true");
 const canvas = make("canvas", { tabIndex: 0 });
 canvas.setAttribute("role", "application");
 canvas.setAttribute("aria-label",
-  "Timeline of operations. Arrow keys move, plus and minus zoom, comma and full stop select the operation before and after, n the next anomaly, question mark shows all keys.");
+  "Timeline of operations. Arrow keys pan, plus and minus zoom, comma and full stop select the previous and next operation, n jumps to the next anomaly, and question mark lists all shortcuts.");
 const panel = make("div", { className: "details" });
 panel.setAttribute("aria-live", "polite");
 panel.setAttribute("role", "region");

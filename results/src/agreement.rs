@@ -1,61 +1,61 @@
-//! An agreement of generals as it is kept with a run: who told whom what, and what each made of it.
+//! The stored record of a Byzantine generals test: the messages that were sent, and each general's decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use perjury_nemesis::generals::{MessageKind, Order, ReportedMessage};
 use perjury_nemesis::Node;
+use perjury_nemesis::generals::{MessageKind, Order, ReportedMessage};
 use serde::{Deserialize, Serialize};
 
 use crate::words;
 
-/// `agreement.json`: how many agreements were tried, and one of them whole: the smallest that broke a promise, or one that
-/// held against traitors.
+/// `agreement.json`: statistics of all agreements that ran, and one agreement in full. That one is the smallest that
+/// violated a condition or, if none did, one that held despite traitors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgreementRecord {
-    /// The schema's number.
+    /// The schema version.
     pub schema: u32,
-    /// How the generals speak.
+    /// Whether messages are oral or signed.
     pub messages: MessageKind,
-    /// How many traitors the protocol is set up to bear.
+    /// The number of traitors that the protocol is configured to tolerate.
     pub bears: usize,
     /// The commander.
     pub commander: Node,
-    /// The order that the commander is to give.
+    /// The commander's input.
     pub order: Order,
     /// The traitors.
     pub traitors: BTreeSet<Node>,
-    /// How the traitors lie; none if everything that they can say was tried.
+    /// The traitors' strategy; `None` if their messages were enumerated exhaustively.
     pub strategy: Option<String>,
-    /// Everything that was said.
+    /// All messages of the agreement.
     pub told: Vec<ReportedMessage>,
-    /// The decision of each loyal lieutenant; none for one who waits for ever.
+    /// The decision of each loyal lieutenant; `None` if the lieutenant never decides.
     pub decisions: BTreeMap<Node, Option<Order>>,
-    /// The extent of the whole campaign.
+    /// Statistics of all agreements in the test.
     pub tried: TriedRecord,
 }
 
-/// The extent of a campaign of agreements.
+/// Statistics of the agreements that a test ran.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TriedRecord {
-    /// Agreements.
+    /// The number of agreements.
     pub agreements: u64,
-    /// Of these, those in which everything that the traitors can say was tried, one after the other.
+    /// How many of them came from an exhaustive enumeration of the traitors' messages.
     pub exhausted: u64,
-    /// Those that broke a promise.
+    /// How many of them violated a condition.
     pub failed: u64,
-    /// Lies, silence in place of a message included.
+    /// The number of false or omitted messages.
     pub lies: u64,
-    /// Strategy → agreements in which traitors followed it.
+    /// The number of agreements by traitor strategy.
     pub strategies: BTreeMap<String, u64>,
 }
 
 impl TriedRecord {
-    /// What was tried, in a sentence without its end.
+    /// A summary such as `12 agreements with 30 lies`, without a full stop.
     pub(crate) fn describe(&self) -> String {
         let exhausted = match self.exhausted {
             0 => String::new(),
             all => format!(
-                ", {} of them by trying everything that traitors can say",
+                ", {} of them from an exhaustive search of the traitors' messages",
                 words::count(all)
             ),
         };

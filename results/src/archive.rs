@@ -1,4 +1,4 @@
-//! A run as one file: a zip that can be mailed, kept as an artifact, and read again as if it were the folder.
+//! Export of a run as a zip archive, and import of such an archive.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
@@ -23,14 +23,14 @@ const BYTES: u64 = 8 << 30;
 const MAX_DEPTH: usize = 2;
 
 impl RunFolder {
-    /// Whether a path names an archive rather than a run's folder.
+    /// Whether `path` is an archive rather than a run's folder.
     pub fn is_archive(path: &Path) -> bool {
         path.extension()
             .is_some_and(|ending| ending.eq_ignore_ascii_case(ENDING))
             && path.is_file()
     }
 
-    /// The name of the run's archive: its time and id, with `.zip`.
+    /// The file name of the run's archive: `<time>-<id>.zip`.
     pub fn archive_name(&self) -> PathBuf {
         PathBuf::from(format!("{}.{ENDING}", self.run_name()))
     }
@@ -48,8 +48,8 @@ impl RunFolder {
         }
     }
 
-    /// Writes the whole run into a zip, in which it is a folder named by its time and id. Its files are in order of
-    /// their names and without times, so that the same run gives the same bytes.
+    /// Writes the run as a zip archive that contains one folder, `<time>-<id>`. Files are sorted by name and have no
+    /// timestamps, so the same run always produces the same bytes.
     ///
     /// # Errors
     /// If a file cannot be read, or the archive cannot be written.
@@ -71,7 +71,7 @@ impl RunFolder {
             zip.start_file(format!("{root}/{}", parts.join("/")), options)
                 .map_err(io::Error::from)
                 .and_then(|()| io::copy(&mut File::open(&file)?, &mut zip))
-                .map_err(StoreError::io(&file, "put it into the archive"))?;
+                .map_err(StoreError::io(&file, "add it to the archive"))?;
         }
         zip.finish()
             .map_err(io::Error::from)
@@ -79,11 +79,11 @@ impl RunFolder {
             .map_err(StoreError::io(&self.archive_name(), "write the archive"))
     }
 
-    /// The run in an archive, unpacked beside it into a folder of the run's name. An existing folder is reused
-    /// only if it holds the same files; otherwise the name gets a number.
+    /// Unpacks an archive into a folder next to it, named after the run. An existing folder is reused if it has the same
+    /// files; otherwise a number is appended to the name.
     ///
     /// # Errors
-    /// If the archive cannot be read, or holds anything but a run, or the folder cannot be written.
+    /// If the archive cannot be read, contains anything other than a run, or cannot be unpacked.
     pub fn from_archive(archive: &Path) -> Result<Self, StoreError> {
         let file = File::open(archive).map_err(StoreError::io(archive, "read it"))?;
         let mut zip = ZipArchive::new(file)
@@ -155,7 +155,9 @@ fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
         let entry = entry.map_err(StoreError::io(dir, "list it"))?;
         let path = entry.path();
-        let kind = entry.file_type().map_err(StoreError::io(&path, "look at it"))?;
+        let kind = entry
+            .file_type()
+            .map_err(StoreError::io(&path, "read its metadata"))?;
         if kind.is_dir() && depth > 1 {
             found.extend(list_files(&path, depth - 1)?);
         } else if kind.is_file()
@@ -171,10 +173,16 @@ fn list_files(dir: &Path, depth: usize) -> Result<Vec<PathBuf>, StoreError> {
 
 /// Refuses what no run is: several folders, names that lead elsewhere, links, too much. Gives the folder's name.
 fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreError> {
-    let refuse = |problem: String| StoreError::new(archive, problem, "`perjury export` writes such archives");
+    let refuse = |problem: String| {
+        StoreError::new(
+            archive,
+            problem,
+            "expected an archive written by `perjury export`",
+        )
+    };
     if zip.len() > MAX_FILES {
         return Err(refuse(format!(
-            "holds {} files, more than any run has",
+            "contains {} files; the limit is {MAX_FILES}",
             zip.len()
         )));
     }
@@ -184,10 +192,10 @@ fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreErro
     for position in 0..zip.len() {
         let file = zip
             .by_index_raw(position)
-            .map_err(|error| refuse(format!("is damaged: {error}")))?;
+            .map_err(|error| refuse(format!("is corrupt: {error}")))?;
         let path = file
             .enclosed_name()
-            .ok_or_else(|| refuse("holds a file that would lie outside of its folder".to_owned()))?;
+            .ok_or_else(|| refuse("contains a path that leads outside its folder".to_owned()))?;
         let parts: Vec<_> = path
             .components()
             .map(|part| match part {
@@ -195,21 +203,23 @@ fn check(archive: &Path, zip: &mut ZipArchive<File>) -> Result<String, StoreErro
                 _ => None,
             })
             .collect::<Option<_>>()
-            .ok_or_else(|| refuse("holds a file with a strange name".to_owned()))?;
+            .ok_or_else(|| refuse("contains an invalid file name".to_owned()))?;
         let plain = !file.is_symlink() && (2..=MAX_DEPTH + 1).contains(&parts.len());
         if !plain && !file.is_dir() || parts[0].starts_with('.') {
-            return Err(refuse(format!("holds {path:?}, which is no file of a run")));
+            return Err(refuse(format!("contains {path:?}, which is not part of a run")));
         }
         if *root.get_or_insert_with(|| parts[0].to_owned()) != parts[0] {
-            return Err(refuse("holds more than one folder".to_owned()));
+            return Err(refuse("contains more than one folder".to_owned()));
         }
         is_run |= parts[1..] == [TEST];
         bytes = bytes.saturating_add(file.size());
     }
     match root {
         Some(root) if is_run && bytes <= BYTES => Ok(root),
-        Some(_) if is_run => Err(refuse(format!("would take {bytes} bytes"))),
-        _ => Err(refuse(format!("holds no run: there is no {TEST} in it"))),
+        Some(_) if is_run => Err(refuse(format!(
+            "would unpack to {bytes} bytes; the limit is {BYTES}"
+        ))),
+        _ => Err(refuse(format!("does not contain a run: {TEST} is missing"))),
     }
 }
 

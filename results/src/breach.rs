@@ -1,25 +1,27 @@
-//! Evidence from inside the nodes: a violation that no client's operation proves, and the steps that led to it.
+//! Violations of protocol invariants. They are detected in the nodes' traces rather than in the client history.
 
 use std::fmt;
 
 use perjury_checker::{Finding, Verdict, Witness};
 use serde::{Deserialize, Serialize};
 
-/// The name that the invariants of a protocol have among the properties.
+use crate::times::TimeFormat;
+
+/// The property name under which protocol invariants are reported.
 pub const INVARIANTS: &str = "protocol invariants";
 
-/// A violation that was seen inside the nodes.
+/// An invariant violation, with the trace that led to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BreachRecord {
-    /// The property of its finding.
+    /// The property of the corresponding finding.
     pub property: String,
-    /// When it was seen, in nanoseconds since the start.
+    /// When the violation was detected, in nanoseconds since the start of the run.
     pub at: u64,
-    /// The steps that prove it, in order.
+    /// The steps that led to the violation, in order.
     pub steps: Vec<TracedStep>,
 }
 
-/// A step that a node recorded.
+/// One step in a node's trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TracedStep {
     /// Nanoseconds since the start.
@@ -35,13 +37,14 @@ impl fmt::Display for TracedStep {
 }
 
 impl BreachRecord {
-    /// The finding that tells it. Its story has a line for each step, and then the violation.
+    /// Converts the record to a finding. Its counterexample has one line per step, followed by the violation.
     pub fn to_finding(&self, violation: &dyn fmt::Display, method: impl Into<String>) -> Finding {
         let sentence = format!("At {:.3} s: {violation}.", self.at as f64 / 1e9);
+        let times = TimeFormat::for_times(self.steps.iter().map(|step| step.at));
         let story = self
             .steps
             .iter()
-            .map(TracedStep::to_string)
+            .map(|step| format!("{}  {}", times.time(step.at), step.text))
             .chain([sentence.clone()]);
         let witnesses = vec![Witness::from_story(story.collect())];
         Finding::new(&self.property, Verdict::Invalid, sentence, method).with_evidence(0, witnesses)

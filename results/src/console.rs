@@ -1,4 +1,4 @@
-//! The end of a run in plain text: for a terminal, a CI log, a mail.
+//! The plain-text summary that is printed at the end of a run.
 
 use std::fmt::Write;
 
@@ -7,17 +7,43 @@ use perjury_checker::{Finding, Verdict, Witness};
 
 use crate::evidence::Evidence;
 use crate::folder::RunFolder;
-use crate::headline::{self, Badge};
+use crate::headline::{self, Badge, Headline};
 use crate::record::{RunOutcome, TestRecord, VerdictRecord};
 use crate::{teller, words};
 
-/// The verdict, the story behind it, what was covered, and how to run it again. Understandable without
-/// `colour`; whether there may be any (a terminal, no `NO_COLOR`) is the caller's to know.
+/// Options of [`render_summary_with`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SummaryOptions {
+    /// Use ANSI colours. The caller checks for a terminal and for `NO_COLOR`; the text is complete without colour.
+    pub colour: bool,
+    /// Add checker internals to each property: the method, and the numbers of operations and configurations.
+    pub verbose: bool,
+}
+
+/// Renders the verdict, the counterexample, the coverage, and the command that repeats the run.
 pub fn render_summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: bool) -> String {
-    let paint = Styler { colour };
+    render_summary_with(
+        evidence,
+        folder,
+        SummaryOptions {
+            colour,
+            verbose: false,
+        },
+    )
+}
+
+/// Like [`render_summary`], with all options.
+pub fn render_summary_with(
+    evidence: &Evidence,
+    folder: Option<&RunFolder>,
+    options: SummaryOptions,
+) -> String {
+    let paint = Styler {
+        colour: options.colour,
+    };
     let mut out = String::new();
     // Writing to a string cannot fail.
-    let _ = write_summary(&mut out, evidence, folder, paint);
+    let _ = write_summary(&mut out, evidence, folder, paint, options.verbose);
     out
 }
 
@@ -70,17 +96,14 @@ fn write_summary(
     evidence: &Evidence,
     folder: Option<&RunFolder>,
     paint: Styler,
+    verbose: bool,
 ) -> std::fmt::Result {
     let standing = Badge::of(evidence);
     let word = format!("{} {}", standing.mark(), headline::word(evidence).to_uppercase());
-    writeln!(
-        out,
-        "{}  {}",
-        paint.badge(standing, &word),
-        headline::sentence(evidence)
-    )?;
-    if let Some(circumstances) = headline::describe_circumstances(evidence) {
-        writeln!(out, "  {circumstances}")?;
+    let Headline { line, details } = Headline::of(evidence);
+    writeln!(out, "{}  {line}", paint.badge(standing, &word))?;
+    for detail in details {
+        writeln!(out, "  {detail}")?;
     }
     if let Some(verdict) = &evidence.verdict {
         for (index, trouble) in verdict.troubles.iter().enumerate() {
@@ -99,6 +122,7 @@ fn write_summary(
                 &evidence.test,
                 headline::is_above(finding, verdict),
                 paint,
+                verbose,
             )?;
         }
         write_system(out, evidence, verdict, paint)?;
@@ -137,7 +161,7 @@ fn write_summary(
     writeln!(
         out,
         "  {} {}",
-        paint.dim("again    "),
+        paint.dim("rerun    "),
         paint.bold(&words::sanitize(&evidence.test.command, 4_000))
     )
 }
@@ -145,7 +169,7 @@ fn write_summary(
 /// How much there is behind the verdict.
 fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::fmt::Result {
     if let Some(agreement) = &evidence.agreement {
-        return writeln!(out, "  {} {}", paint.dim("tried    "), agreement.tried.describe());
+        return writeln!(out, "  {} {}", paint.dim("checked  "), agreement.tried.describe());
     }
     let coverage = evidence.verdict.as_ref().map(|verdict| &verdict.coverage);
     if let Some(sides) = coverage.and_then(words::sides_of_partitions) {
@@ -160,15 +184,18 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
         .iter()
         .filter(|fault| fault.injected_at.is_some())
         .count() as u64;
+    let duration = match evidence.is_untimed() {
+        true => String::new(),
+        false => format!("; {}", words::duration(evidence.end())),
+    };
     writeln!(
         out,
-        "  {} {} ok, {} fail, {} info; {}; {}",
+        "  {} {} ok, {} fail, {} info; {}{duration}",
         paint.dim("recorded "),
         words::count(ok),
         words::count(fail),
         words::count(info),
         words::plural(injected, "fault"),
-        words::duration(evidence.end()),
     )
 }
 
@@ -179,6 +206,7 @@ fn write_finding(
     test: &TestRecord,
     above: bool,
     paint: Styler,
+    verbose: bool,
 ) -> std::fmt::Result {
     let sentence = match (above, finding.verdict) {
         (false, _) => format!(": {}", words::sanitize(&finding.sentence, 1_000)),
@@ -191,9 +219,9 @@ fn write_finding(
         "  {} {}{sentence}{}",
         paint.verdict(finding.verdict, &word),
         paint.bold(&words::sanitize(&finding.property, 100)),
-        match finding.method.as_str() {
-            "" => String::new(),
-            method => paint.dim(&format!(" [{}]", words::sanitize(method, 200))),
+        match headline::describe_method(finding) {
+            method if verbose && !method.is_empty() => paint.dim(&format!(" [{method}]")),
+            _ => String::new(),
         },
     )?;
     if let Some(still) = finding.still() {
@@ -204,7 +232,7 @@ fn write_finding(
     {
         write_story(out, &teller::story_lines(finding, test), witness, paint)?;
         if let Some(more) = headline::more_witnesses(finding) {
-            writeln!(out, "      {}", paint.dim(&format!("… {more} kept")))?;
+            writeln!(out, "      {}", paint.dim(&format!("… {more}")))?;
         }
     }
     Ok(())
@@ -282,7 +310,7 @@ fn write_system(
     if let Some(mutant) = &verdict.mutant {
         writeln!(
             out,
-            "  {} reached {}, differed {}",
+            "  {} reached {}, changed behaviour {}",
             paint.dim("mutant   "),
             words::plural(mutant.reached, "time"),
             words::plural(mutant.differed, "time")

@@ -1,11 +1,11 @@
-//! When nodes began to lead, by their own traces. The control node notices it only at its next look, which may be after the new
-//! leader's first acknowledgement.
+//! Election times from the nodes' traces. The control node polls for the leader, so it may notice a new leader only after
+//! that leader's first acknowledgement.
 
 use perjury_nemesis::Node;
 use perjury_runner::Notice;
 use serde::{Deserialize, Serialize};
 
-/// A node took up a term.
+/// A node became leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Election {
     /// Nanoseconds since the start.

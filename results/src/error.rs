@@ -1,10 +1,10 @@
-//! The errors of a store: always the path, what was tried, and what would mend it.
+//! Errors of the run store. Each has a path, the problem, and a hint where there is a likely fix.
 
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A store that could not do what was asked.
+/// A failed operation on the run store.
 #[derive(Debug)]
 pub struct StoreError {
     path: PathBuf,
@@ -29,16 +29,16 @@ impl StoreError {
         move |error| {
             let mend = match error.kind() {
                 io::ErrorKind::PermissionDenied => {
-                    "give this user the right to, or name another folder with --store"
+                    "check the permissions, or choose another folder with --store"
                 }
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                    "make room (`perjury prune` removes old runs), or name another folder with --store"
+                    "free some space (`perjury prune` deletes old runs), or choose another folder with --store"
                 }
                 io::ErrorKind::NotFound => {
-                    "`perjury list runs` shows what there is; --store names another folder"
+                    "list the stored runs with `perjury list runs`, or choose another folder with --store"
                 }
-                io::ErrorKind::ReadOnlyFilesystem => "name a writable folder with --store",
-                _ => "name another folder with --store, if this one cannot be mended",
+                io::ErrorKind::ReadOnlyFilesystem => "choose a writable folder with --store",
+                _ => "if the error persists, choose another folder with --store",
             };
             StoreError {
                 path,
@@ -49,7 +49,7 @@ impl StoreError {
         }
     }
 
-    /// The file or folder in question.
+    /// The file or folder that caused the error.
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -1,4 +1,4 @@
-//! Everything that is left of a run: what a report is made from.
+//! A run loaded into memory: the input of all reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,47 +11,49 @@ use crate::gossip::GossipRecord;
 use crate::likelihood::LikelihoodRecord;
 use crate::messages::StoredMessages;
 use crate::record::{TestRecord, VerdictRecord};
+use crate::times::operation_times;
 
-/// Everything that is left of a run.
+/// Everything that was recorded about a run.
 #[derive(Clone, Debug)]
 pub struct Evidence {
-    /// The test's record.
+    /// The test's configuration.
     pub test: TestRecord,
-    /// The outcome; none if the control node died before.
+    /// The verdict; `None` if the control node died before reaching one.
     pub verdict: Option<VerdictRecord>,
-    /// The clients' history.
+    /// The client history.
     pub history: History,
-    /// Why the history could not be read to its end.
+    /// Why the history could be read only in part, if so.
     pub history_problem: Option<String>,
     /// The faults, with their times and effects.
     pub faults: Vec<FaultRecord>,
-    /// The runner's other notices: phases, views, recoveries, deaths, troubles. No events, no faults.
+    /// The runner's notices other than history events and faults: phases, cluster views, recoveries, crashes and harness
+    /// errors.
     pub notices: Vec<Notice>,
-    /// The ends of the nodes' logs.
+    /// The tail of each node's log.
     pub logs: Vec<NodeLog>,
-    /// The messages between nodes, if they were taken down.
+    /// The messages between nodes, if they were recorded.
     pub messages: Option<StoredMessages>,
-    /// How probable its failure had become, if that was estimated.
+    /// The probability of the failure over time, if it was estimated.
     pub likelihood: Option<LikelihoodRecord>,
-    /// How updates spread and who believed whom dead, if nodes gossip.
+    /// Update propagation and failure suspicions, for a gossip system.
     pub gossip: Option<GossipRecord>,
-    /// The agreement of generals that the run is about, if it is about generals.
+    /// The agreement, for a Byzantine generals test.
     pub agreement: Option<AgreementRecord>,
 }
 
-/// The end of a node's log.
+/// The tail of a node's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeLog {
     /// The node: `n1`.
     pub node: String,
     /// The last lines.
     pub lines: Vec<String>,
-    /// Bytes of the log that come before these lines.
+    /// The number of bytes in the log before these lines.
     pub bytes_before: u64,
 }
 
 impl Evidence {
-    /// The last moment that anything is known of, in nanoseconds since the start; at least 1.
+    /// The time of the last recorded event, in nanoseconds since the start; at least 1.
     pub fn end(&self) -> u64 {
         let operations = self
             .history
@@ -73,7 +75,13 @@ impl Evidence {
         operations.max(faults).max(notices).unwrap_or(0).max(1)
     }
 
-    /// The phases with their beginnings, in order.
+    /// Whether the history has operations but no times, which other tools may omit.
+    pub(crate) fn is_untimed(&self) -> bool {
+        let operations = &self.history.operations;
+        !operations.is_empty() && operations.iter().flat_map(operation_times).all(|time| time == 0)
+    }
+
+    /// Each phase with its start time, in order.
     pub fn phases(&self) -> impl Iterator<Item = (Phase, u64)> + '_ {
         self.notices.iter().filter_map(|notice| match notice {
             Notice::Phase { phase, at } => Some((*phase, *at)),
@@ -81,7 +89,7 @@ impl Evidence {
         })
     }
 
-    /// The views of the cluster, each from the time given.
+    /// Each view of the cluster with the time from which it applies.
     pub fn views(&self) -> impl Iterator<Item = (u64, &ClusterView)> + '_ {
         self.notices.iter().filter_map(|notice| match notice {
             Notice::View { at, view } => Some((*at, view)),
@@ -113,7 +121,7 @@ impl Evidence {
         stretches
     }
 
-    /// The leader and its term at a time.
+    /// The leader and its term at `time`.
     pub fn leader_at(&self, time: u64) -> Option<(Node, u64)> {
         self.views()
             .take_while(|(at, _)| *at <= time)
@@ -135,19 +143,19 @@ impl Evidence {
             .map_or(time, |(at, _)| *at)
     }
 
-    /// Whether anybody led at any time: some systems have no leaders.
+    /// Whether the cluster ever had a leader. Some systems are leaderless.
     pub fn was_led(&self) -> bool {
         self.views().any(|(_, view)| view.leader.is_some())
     }
 
-    /// The faults that were active at some time of a span.
+    /// The faults that were active at any time in `from..=to`.
     pub fn faults_during(&self, from: u64, to: u64) -> impl Iterator<Item = &FaultRecord> + '_ {
         self.faults.iter().filter(move |fault| {
             fault.injected_at.is_some_and(|at| at <= to) && fault.healed_at.is_none_or(|at| at >= from)
         })
     }
 
-    /// Operations by outcome: ok, fail, info.
+    /// The number of operations by outcome: ok, fail, info.
     pub fn count_outcomes(&self) -> [u64; 3] {
         let mut counts = [0; 3];
         for operation in &self.history.operations {

@@ -1,4 +1,4 @@
-//! Writing whole files or none of them, and reading versioned ones.
+//! File I/O for the store: atomic writes, versioned JSON, and a line buffer that writes only complete lines.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -30,7 +30,7 @@ pub(crate) fn write_atomically(path: &Path, content: &[u8]) -> Result<(), StoreE
 /// Writes a value as indented JSON, atomically.
 pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
     let mut bytes = serde_json::to_vec_pretty(value)
-        .map_err(|error| StoreError::new(path, format!("cannot be put into JSON: {error}"), ""))?;
+        .map_err(|error| StoreError::new(path, format!("cannot be serialized as JSON: {error}"), ""))?;
     bytes.push(b'\n');
     write_atomically(path, &bytes)
 }
@@ -59,7 +59,7 @@ pub(crate) fn read_versioned<T: DeserializeOwned>(path: &Path, known: u32) -> Re
             format!(
                 "was written with schema {found}, and this version of perjury reads schemas 1 to {known}"
             ),
-            "read it with the version of perjury that its `version` names, or a newer one",
+            "use the version of perjury given in the run's test.json, or a newer one",
         ));
     }
     parse(path, &bytes)
@@ -69,8 +69,8 @@ fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T, StoreError
     serde_json::from_slice(bytes).map_err(|error| {
         StoreError::new(
             path,
-            format!("is not what it should be: {error}"),
-            "run the test again to write it anew",
+            format!("is corrupt: {error}"),
+            "rerun the test to create a new run",
         )
     })
 }
@@ -110,7 +110,11 @@ impl LineWriter {
     /// Adds a value as one line of JSON.
     pub(crate) fn push_json(&mut self, value: &impl Serialize) -> Result<(), StoreError> {
         let line = serde_json::to_vec(value).map_err(|error| {
-            StoreError::new(&self.path, format!("a line cannot be put into JSON: {error}"), "")
+            StoreError::new(
+                &self.path,
+                format!("a line cannot be serialized as JSON: {error}"),
+                "",
+            )
         })?;
         self.push(|buffer| {
             buffer.extend_from_slice(&line);

@@ -1,4 +1,4 @@
-//! A run's folder, read.
+//! Reading a run's folder.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
@@ -23,19 +23,19 @@ use crate::record::{RunOutcome, SCHEMA, TestRecord, VerdictRecord};
 /// Bytes of each node's log that a report looks at, from its end.
 const LOG_TAIL_BYTES: u64 = 256 * 1024;
 
-/// Where a run stands.
+/// The state of a stored run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunState {
-    /// It ended and has its verdict.
+    /// The run has ended and has a verdict.
     Finished(RunOutcome),
-    /// It is going on.
+    /// The run is in progress.
     Running,
-    /// Its control node died before it came to a verdict. The history is there and can be checked.
+    /// The control node died before reaching a verdict. The history can still be checked.
     Killed,
 }
 
 impl RunState {
-    /// One word for a table.
+    /// A short label for tables.
     pub fn word(self) -> &'static str {
         match self {
             RunState::Finished(outcome) => outcome.word(),
@@ -44,7 +44,7 @@ impl RunState {
         }
     }
 
-    /// Whether it is worth keeping when room is made: everything but a clean pass.
+    /// Whether the run is anything other than valid. Pruning can keep such runs.
     pub fn is_failure(self) -> bool {
         self != RunState::Finished(RunOutcome::Valid)
     }
@@ -57,53 +57,53 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// The folder at a path; whether it holds a run shows when it is read.
+    /// Refers to the folder at `path`. Nothing is read or validated yet.
     pub fn at(path: impl Into<PathBuf>) -> Self {
         RunFolder { path: path.into() }
     }
 
-    /// The folder.
+    /// The folder's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The report, if it was written.
+    /// The path of the HTML report, which may not exist.
     pub fn report_path(&self) -> PathBuf {
         self.path.join(REPORT)
     }
 
-    /// The JUnit file, if it was written.
+    /// The path of the JUnit file, which may not exist.
     pub fn junit_path(&self) -> PathBuf {
         self.path.join(JUNIT)
     }
 
-    /// The history.
+    /// The path of the history.
     pub fn history(&self) -> PathBuf {
         self.path.join(HISTORY)
     }
 
-    /// A node's log.
+    /// The path of a node's log.
     pub fn node_log(&self, node: Node) -> PathBuf {
         self.path.join(NODES).join(format!("{node}.log"))
     }
 
-    /// The folder's name, `20261121T070153.123Z-k3f9qa`, cut into time and id.
+    /// Splits the folder's name, such as `20261121T070153.123Z-k3f9qa`, into time and id.
     pub fn time_and_id(&self) -> Option<(&str, &str)> {
         self.path.file_name()?.to_str()?.rsplit_once('-')
     }
 
-    /// The test's record.
+    /// Reads `test.json`.
     ///
     /// # Errors
-    /// If it is not there, damaged, or of a newer schema.
+    /// If the file is missing, is corrupt, or has a newer schema.
     pub fn read_test(&self) -> Result<TestRecord, StoreError> {
         read_versioned(&self.path.join(TEST), SCHEMA)
     }
 
-    /// The outcome; none while it goes on, or if its control node was killed.
+    /// Reads `verdict.json`; `None` if the run is in progress or its control node was killed.
     ///
     /// # Errors
-    /// If it is there, but damaged or of a newer schema.
+    /// If the file is corrupt or has a newer schema.
     pub fn verdict(&self) -> Result<Option<VerdictRecord>, StoreError> {
         Ok(self.read_optional(VERDICT)?.map(crate::migration::add_breach))
     }
@@ -115,7 +115,7 @@ impl RunFolder {
         }
     }
 
-    /// Keeps what nodes knew when, for the report.
+    /// Writes `gossip.json`, from which the report draws its gossip charts.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -123,10 +123,10 @@ impl RunFolder {
         write_json(&self.path().join(GOSSIP), record)
     }
 
-    /// Where it stands.
+    /// Returns whether the run is finished, in progress or killed.
     ///
     /// # Errors
-    /// If its verdict is there but cannot be read, or its lock cannot be looked at.
+    /// If the verdict exists but cannot be read, or the lock cannot be checked.
     pub fn state(&self) -> Result<RunState, StoreError> {
         if let Some(verdict) = self.verdict()? {
             return Ok(RunState::Finished(verdict.outcome));
@@ -143,10 +143,10 @@ impl RunFolder {
         RunLock::is_held(&self.path)
     }
 
-    /// Everything that is left of the run, for a report. Also of a run that was killed.
+    /// Loads the whole run. This also works for a run that was killed.
     ///
     /// # Errors
-    /// If the test's record or the history cannot be read at all.
+    /// If `test.json` or the history cannot be read.
     pub fn read_evidence(&self) -> Result<Evidence, StoreError> {
         // Its record says best why a folder is no run.
         self.read_test()?;
@@ -157,7 +157,7 @@ impl RunFolder {
         })
     }
 
-    /// The same for a run whose history is still in memory.
+    /// Like [`RunFolder::read_evidence`], for a history that is already in memory.
     ///
     /// # Errors
     /// If one of the other files cannot be read.
@@ -192,15 +192,15 @@ impl RunFolder {
         .with_client_names())
     }
 
-    /// How probable its failure had become, if that was estimated.
+    /// Reads `likelihood.json`; `None` if the probability of the failure was not estimated.
     ///
     /// # Errors
-    /// If it is there, but damaged or of a newer schema.
+    /// If the file is corrupt or has a newer schema.
     pub fn read_likelihood(&self) -> Result<Option<LikelihoodRecord>, StoreError> {
         self.read_optional(LIKELIHOOD)
     }
 
-    /// Keeps it, for the reports that are written from then on.
+    /// Writes `likelihood.json`. Reports that are written afterwards include it.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -208,15 +208,15 @@ impl RunFolder {
         write_json(&self.path().join(LIKELIHOOD), record)
     }
 
-    /// The agreement that the run is about, if it is about generals.
+    /// Reads `agreement.json`; `None` unless the run is a Byzantine generals test.
     ///
     /// # Errors
-    /// If it is there, but damaged or of a newer schema.
+    /// If the file is corrupt or has a newer schema.
     pub fn read_agreement(&self) -> Result<Option<AgreementRecord>, StoreError> {
         self.read_optional(AGREEMENT)
     }
 
-    /// Keeps it, for the reports that are written from then on.
+    /// Writes `agreement.json`. Reports that are written afterwards include it.
     ///
     /// # Errors
     /// If it cannot be written.

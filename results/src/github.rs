@@ -1,17 +1,17 @@
-//! Markdown for a CI system to show beside a run: GitHub's job summary.
+//! Output for GitHub Actions: a Markdown job summary, and annotations.
 
 use std::fmt::Write;
 
 use perjury_checker::Verdict;
 
 use crate::evidence::Evidence;
-use crate::headline::{self, Badge};
+use crate::headline::{self, Badge, Headline};
 use crate::{teller, words};
 
 /// GitHub cuts a step's summary at a mebibyte; this stays far below, whatever a history holds.
 const MAX_SUMMARY_LENGTH: usize = 500;
 
-/// The verdict as Markdown: what lied and why, what was judged, and the command that repeats the run.
+/// Renders the job summary: the verdict, the result of each check, the counterexample, and the command that repeats the run.
 pub fn render_summary(evidence: &Evidence) -> String {
     let mut out = String::new();
     // Writing to a string cannot fail.
@@ -24,17 +24,17 @@ pub fn render_summary(evidence: &Evidence) -> String {
 const MAX_MESSAGE_CHARS: usize = 2_000;
 const ANNOTATIONS: usize = 10;
 
-/// The verdict as workflow commands: an error for each violation, each system failure, and for trouble in the harness; a
-/// warning for what is undecided. A clean pass says nothing. One line each.
+/// Renders annotations as workflow commands, one per line. Violations, system failures and harness errors are errors;
+/// unknown results and coverage gaps are warnings. A valid run has no annotations.
 pub fn render_annotations(evidence: &Evidence) -> String {
     let mut told: Vec<(&str, String, String)> = Vec::new();
     let name = words::sanitize(&evidence.test.name, 100);
-    let again = format!("Again: {}", words::sanitize(&evidence.test.command, 1_000));
+    let again = format!("Rerun: {}", words::sanitize(&evidence.test.command, 1_000));
     match &evidence.verdict {
-        None => told.push(("error", "no verdict".to_owned(), headline::sentence(evidence))),
+        None => told.push(("error", "no verdict".to_owned(), Headline::of(evidence).line)),
         Some(verdict) => {
             for trouble in &verdict.troubles {
-                told.push(("error", "the harness is in trouble".to_owned(), trouble.clone()));
+                told.push(("error", "harness error".to_owned(), trouble.clone()));
             }
             for finding in &verdict.findings {
                 let level = match finding.verdict {
@@ -51,10 +51,10 @@ pub fn render_annotations(evidence: &Evidence) -> String {
                 told.push((level, title, format!("{} {circumstances}", finding.sentence)));
             }
             for problem in headline::system_problems(verdict) {
-                told.push(("error", "the system failed".to_owned(), problem));
+                told.push(("error", "system failure".to_owned(), problem));
             }
             for missing in &verdict.coverage.missing {
-                told.push(("warning", "too little was covered".to_owned(), missing.clone()));
+                told.push(("warning", "insufficient coverage".to_owned(), missing.clone()));
             }
         }
     }
@@ -95,23 +95,17 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
         headline::word(evidence).to_uppercase(),
         escape_markdown(&words::sanitize(&test.name, 100))
     )?;
-    writeln!(
-        out,
-        "**{}**\n",
-        escape_markdown(&words::sanitize(
-            &headline::sentence(evidence),
-            MAX_SUMMARY_LENGTH
-        ))
-    )?;
-    if let Some(circumstances) = headline::describe_circumstances(evidence) {
+    let Headline { line, details } = Headline::of(evidence);
+    writeln!(out, "**{}**\n", escape_markdown(&line))?;
+    for detail in details {
         writeln!(
             out,
             "{}\n",
-            escape_markdown(&words::sanitize(&circumstances, MAX_SUMMARY_LENGTH))
+            escape_markdown(&words::sanitize(&detail, MAX_SUMMARY_LENGTH))
         )?;
     }
     if let Some(verdict) = &evidence.verdict {
-        writeln!(out, "| | | |\n|---|---|---|")?;
+        writeln!(out, "| check | result | details |\n|---|---|---|")?;
         for row in crate::report::judgement_rows(evidence) {
             let [name, word, sentence] = [&row.name, &row.word, &row.sentence]
                 .map(|text| escape_markdown(&words::sanitize(text, MAX_SUMMARY_LENGTH)));
@@ -123,7 +117,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
             .map(|finding| teller::story_lines(finding, &evidence.test))
             .unwrap_or_default();
         if !told.is_empty() {
-            writeln!(out, "<details><summary>The story</summary>\n")?;
+            writeln!(out, "<details><summary>Counterexample</summary>\n")?;
             for sentence in told.iter().take(20) {
                 writeln!(
                     out,
@@ -136,7 +130,7 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     }
     writeln!(
         out,
-        "Run `{}`, seed {}. Again:\n",
+        "Run `{}`, seed {}. Rerun:\n",
         words::sanitize(&test.id, 20).replace('`', "'"),
         test.seed
     )?;

@@ -1,4 +1,4 @@
-//! How updates spread and who believed whom dead, as it is kept with a run.
+//! The stored record of a gossip run: how updates propagated, and which nodes suspected which.
 
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
@@ -6,40 +6,40 @@ use serde::{Deserialize, Serialize};
 /// `gossip.json`. Times are nanoseconds since the start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GossipRecord {
-    /// The version of the format.
+    /// The schema version.
     pub schema: u32,
-    /// How many updates there were.
+    /// The total number of updates.
     pub updates: u64,
-    /// All of them, or an even sample of a long run's.
+    /// The propagation of every update, or of an evenly spaced sample in a long run.
     pub spreads: Vec<SpreadRecord>,
-    /// How many nodes were ever doubted.
+    /// The number of nodes that were ever suspected or declared dead.
     pub doubted: u64,
-    /// The doubts about them; in a large cluster, about some of them.
+    /// The suspicions about those nodes; in a large cluster, about a subset of them.
     pub beliefs: Vec<BeliefRecord>,
 }
 
-/// The spread of one update.
+/// The propagation of one update.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpreadRecord {
     /// The key.
     pub key: String,
-    /// The node that took the write.
+    /// The node that accepted the write.
     pub origin: Node,
-    /// When how many nodes held this version or a newer one.
+    /// Pairs of a time and the number of nodes that then had this version or a newer one.
     pub reached: Vec<(u64, u16)>,
 }
 
-/// A time in which one node doubted another one.
+/// An interval in which one node suspected another or considered it dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeliefRecord {
-    /// The node that doubted.
+    /// The node that held the suspicion.
     pub observer: Node,
-    /// The node that was doubted.
+    /// The suspected node.
     pub subject: Node,
-    /// Whether it took it for dead, and did not just suspect it.
+    /// Whether the subject was declared dead, rather than only suspected.
     pub failed: bool,
-    /// Since when.
+    /// The start of the interval.
     pub from: u64,
-    /// Until when; none for the end of the run.
+    /// The end of the interval; `None` if it lasted until the end of the run.
     pub until: Option<u64>,
 }

@@ -1,19 +1,25 @@
-//! The one sentence that says what a run came to.
+//! The one-line headline of a run, and the details that are shown below it.
 
+use perjury_checker::transactions::IsolationLevel;
 use perjury_checker::{Finding, Verdict, Witness};
 
-use crate::breach::INVARIANTS;
 use crate::evidence::Evidence;
 use crate::loss::Loss;
 use crate::record::{RunOutcome, SystemFailure, VerdictRecord};
 use crate::witness::{breach_of, culprit};
 use crate::words;
 
-/// The property that replies follow the protocol.
+/// The name of the property that checks whether responses follow the protocol.
 pub const PROTOCOL: &str = "protocol";
 
-/// Characters of a headline.
+/// The maximum length of the text that a headline and its details are taken from.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
+
+/// The maximum length of a headline. With `✗ INVALID` before it, it fits 120 columns.
+const MAX_LINE_CHARS: usize = 109;
+
+/// A shorter clause, such as `Not decided`, says too little to be a headline.
+const MIN_CLAUSE_CHARS: usize = 24;
 
 /// Characters of a fault in a headline: a partition in which each of seven nodes hears others fits.
 const MAX_FAULT_CHARS: usize = 220;
@@ -75,21 +81,105 @@ pub(crate) fn word(evidence: &Evidence) -> &'static str {
         .map_or("no verdict", |verdict| verdict.outcome.word())
 }
 
-/// The sentence: what lied, what is missing, or what is broken.
-pub(crate) fn sentence(evidence: &Evidence) -> String {
+/// The result of a run in one line, and the details that go below that line.
+pub(crate) struct Headline {
+    pub line: String,
+    pub details: Vec<String>,
+}
+
+impl Headline {
+    pub(crate) fn of(evidence: &Evidence) -> Self {
+        let verdict = evidence.verdict.as_ref();
+        let invalid = verdict.filter(|verdict| verdict.outcome == RunOutcome::Invalid);
+        let violation = invalid.and_then(VerdictRecord::violation);
+        let (line, rest) = split_headline(describe_outcome(evidence), violation.and_then(name_anomaly));
+        // A harness error stays in one piece, so that it can be searched for. A violation need not repeat its first clause.
+        let rest = rest.map(|rest| {
+            let repeated = format!("{}: ", line.trim_end_matches('.'));
+            match rest.strip_prefix(&repeated) {
+                Some(remainder) if violation.is_some() => words::capitalize(remainder),
+                _ => rest,
+            }
+        });
+        let claim = violation
+            .filter(|finding| seen_by_clients(finding))
+            .and_then(|_| evidence.test.claim())
+            .map(|claim| format!("Expected: {}.", words::sanitize(&claim, MAX_HEADLINE_CHARS)));
+        let details = [rest, claim, describe_circumstances(evidence)];
+        Headline {
+            line,
+            details: details.into_iter().flatten().collect(),
+        }
+    }
+
+    /// The headline and its details as lines of text.
+    pub(crate) fn to_text(&self) -> String {
+        let lines = std::iter::once(&self.line).chain(&self.details);
+        lines.map(String::as_str).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// Splits a text into a headline and the text to show below it.
+///
+/// The headline is the whole text if it fits, otherwise its first sentence. If that is too long as well, the headline is
+/// `summary` or the leading clauses, and the whole text goes below it.
+fn split_headline(text: String, summary: Option<String>) -> (String, Option<String>) {
+    let Some((limit, _)) = text.char_indices().nth(MAX_LINE_CHARS) else {
+        return (text, None);
+    };
+    // Punctuation inside quotes or brackets belongs to a value, and does not end a clause.
+    let (mut quoted, mut depth) = (false, 0_u32);
+    let mut clause_end = None;
+    for (at, character) in text[..limit].char_indices() {
+        match character {
+            '"' => quoted = !quoted,
+            _ if quoted => {}
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth = depth.saturating_sub(1),
+            '.' | ':' | ';' if depth == 0 && text[at + 1..].starts_with(' ') => {
+                if character == '.' {
+                    return (text[..=at].to_owned(), Some(text[at + 2..].to_owned()));
+                }
+                clause_end = Some(at).filter(|at| *at >= MIN_CLAUSE_CHARS);
+            }
+            _ => {}
+        }
+    }
+    let line = summary
+        .filter(|summary| summary.chars().count() <= MAX_LINE_CHARS)
+        .or_else(|| clause_end.map(|end| format!("{}.", &text[..end])))
+        .unwrap_or_else(|| {
+            let mut words = text[..limit].rmatch_indices(' ').map(|(at, _)| at);
+            match words.find(|at| *at + 2 <= limit && *at >= MIN_CLAUSE_CHARS) {
+                Some(end) => format!("{} …", &text[..end]),
+                None => text.chars().take(MAX_LINE_CHARS - 1).chain(['…']).collect(),
+            }
+        });
+    (line, Some(text))
+}
+
+/// For an isolation violation, the level and the anomaly of the first counterexample:
+/// `Not serializable: a write skew (G2-item).`
+fn name_anomaly(finding: &Finding) -> Option<String> {
+    finding.property.parse::<IsolationLevel>().ok()?;
+    let title = finding.witnesses.first()?.story.first()?.strip_suffix(':')?;
+    let mut characters = title.chars();
+    let initial = characters.next()?.to_lowercase();
+    let line = format!("Not {}: {initial}{}.", finding.property, characters.as_str());
+    Some(words::sanitize(&line, MAX_HEADLINE_CHARS))
+}
+
+/// The violation, the reason why the result is unknown, or the harness error. The text may be longer than a line.
+fn describe_outcome(evidence: &Evidence) -> String {
     let Some(verdict) = &evidence.verdict else {
         return "The control node died before it reached a verdict; the history up to then is kept."
             .to_owned();
     };
     match verdict.outcome {
         RunOutcome::Valid => describe_valid(evidence, verdict),
-        RunOutcome::Invalid => verdict.violation().map_or_else(
-            || describe_system_failure(verdict),
-            |finding| match evidence.test.claim().filter(|_| seen_by_clients(finding)) {
-                Some(claim) => format!("{} Refuted: {claim}.", describe_accusation(finding)),
-                None => describe_accusation(finding),
-            },
-        ),
+        RunOutcome::Invalid => verdict
+            .violation()
+            .map_or_else(|| describe_system_failure(verdict), describe_accusation),
         RunOutcome::Unknown => describe_undecided(verdict),
         RunOutcome::HarnessFailed => verdict.troubles.first().map_or_else(
             || "The harness failed.".to_owned(),
@@ -98,7 +188,7 @@ pub(crate) fn sentence(evidence: &Evidence) -> String {
                 false => words::join_lines(trouble, MAX_HEADLINE_CHARS),
             },
         ),
-        RunOutcome::Interrupted => "Interrupted before anything was proven.".to_owned(),
+        RunOutcome::Interrupted => "The run was interrupted before it reached a verdict.".to_owned(),
     }
 }
 
@@ -115,49 +205,27 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     if let Some(agreement) = &evidence.agreement {
         return format!("All loyal generals agreed in {}.", agreement.tried.describe());
     }
-    let (invariants, properties): (Vec<_>, Vec<_>) = verdict
-        .findings
-        .iter()
-        .map(|finding| finding.property.as_str())
-        .partition(|property| *property == INVARIANTS);
     let bit: u64 = verdict
         .coverage
         .faults
         .values()
         .map(|fault_counts| fault_counts.bit)
         .sum();
-    let under = if verdict.is_check_only() {
-        "checked".to_owned()
+    let conditions = if verdict.is_check_only() {
+        String::new()
     } else if !evidence.test.traitors.is_empty() {
-        let traitors = words::plural(evidence.test.traitors.len() as u64, "traitor");
+        let byzantine = words::plural(evidence.test.traitors.len() as u64, "Byzantine node");
         format!(
-            "with {traitors} and {} that took effect",
+            " with {byzantine}; {} took effect",
             words::plural(bit, "other fault")
         )
     } else if evidence.faults.is_empty() {
-        "without faults".to_owned()
+        "; no faults were injected".to_owned()
     } else {
-        format!("during {} that took effect", words::plural(bit, "fault"))
+        format!("; {} took effect", words::plural(bit, "fault"))
     };
-    format!(
-        "{} {} {under}: no violation{}{}.",
-        words::count(evidence.history.operations.len() as u64),
-        if evidence.history.operations.len() == 1 {
-            "operation"
-        } else {
-            "operations"
-        },
-        if properties.is_empty() {
-            String::new()
-        } else {
-            format!(" of {}", words::join_with_and(&properties))
-        },
-        if invariants.is_empty() {
-            ""
-        } else {
-            ", and no protocol invariant was broken"
-        },
-    )
+    let operations = words::plural(evidence.history.operations.len() as u64, "operation");
+    format!("No violations found in {operations}{conditions}.")
 }
 
 /// A finding's accusation, in the checker's words.
@@ -180,7 +248,7 @@ pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
     verdict.outcome == RunOutcome::Unknown && open_question(verdict).is_none()
 }
 
-/// The basis of a violation whose accusation stands above: `proven by 3 operations on k0`.
+/// The size and kind of the first counterexample: `counterexample with 3 operations on k0`.
 pub(crate) fn describe_proof(finding: &Finding) -> String {
     match finding.witnesses.first() {
         Some(witness) if !witness.operations.is_empty() => {
@@ -190,19 +258,31 @@ pub(crate) fn describe_proof(finding: &Finding) -> String {
                 .map(|key| format!(" on {}", words::sanitize(key, 60)))
                 .unwrap_or_default();
             let count = words::plural(witness.operations.len() as u64, "operation");
-            format!("proven by {count}{key}")
+            format!("counterexample with {count}{key}")
         }
-        Some(_) => "proven by what the nodes recorded".to_owned(),
-        None => "proven".to_owned(),
+        Some(_) => "counterexample from the nodes' traces".to_owned(),
+        None => "violated".to_owned(),
     }
 }
 
-/// `9 more witnesses are`: those that the finding keeps besides the first. A checker keeps a few of all violations, whose
-/// number only its sentence says.
+/// `9 more counterexamples saved`. A checker keeps only a few counterexamples, so this is not the number of violations.
 pub(crate) fn more_witnesses(finding: &Finding) -> Option<String> {
     let more = finding.witnesses.len().saturating_sub(1) as u64;
-    let are = if more == 1 { "is" } else { "are" };
-    (more > 0).then(|| format!("{} {are}", words::plural(more, "more witness")))
+    (more > 0).then(|| format!("{} saved", words::plural(more, "more counterexample")))
+}
+
+/// Checker internals: the method, and how many operations and configurations it looked at.
+pub(crate) fn describe_method(finding: &Finding) -> String {
+    let counts = [
+        (finding.operations, "operation"),
+        (finding.states, "configuration"),
+    ];
+    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+    let method = Some(words::sanitize(&finding.method, 200)).filter(|method| !method.is_empty());
+    let parts = method
+        .into_iter()
+        .chain(counts.map(|(count, what)| words::plural(count, what)));
+    parts.collect::<Vec<_>>().join("; ")
 }
 
 /// The first property that was not decided. Unreadable replies come first, since they explain the others.
@@ -226,7 +306,7 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
         .filter(|level| level != "SERIALIZABLE")
     {
         return Some(format!(
-            "The test asked for {}, which promises less than SERIALIZABLE. An anomaly that the database's manual allows at \
+            "The test ran at {}, which is weaker than SERIALIZABLE. An anomaly that the database's manual allows at \
              this level is documented behaviour, not a bug.",
             words::sanitize(&level, 40)
         ));
@@ -244,11 +324,11 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let mut sentence = match node {
         Some(node) => format!(
-            "{} answered at {}",
+            "{} responded at {}",
             words::sanitize(node, 40),
             words::format_moment(at)
         ),
-        None => format!("Answered at {}", words::format_moment(at)),
+        None => format!("The response arrived at {}", words::format_moment(at)),
     };
     if let Some((leader, term)) = evidence.leader_at(at) {
         let (since, term) = (evidence.leader_since(at), words::term_suffix(" of term", term));
@@ -266,7 +346,7 @@ pub(crate) fn describe_circumstances(evidence: &Evidence) -> Option<String> {
 }
 
 /// When a lost element disappeared, and the faults in that interval. A recorded history has no faults to name.
-pub(crate) fn describe_loss(evidence: &Evidence) -> Option<String> {
+fn describe_loss(evidence: &Evidence) -> Option<String> {
     let loss = Loss::of(evidence).filter(|_| !evidence.test.is_recorded())?;
     Some(loss.describe(evidence))
 }
@@ -287,7 +367,7 @@ fn describe_surroundings(evidence: &Evidence, witness: &Witness) -> Option<Strin
             "{leader} was the leader{} at that time",
             words::term_suffix(" of term", term)
         ),
-        None => "No node was known to lead at that time".to_owned(),
+        None => "There was no known leader at that time".to_owned(),
     };
     Some(match describe_active_faults(evidence, at, at) {
         Some(broken) => with_full_stop(format!("{led}; {broken}")),
@@ -302,7 +382,7 @@ fn describe_active_faults(evidence: &Evidence, from: u64, to: u64) -> Option<Str
         .faults_during(from, to)
         .take(3)
         .map(|fault| words::describe_fault(fault, MAX_FAULT_CHARS))
-        .chain(traitors.map(|(node, lie)| format!("traitor {node} ({lie})")))
+        .chain(traitors.map(|(node, lie)| format!("Byzantine node {node} ({lie})")))
         .collect();
     (!active.is_empty()).then(|| {
         let faults = if active.len() == 1 { "fault" } else { "faults" };
@@ -327,7 +407,7 @@ fn describe_system_failure(verdict: &VerdictRecord) -> String {
         .map(describe_failure_briefly);
     let problem = brief.or_else(|| system_problems(verdict).into_iter().next());
     problem.map_or_else(
-        || "A violation is proven.".to_owned(),
+        || "A violation was found.".to_owned(),
         |problem| with_full_stop(words::capitalize(&problem)),
     )
 }
@@ -360,7 +440,7 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
             .map(|(node, _)| node.to_string())
             .collect();
         problems.push(format!(
-            "{} did not serve again within {} of the last heal",
+            "{} did not recover within {} after the last fault was healed",
             words::join_with_and(&late),
             words::duration(recovery.limit_ns)
         ));
@@ -377,7 +457,41 @@ fn describe_undecided(verdict: &VerdictRecord) -> String {
             "Coverage was too low for a verdict: {}",
             words::sanitize(missing, MAX_HEADLINE_CHARS)
         ),
-        None if verdict.findings.is_empty() => "Nothing was judged.".to_owned(),
-        None => "Undecided.".to_owned(),
+        None if verdict.findings.is_empty() => "No property was checked.".to_owned(),
+        None => "The result is inconclusive.".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_text_is_split_outside_of_values() {
+        let tail = "word ".repeat(30);
+        let split = |start: &str| split_headline(format!("{start} {tail}"), None);
+        assert_eq!(split("It failed."), ("It failed.".to_owned(), Some(tail.clone())));
+        for (start, line) in [
+            (
+                "A stale read by client 1 on k0: many",
+                "A stale read by client 1 on k0.",
+            ),
+            (
+                r#"A read returned "a. b" (c: d); then"#,
+                r#"A read returned "a. b" (c: d)."#,
+            ),
+        ] {
+            assert_eq!(split(start), (line.to_owned(), Some(format!("{start} {tail}"))));
+        }
+    }
+
+    #[test]
+    fn a_text_without_clauses_is_truncated_and_repeated_in_full() {
+        for text in [format!("Not decided: {}", "größer ".repeat(30)), "é".repeat(300)] {
+            let (line, rest) = split_headline(text.clone(), None);
+            assert!(line.ends_with('…'), "{line}");
+            assert!((100..=MAX_LINE_CHARS).contains(&line.chars().count()), "{line}");
+            assert_eq!(rest, Some(text));
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Reading a run's history back, also one whose writer was killed.
+//! Reading a stored history, including one that was truncated by a crash.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -7,17 +7,17 @@ use perjury_checker::{Event, History, HistoryBuilder};
 
 use crate::error::StoreError;
 
-/// A history as far as it can be read.
+/// The readable part of a history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadHistory {
-    /// The part that could be read.
+    /// The operations that could be read.
     pub history: History,
-    /// Why reading ended before the end of the file, with the line: a damaged line, or one torn by a crash.
+    /// The line at which reading stopped and the reason, if a line is corrupt or truncated.
     pub problem: Option<String>,
 }
 
-/// Reads `history.jsonl`. A line that cannot be read ends it: what follows could not be trusted either, and
-/// what stands before is still evidence.
+/// Reads `history.jsonl` up to the first invalid line. The lines before it can still be checked; those after it cannot be
+/// trusted.
 ///
 /// # Errors
 /// If the file cannot be read at all.
@@ -43,7 +43,9 @@ pub fn read_history(path: &Path) -> Result<ReadHistory, StoreError> {
         let event = match serde_json::from_slice::<Event>(&line) {
             Ok(event) => event,
             Err(_) if !line.ends_with(b"\n") => {
-                break Some(format!("line {number} is torn: its writer was killed"));
+                break Some(format!(
+                    "line {number} is truncated: the process writing it was killed"
+                ));
             }
             Err(error) => break Some(format!("line {number} cannot be read: {error}")),
         };

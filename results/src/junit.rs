@@ -1,8 +1,8 @@
-//! JUnit XML, as every CI system reads it.
+//! JUnit XML output for CI systems.
 //!
-//! One test case a property, and one each for the coverage, the system under test, and the harness. A violation
-//! is a *failure*; what is undecided, too little coverage and trouble in the harness are *errors*, so that a run
-//! that proves nothing never looks green; what was not judged at all is *skipped*.
+//! There is one test case per property, plus one each for coverage, the system under test and the harness. A violation is a
+//! *failure*. An unknown result, insufficient coverage and a harness error are *errors*, so an inconclusive run never looks
+//! like a pass. Checks that did not run are *skipped*.
 
 use std::time::Duration;
 
@@ -11,13 +11,14 @@ use perjury_checker::{Finding, Verdict};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::evidence::Evidence;
+use crate::headline::Headline;
 use crate::record::{RunOutcome, TestRecord, VerdictRecord};
 use crate::{headline, teller, words};
 
 /// Characters of a description at most.
 const MAX_DESCRIPTION_CHARS: usize = 8_000;
 
-/// The JUnit file of a run.
+/// Renders a run as JUnit XML.
 pub fn render(evidence: &Evidence) -> String {
     let test = &evidence.test;
     let mut suite = TestSuite::new(words::sanitize(&test.name, 200));
@@ -41,11 +42,8 @@ pub fn render(evidence: &Evidence) -> String {
             true => String::new(),
             false => format!(" (seed {})", test.seed),
         },
-        headline: match headline::describe_loss(evidence) {
-            Some(loss) => format!("{}\n{loss}", headline::sentence(evidence)),
-            None => headline::sentence(evidence),
-        },
-        repeat_command: format!("Again: {}", words::sanitize(&test.command, 4_000)),
+        headline: Headline::of(evidence).to_text(),
+        repeat_command: format!("Rerun: {}", words::sanitize(&test.command, 4_000)),
     };
     match &evidence.verdict {
         Some(verdict) => {
@@ -55,7 +53,7 @@ pub fn render(evidence: &Evidence) -> String {
                 suite.add_test_case(cases.build_case(&name, trouble_of(finding, &evidence.test)));
             }
             if verdict.findings.is_empty() {
-                suite.add_test_case(cases.skipped_case("properties", "nothing was judged"));
+                suite.add_test_case(cases.skipped_case("properties", "no property was checked"));
             }
             if !verdict.is_check_only() {
                 suite.add_test_case(cases.build_case("coverage", coverage_failure(verdict)));
@@ -72,7 +70,7 @@ pub fn render(evidence: &Evidence) -> String {
             let trouble = CaseFailure {
                 kind: NonSuccessKind::Error,
                 what: "harness",
-                message: "the control node died before it came to a verdict".to_owned(),
+                message: "the control node died before it reached a verdict".to_owned(),
                 details: String::new(),
             };
             suite.add_test_case(cases.build_case("harness", Some(trouble)));

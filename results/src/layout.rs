@@ -1,4 +1,4 @@
-//! The files in a run's folder, and the lock that marks a run as going on.
+//! The file names in a run's folder, and the lock that marks a run as in progress.
 
 use std::fs::{File, OpenOptions};
 use std::path::Path;
@@ -56,7 +56,7 @@ impl RunLock {
         match FileExt::try_lock_shared(&file) {
             Ok(()) => Ok(false),
             Err(fs4::TryLockError::WouldBlock) => Ok(true),
-            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "look at its lock")(error)),
+            Err(fs4::TryLockError::Error(error)) => Err(StoreError::io(&path, "check its lock")(error)),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! The stored results of a run.
+//! Perjury's run store and reports.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
-//! A [`RunStore`] is a folder of runs. While a run goes on, its [`RunWriter`] listens to the runner's notices and
-//! writes the history as it happens; afterwards its [`RunFolder`] is read back as [`Evidence`], from which
-//! everything else is made: the report (one offline page), JUnit XML, the summary on the terminal. So a report
-//! can be written again at any time, also of a run whose control node was killed.
+//! A [`RunStore`] is a folder of runs. During a run, a [`RunWriter`] writes the history and the runner's other notices to
+//! disk. Afterwards the [`RunFolder`] is loaded as [`Evidence`], the only input of the HTML [`report`], the [`junit`] file,
+//! the [`console`] summary and the [`github`] output. Reports can therefore be regenerated at any time, even if the control
+//! node was killed.
 
 mod agreement;
 mod archive;
@@ -34,6 +34,7 @@ pub mod report;
 mod run;
 mod store;
 mod teller;
+mod times;
 pub mod trace;
 mod witness;
 mod words;

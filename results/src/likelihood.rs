@@ -1,46 +1,47 @@
-//! How probable a failure had become, moment by moment, as it is kept with a run.
+//! The stored estimate of how the probability of a failure changed during a simulated run.
 
 use serde::{Deserialize, Serialize};
 
-/// `likelihood.json`: from moments of a failing run on other noise was drawn, and so many of these branches failed alike.
+/// `likelihood.json`. A failing run is branched at several points, each branch continues with different scheduling
+/// randomness, and the branches that fail in the same way are counted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LikelihoodRecord {
-    /// The schema's number.
+    /// The schema version.
     pub schema: u32,
-    /// The property that breaks.
+    /// The violated property.
     pub property: String,
-    /// In the order of time; the last is that of the failure itself.
+    /// The branch points in time order. The last one is the failure itself.
     pub moments: Vec<MomentRecord>,
-    /// Where it rose most; none if it rose nowhere by more than chance explains.
+    /// The interval with the largest increase; `None` if no increase is statistically significant.
     pub decisive: Option<DecisiveRecord>,
 }
 
-/// The branches that begin at one moment.
+/// The results of the branches that start at one point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MomentRecord {
-    /// How many events there were until then.
+    /// The number of events before this point.
     pub event: u64,
-    /// When, in nanoseconds since the start.
+    /// The time, in nanoseconds since the start.
     pub at: u64,
-    /// How many branches broke the same property.
+    /// The number of branches that violated the same property.
     pub failed: u64,
-    /// How many there were, at least 1.
+    /// The total number of branches; at least 1.
     pub branches: u64,
 }
 
-/// Between which two moments the failure was decided.
+/// The interval in which the probability of the failure rose most.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DecisiveRecord {
-    /// The moment before, by its place.
+    /// The index of the branch point at the start of the interval.
     pub from: usize,
-    /// The moment after.
+    /// The index of the branch point at its end.
     pub to: usize,
-    /// The events in between, one line each: the last ones, if there are many.
+    /// The events in the interval, one line each. If there are many, only the last ones are kept.
     pub happened: Vec<String>,
 }
 
 impl MomentRecord {
-    /// The share of branches that failed.
+    /// The fraction of branches that failed.
     pub fn share(&self) -> f64 {
         self.failed as f64 / self.branches.max(1) as f64
     }

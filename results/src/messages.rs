@@ -1,5 +1,5 @@
-//! The messages of a run as its folder keeps them: all of them counted, and one by one where there is room, around
-//! what the verdict rests on.
+//! Storage of the messages between nodes. All messages are counted. If there are too many to store, only those around the
+//! counterexamples are stored individually.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -21,14 +21,14 @@ const MAX_MESSAGES: usize = 60_000;
 /// Places that messages are kept around, if there are too many of them.
 const MAX_CENTRES: usize = 5;
 
-/// The messages of a run, read back.
+/// The stored messages of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredMessages {
-    /// The names of the kinds.
+    /// The names of the message kinds.
     pub kinds: Vec<String>,
-    /// How many messages of each kind met each fate, in the order of [`Fate::ALL`]; of the whole run.
+    /// For each kind, the number of messages with each fate over the whole run, in the order of [`Fate::ALL`].
     pub counts: Vec<[u64; 4]>,
-    /// The spans, in microseconds since the start, in which every message is here; empty if all are.
+    /// The intervals in which every message was stored, in microseconds since the start; empty if nothing was omitted.
     pub windows: Vec<[u64; 2]>,
     /// The messages, in the order in which they were sent.
     pub messages: Vec<Message>,
@@ -47,7 +47,7 @@ struct Header {
 type Line = (u64, Option<u64>, u16, u16, u8, u8);
 
 impl StoredMessages {
-    /// How many messages there were.
+    /// The total number of messages, including those that were not stored.
     pub fn total(&self) -> u64 {
         self.counts.iter().flatten().sum()
     }

@@ -1,4 +1,4 @@
-//! Brings what earlier versions stored to today's form, in memory.
+//! In-memory migration of runs that were stored by earlier versions.
 
 use crate::breach::{BreachRecord, TracedStep};
 use crate::record::VerdictRecord;

@@ -1,8 +1,8 @@
-//! Names that a person finds again: an operation by the index of its invocation in `history.jsonl`, and a client by one
-//! number for the whole run.
+//! Stable names for operations and clients in reports.
 //!
-//! The process of a client gets a new number after an unknown outcome (`process + concurrency`), and checkers speak of
-//! processes and of positions among the operations, since they know nothing else.
+//! A client gets a new process number (`process + concurrency`) after an unknown outcome, and checkers know only process
+//! numbers and positions in the list of operations. Reports instead use one number per client for the whole run, and
+//! identify an operation by the index of its invocation in `history.jsonl`.
 
 use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::{Finding, Witness};
@@ -16,7 +16,7 @@ pub(crate) fn client_of(process: u64, test: &TestRecord) -> u64 {
 }
 
 impl Evidence {
-    /// The same evidence with the names that people find again in everything that the checkers found.
+    /// Rewrites the findings to use client numbers instead of process numbers, and history indexes as operation ids.
     pub fn with_client_names(mut self) -> Self {
         let findings = self.verdict.iter_mut().flat_map(|verdict| &mut verdict.findings);
         for finding in findings {

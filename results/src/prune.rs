@@ -1,4 +1,4 @@
-//! Making room: which runs go, and how.
+//! Deleting old runs from the store.
 
 use std::fs;
 use std::path::Path;
@@ -11,28 +11,28 @@ use crate::folder::{RunFolder, RunState};
 use crate::layout::RunLock;
 use crate::store::RunStore;
 
-/// The choice of runs to delete. A run that is going on never does.
+/// Selects the runs to delete. A run that is in progress is never deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PrunePolicy {
     /// Keep this many of the newest.
     pub keep: Option<usize>,
     /// Keep those younger than this.
     pub older_than: Option<Duration>,
-    /// Keep every run that is not a clean pass.
+    /// Keep every run that is not valid.
     pub keep_failures: bool,
 }
 
-/// A run that goes, or went.
+/// A run that was deleted, or would be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrunedRun {
     /// Its folder.
     pub folder: RunFolder,
-    /// The room that it takes, in bytes.
+    /// Its size on disk, in bytes.
     pub bytes: u64,
 }
 
 impl RunStore {
-    /// The runs that would go, newest first. Without `keep` and `older_than` none would.
+    /// Lists the runs that pruning would delete, newest first. The list is empty unless `keep` or `older_than` is set.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -63,8 +63,8 @@ impl RunStore {
         Ok(doomed)
     }
 
-    /// Removes the runs that [`RunStore::prunable`] names, and lets `latest` point to the newest that is left.
-    /// Returns what was removed; a run that someone began to use meanwhile is left alone.
+    /// Deletes the runs that [`RunStore::prunable`] lists, points `latest` at the newest remaining run, and returns the
+    /// deleted runs. A run that has been locked in the meantime is skipped.
     ///
     /// # Errors
     /// If the store cannot be read, or a run cannot be removed.
@@ -99,7 +99,9 @@ fn size(dir: &Path) -> Result<u64, StoreError> {
     for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
         let entry = entry.map_err(StoreError::io(dir, "list it"))?;
         let path = entry.path();
-        let metadata = entry.metadata().map_err(StoreError::io(&path, "look at it"))?;
+        let metadata = entry
+            .metadata()
+            .map_err(StoreError::io(&path, "read its metadata"))?;
         bytes += if metadata.is_dir() {
             size(&path)?
         } else {

@@ -1,4 +1,4 @@
-//! The records in a run's folder: `test.json` and `verdict.json`, versioned.
+//! The versioned records in a run's folder: `test.json` and `verdict.json`.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use crate::breach::BreachRecord;
 use crate::elections::Election;
 
-/// The newest schema of `test.json` and `verdict.json` that this version reads and writes. A field that is
-/// added with a default needs no new number; one whose meaning changes does.
+/// The schema version that this program writes, and the newest that it reads. Adding a field with a default does not need a
+/// new version; changing the meaning of a field does.
 pub const SCHEMA: u32 = 1;
 
-/// Everything that is needed to run a test again.
+/// `test.json`: everything that is needed to repeat a test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TestRecord {
-    /// The schema of this record: [`SCHEMA`].
+    /// The schema version: [`SCHEMA`].
     pub schema: u32,
     /// The run's short id; see [`run_id`].
     pub id: String,
@@ -31,90 +31,91 @@ pub struct TestRecord {
     pub system: String,
     /// The clients' workload: `cas`.
     pub workload: String,
-    /// The kinds of faults that were asked for: `partition`, `kill`; empty for none.
+    /// The requested kinds of faults, such as `partition` and `kill`.
     pub nemesis: Vec<String>,
     /// Where the nodes run: `process`, `sim`.
     pub environment: String,
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many clients work at once.
+    /// The number of concurrent clients.
     pub concurrency: usize,
-    /// Operations a second, all clients together, that the workload aims at; 0 for as many as there can be.
+    /// The target rate of all clients together, in operations per second; 0 for no limit.
     pub rate: f64,
-    /// How many keys are in use at a time; 0 for the workload's own choice.
+    /// The number of keys in use at a time; 0 for the workload's default.
     pub keys: usize,
-    /// The size of the set that values are drawn from; none for values that are unique.
+    /// The number of distinct values that are written; `None` if every value is unique.
     pub values: Option<u64>,
-    /// How many steps a transaction has at most; none for the workload's own choice.
+    /// The maximum number of steps in a transaction; `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub txn_length: Option<u32>,
-    /// How many of a hundred steps of transactions are reads; none for the workload's own choice.
+    /// The percentage of transaction steps that are reads; `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<u32>,
-    /// How long the main phase lasts, in milliseconds.
+    /// The duration of the main phase, in milliseconds.
     pub time_limit_ms: u64,
-    /// How long a client waits for an answer, in milliseconds.
+    /// The request timeout, in milliseconds.
     pub request_timeout_ms: u64,
-    /// How long the cluster may take to serve again after everything is healed, in milliseconds.
+    /// The time that the cluster has to recover after all faults are healed, in milliseconds.
     pub recovery_limit_ms: u64,
-    /// Whether the main phase ends at the first violation that the history proves.
+    /// Whether the main phase stops at the first violation.
     #[serde(default)]
     pub stop_on_violation: bool,
-    /// The seed that everything is derived from.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// The planted bug: `raft/read-local-at-leader`.
+    /// The mutant, such as `raft/read-local-at-leader`.
     pub mutant: Option<String>,
-    /// The system's settings that were given.
+    /// The settings that were passed to the system.
     pub settings: BTreeMap<String, String>,
-    /// What registers are judged by, where it was asked for and is not what the system promises.
+    /// The consistency model to check registers against, if it overrides the system's guarantee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<Promise>,
     /// The isolation level that `--isolation` or `--expect` asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<String>,
-    /// How a system is started and asked that does not come with the program.
+    /// The system file, for an external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<DescriptionRecord>,
     /// Whether the system is a program that speaks Maelstrom's protocol.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maelstrom: bool,
-    /// The plan of faults.
+    /// The fault plan.
     pub plan: Plan,
-    /// Where the plan waits for the system. After the run, `plan` and `time_limit_ms` have the real times instead.
+    /// The points at which the plan waits for the system. After the run, `plan` and `time_limit_ms` hold the actual times
+    /// instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<Wait>,
     /// How the control node was overloaded at the end of the run, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overload: Option<String>,
-    /// The nodes that lie, and how: `alter`.
+    /// The Byzantine nodes, each with its strategy, such as `alter`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traitors: BTreeMap<Node, String>,
-    /// The version of perjury that ran it.
+    /// The version of Perjury that ran the test.
     pub version: String,
-    /// Where it ran.
+    /// The machine that ran the test.
     pub machine: MachineRecord,
-    /// When it began.
+    /// The start time.
     pub started_at: Timestamp,
-    /// The command that runs it again, as a line for a shell.
+    /// A shell command that repeats the test.
     pub command: String,
 }
 
-/// The description of a system that does not come with the program, as it was when the test ran.
+/// A snapshot of an external system's system file at the time of the test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescriptionRecord {
-    /// Its file, as it was named.
+    /// The file's path, as it was given.
     pub file: String,
-    /// Where relative paths in it begin.
+    /// The folder that relative paths in the file are resolved against.
     pub folder: String,
-    /// Its text.
+    /// The file's contents.
     pub text: String,
-    /// The promise that the file states, if any.
+    /// The consistency model that the file declares, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,
     /// The isolation level that the file states, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<String>,
-    /// What was asked for to link its nodes: `namespaces`, `proxies`, `loopback`; none for what suits the faults.
+    /// The requested network: `namespaces`, `proxies` or `loopback`; `None` to choose one that supports the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
 }
@@ -176,39 +177,38 @@ impl TestRecord {
         self.workload.starts_with("txn-") || self.workload == "long-fork"
     }
 
-    /// The claim that a violation refutes, and who made it; none if it is what a bundled system promises.
+    /// The guarantee under test and its source, for messages; `None` if it is a bundled system's own guarantee.
     pub fn claim(&self) -> Option<String> {
         if self.workload == "bank" {
             return self
                 .description
                 .as_ref()
-                .map(|_| "no money is lost or made, which is expected of every system".to_owned());
+                .map(|_| "the total balance never changes (required of every system)".to_owned());
         }
         if let Some(level) = self.isolation_level().filter(|_| self.judges_isolation()) {
             return Some(match (&self.isolation, &self.description) {
-                (None, Some(description)) => format!(
-                    "transactions satisfy {level}, which {} promises",
-                    description.file
-                ),
-                _ => format!("transactions satisfy {level}, which the command line asked for"),
+                (None, Some(description)) => {
+                    format!("transactions satisfy {level} (declared in {})", description.file)
+                }
+                _ => format!("transactions satisfy {level} (requested on the command line)"),
             });
         }
         if self.judges_isolation() {
             return self.description.as_ref().map(|_| match self.sql_isolation() {
                 Some(level) => format!("transactions at {level} are strictly serializable"),
-                None => "transactions are strictly serializable, the default of `promises` and --isolation"
+                None => "transactions are strictly serializable (the default of `promises` and --isolation)"
                     .to_owned(),
             });
         }
         let (promise, who) = match (self.expected, &self.description) {
-            (Some(promise), _) => (promise, "--expect asked for".to_owned()),
+            (Some(promise), _) => (promise, "requested with --expect".to_owned()),
             (None, Some(file)) if file.promise.is_some() || file.isolation.is_some() => {
-                (self.external_promise()?, format!("{} promises", file.file))
+                (self.external_promise()?, format!("declared in {}", file.file))
             }
             (None, Some(file)) => (
                 Promise::Linearizable,
                 format!(
-                    "is expected of {}, as its file promises nothing else",
+                    "the default; the system file of {} declares no guarantee",
                     file.name()
                 ),
             ),
@@ -223,9 +223,9 @@ impl TestRecord {
             (_, Promise::Linearizable) => "registers are linearizable",
             (_, Promise::Sequential) => "registers are sequentially consistent",
             (_, Promise::Regular) => "registers are regular",
-            (_, Promise::Eventual) => "only what was written is read",
+            (_, Promise::Eventual) => "reads return only values that were written",
         };
-        Some(format!("{what}, which {who}"))
+        Some(format!("{what} ({who})"))
     }
 }
 
@@ -239,7 +239,7 @@ pub fn implied_promise(isolation: Option<IsolationLevel>) -> Promise {
 }
 
 impl DescriptionRecord {
-    /// The system's name: its file, without folder and ending.
+    /// The system's name: the file name without its folder and extension.
     pub fn name(&self) -> &str {
         let file = self.file.rsplit('/').next().unwrap_or(&self.file);
         file.strip_suffix(".toml").unwrap_or(file)
@@ -251,18 +251,18 @@ impl DescriptionRecord {
 pub struct MachineRecord {
     /// The operating system: `linux`.
     pub os: String,
-    /// The kernel's release, where it tells.
+    /// The kernel release, if known.
     pub kernel: Option<String>,
     /// The processor's architecture: `x86_64`.
     pub arch: String,
-    /// Processors that the control node may use.
+    /// The number of processors available to the control node.
     pub cores: usize,
-    /// Main memory in bytes, where the system tells.
+    /// Main memory in bytes, if known.
     pub memory_bytes: Option<u64>,
 }
 
 impl MachineRecord {
-    /// This machine.
+    /// Describes the current machine.
     pub fn here() -> Self {
         let text = |path: &str| std::fs::read_to_string(path).ok();
         let memory = || {
@@ -286,8 +286,8 @@ impl MachineRecord {
     }
 }
 
-/// The short id of a run: six letters and digits that a person can read aloud (Crockford's base 32), from the
-/// seed and the time it started at.
+/// Derives a run's short id from its seed and start time: six characters of Crockford's base 32, which is easy to read
+/// aloud.
 pub fn run_id(seed: u64, started_at: Timestamp) -> String {
     const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
     // SplitMix64's finalizer: every bit of the seed and the time reaches every letter.
@@ -300,24 +300,24 @@ pub fn run_id(seed: u64, started_at: Timestamp) -> String {
         .collect()
 }
 
-/// How a run ended, in one word. Harness, coverage and history are told apart in [`VerdictRecord`].
+/// The overall outcome of a run. [`VerdictRecord`] has separate results for the history, coverage and the harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunOutcome {
-    /// Every property holds, and enough was covered for that to mean something.
+    /// Every property holds, and coverage is sufficient.
     Valid,
-    /// A violation is proven.
+    /// A violation was found.
     Invalid,
-    /// Not decided, or too little was covered.
+    /// A check was inconclusive, or coverage was insufficient.
     Unknown,
-    /// The harness, or the cluster's set-up, failed.
+    /// The harness failed, or the cluster could not be set up.
     HarnessFailed,
-    /// Interrupted before anything was proven.
+    /// The run was interrupted before a violation was found.
     Interrupted,
 }
 
 impl RunOutcome {
-    /// The word in files and on the terminal.
+    /// The outcome's name in reports and on the terminal.
     pub fn word(self) -> &'static str {
         match self {
             RunOutcome::Valid => "valid",
@@ -332,15 +332,15 @@ impl RunOutcome {
 /// The verdict of a run: `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerdictRecord {
-    /// The schema of this record: [`SCHEMA`].
+    /// The schema version: [`SCHEMA`].
     pub schema: u32,
     /// The run's id.
     pub id: String,
-    /// How it ended.
+    /// The overall outcome.
     pub outcome: RunOutcome,
-    /// The exit code that it ended with.
+    /// The program's exit code.
     pub exit_code: u8,
-    /// Every property, judged.
+    /// One finding per checked property.
     pub findings: Vec<Finding>,
     /// The coverage, and its gaps.
     pub coverage: Coverage,
@@ -348,22 +348,22 @@ pub struct VerdictRecord {
     pub ran_ns: u64,
     /// How long the checkers took, in nanoseconds.
     pub checked_ns: u64,
-    /// How the cluster came back after everything was healed; none if it never came to that.
+    /// Recovery after all faults were healed; `None` if the run did not reach that phase.
     pub recovery: Option<RecoveryRecord>,
-    /// The system's failures besides lying: nodes that died by themselves.
+    /// Failures of the system other than consistency violations, such as node crashes that no fault caused.
     pub system_failures: Vec<SystemFailure>,
-    /// Failures of the harness itself.
+    /// Harness errors.
     pub troubles: Vec<String>,
-    /// The planted bug at work, if there was one.
+    /// How often the mutant was exercised, if there was one.
     pub mutant: Option<MutantSeen>,
-    /// Of a simulated store of quorums: how soon after a write reads should see it, as WARS predicts it from the delays of
-    /// the network, for a write that no other overlaps and without faults.
+    /// For a simulated quorum store: how soon writes become visible according to the WARS model, given the network's delays.
+    /// The prediction assumes no concurrent writes and no faults.
     #[serde(default)]
     pub predicted_visibility: Vec<Visibility>,
-    /// The time and the steps of a violation that was seen inside the nodes.
+    /// The time and the trace of a protocol invariant violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breach: Option<BreachRecord>,
-    /// When nodes took up their terms, by their own traces.
+    /// When nodes became leader, according to their own traces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<Election>,
 }
@@ -378,7 +378,7 @@ impl VerdictRecord {
             && self.system_failures.is_empty()
     }
 
-    /// The merged verdict of all properties: `unknown` if none was judged.
+    /// The worst verdict of all properties; `unknown` if none was checked.
     pub fn verdict(&self) -> Verdict {
         self.findings
             .iter()
@@ -387,7 +387,7 @@ impl VerdictRecord {
             .unwrap_or(Verdict::Unknown)
     }
 
-    /// The first finding that proves a violation.
+    /// The first finding that is invalid.
     pub fn violation(&self) -> Option<&Finding> {
         self.findings
             .iter()
@@ -395,24 +395,24 @@ impl VerdictRecord {
     }
 }
 
-/// How the cluster came back after everything was healed.
+/// The cluster's recovery after all faults were healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryRecord {
-    /// How long it may take, in nanoseconds.
+    /// The time limit for recovery, in nanoseconds.
     pub limit_ns: u64,
-    /// Each node with the time after which it served again, in nanoseconds; none for one that did not.
+    /// The time that each node took to serve requests again, in nanoseconds; `None` if it never did.
     pub nodes: BTreeMap<Node, Option<u64>>,
 }
 
 impl RecoveryRecord {
-    /// Whether every node served again within the limit.
+    /// Whether every node recovered within the limit.
     pub fn complete(&self) -> bool {
         self.nodes
             .values()
             .all(|after| after.is_some_and(|after| after <= self.limit_ns))
     }
 
-    /// The time after which the last node served again, in nanoseconds; none if one never did.
+    /// The longest recovery time, in nanoseconds; `None` if a node never recovered.
     pub fn slowest_ns(&self) -> Option<u64> {
         self.nodes
             .values()
@@ -423,22 +423,22 @@ impl RecoveryRecord {
     }
 }
 
-/// A node that died by itself, or anything else that the system under test must not do.
+/// A failure of the system under test that is not a consistency violation, such as a crash that no fault caused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemFailure {
-    /// When, in nanoseconds since the start.
+    /// The time, in nanoseconds since the start.
     pub at: u64,
-    /// The node; none for the cluster as a whole.
+    /// The node; `None` for the cluster as a whole.
     pub node: Option<Node>,
-    /// What happened, with the last lines that the node wrote.
+    /// What happened, followed by the last lines of the node's log.
     pub reason: String,
 }
 
-/// How often a planted bug was asked, and how often it decided otherwise than the correct rule.
+/// How often a mutant was exercised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MutantSeen {
-    /// The rule was asked.
+    /// How often the mutated code was reached.
     pub reached: u64,
-    /// The mistake changed the decision.
+    /// How often it behaved differently from the correct code.
     pub differed: u64,
 }

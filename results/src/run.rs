@@ -1,4 +1,4 @@
-//! A run while it happens: its folder, its lock, and the files that grow with it.
+//! Writing a run to its folder while it is in progress.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,8 +14,8 @@ use crate::folder::RunFolder;
 use crate::layout::{CLUSTER, FAULTS, HISTORY, MESSAGES, NODES, RunLock, TEST, VERDICT};
 use crate::record::{TestRecord, VerdictRecord};
 
-/// A run while it happens. It listens to the runner's notices and writes them down as they come, so that what
-/// a killed control node leaves behind can still be checked.
+/// Writes the runner's notices to disk as they arrive, so that the history can still be checked if the control node is
+/// killed. Holds the run's lock.
 #[derive(Debug)]
 pub struct RunWriter {
     folder: RunFolder,
@@ -31,7 +31,7 @@ impl RunWriter {
         let Some(lock) = RunLock::try_take(&dir)? else {
             return Err(StoreError::new(
                 &dir,
-                "is in use by a run that is still going on",
+                "is in use by a run that is still in progress",
                 "wait for it to end",
             ));
         };
@@ -52,12 +52,12 @@ impl RunWriter {
         &self.folder
     }
 
-    /// Where a node's standard error and log go: `nodes/n1.log`. The folder exists.
+    /// The path of a node's log, such as `nodes/n1.log`. Its folder exists.
     pub fn node_log(&self, node: Node) -> PathBuf {
         self.folder.node_log(node)
     }
 
-    /// Writes `test.json` anew, for what is known only after the run has begun.
+    /// Rewrites `test.json`, to add information that is known only after the run has started.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -65,15 +65,15 @@ impl RunWriter {
         write_json(&self.folder.path().join(TEST), test)
     }
 
-    /// Writes the next event of the history. It reaches the file with the next [`RunWriter::flush`].
+    /// Appends an event to the history. It is buffered until the next [`RunWriter::flush`].
     ///
     /// # Errors
-    /// If it cannot be written: the run cannot go on, since its evidence would be lost.
+    /// If it cannot be written. The run must then stop, because its history would be incomplete.
     pub fn write_event(&mut self, event: &Event) -> Result<(), StoreError> {
         self.history.push(|line| write_event(event, line))
     }
 
-    /// Writes down a notice: events to the history, everything else to `cluster.jsonl`.
+    /// Appends a notice: an event to the history, anything else to `cluster.jsonl`.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -89,8 +89,8 @@ impl RunWriter {
         self.cluster.push_json(notice)
     }
 
-    /// Hands what waits in memory to the system. Call it at least every 100 ms: what is lost when the control
-    /// node is killed is what came since.
+    /// Flushes the buffers to the operating system. Call this at least every 100 ms: anything still buffered is lost if the
+    /// control node is killed.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -99,12 +99,12 @@ impl RunWriter {
         self.cluster.flush()
     }
 
-    /// The faults as last told.
+    /// The latest record of each fault.
     pub fn faults(&self) -> &[FaultRecord] {
         &self.faults
     }
 
-    /// Writes the messages between nodes: all of them counted, and one by one those around what the verdict rests on.
+    /// Writes the messages between nodes. All are counted; those around the counterexamples are stored individually.
     ///
     /// # Errors
     /// If they cannot be written.
@@ -112,8 +112,7 @@ impl RunWriter {
         crate::messages::write(&self.folder.path().join(MESSAGES), messages, verdict)
     }
 
-    /// Ends the run: writes `faults.json` and `verdict.json`, and lets go of the lock. The reports are written
-    /// from the folder afterwards (or at any later time).
+    /// Writes `faults.json` and `verdict.json` and releases the lock. Use [`RunFolder::write_reports`] to write the reports.
     ///
     /// # Errors
     /// If one of them cannot be written.

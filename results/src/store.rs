@@ -1,4 +1,4 @@
-//! The store: a folder of runs, `<test name>/<UTC time>-<id>`, newest first.
+//! The run store: a folder with one `<test name>/<UTC time>-<id>` folder per run.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use crate::layout::TEST;
 use crate::record::TestRecord;
 use crate::run::RunWriter;
 
-/// The name that always means the newest run; no test may be called so.
+/// The name that refers to the newest run. It is reserved, so no test's folder has this name.
 pub const LATEST: &str = "latest";
 
 /// A folder of runs.
@@ -18,21 +18,21 @@ pub struct RunStore {
     root: PathBuf,
 }
 
-/// A run as a list shows it.
+/// An entry in the list of runs.
 #[derive(Debug)]
 pub struct ListedRun {
     /// Its folder.
     pub folder: RunFolder,
     /// Its id, from the folder's name.
     pub id: String,
-    /// The test's record; the error if its record cannot be read.
+    /// The test's record, or the error from reading it.
     pub test: Result<TestRecord, StoreError>,
-    /// Where it stands; the error if that cannot be told.
+    /// The run's state, or the error from determining it.
     pub state: Result<RunState, StoreError>,
 }
 
 impl RunStore {
-    /// The store at a folder, which is created with its first run.
+    /// Refers to the store at `root`. The folder is created with the first run.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         RunStore { root: root.into() }
     }
@@ -42,7 +42,7 @@ impl RunStore {
         &self.root
     }
 
-    /// Makes the folder of a new run, takes its lock, writes `test.json`, and lets `latest` point to it.
+    /// Creates and locks the folder of a new run, writes `test.json`, and points `latest` at it.
     ///
     /// # Errors
     /// If the run's folder exists already, or something cannot be written.
@@ -52,8 +52,8 @@ impl RunStore {
         if dir.join(TEST).exists() {
             return Err(StoreError::new(
                 &dir,
-                "a run of this time and id is already there",
-                "start it again",
+                "a run with this time and id already exists",
+                "start the test again",
             ));
         }
         let run = RunWriter::create(dir, test)?;
@@ -61,7 +61,7 @@ impl RunStore {
         Ok(run)
     }
 
-    /// All runs' folders, newest first. A store that does not exist has none.
+    /// Lists the folders of all runs, newest first. The list is empty if the store does not exist.
     ///
     /// # Errors
     /// If a folder cannot be listed.
@@ -79,7 +79,7 @@ impl RunStore {
         Ok(folders)
     }
 
-    /// All runs, newest first; one whose record is damaged is listed as such.
+    /// Lists all runs, newest first, including those whose records are corrupt.
     ///
     /// # Errors
     /// If a folder cannot be listed.
@@ -98,11 +98,11 @@ impl RunStore {
             .collect())
     }
 
-    /// Finds a run by `latest`, its id or the beginning of it, its folder's name, its test's name (the newest
-    /// such run), or a path to its folder, a file in it, or its archive, which is unpacked beside itself.
+    /// Finds a run. `wanted` is `latest`, an id or a prefix of one, a folder name, a test name (for its newest run), or a
+    /// path. The path may be a run's folder, a file in it, or an archive, which is unpacked next to itself.
     ///
     /// # Errors
-    /// If there is none, or several begin so.
+    /// If no run matches, or the prefix is ambiguous.
     pub fn find(&self, wanted: &str) -> Result<RunFolder, StoreError> {
         let folders = self.list_folders()?;
         if wanted == LATEST {
@@ -111,8 +111,8 @@ impl RunStore {
             return folders.into_iter().next().or_else(copy).ok_or_else(|| {
                 StoreError::new(
                     &self.root,
-                    "there is no run here yet",
-                    "`perjury test` makes one; --store names another folder",
+                    "contains no runs yet",
+                    "create one with `perjury test`, or choose another folder with --store",
                 )
             });
         }
@@ -149,15 +149,15 @@ impl RunStore {
             [(folder, _)] => Ok((*folder).clone()),
             [] => Err(StoreError::new(
                 &self.root,
-                format!("there is no run {wanted:?}"),
-                "`perjury list runs` shows what there is; --store names another folder",
+                format!("no run matches {wanted:?}"),
+                "list the stored runs with `perjury list runs`, or choose another folder with --store",
             )),
             several => {
                 let ids: Vec<_> = several.iter().map(|(_, id)| *id).collect();
                 Err(StoreError::new(
                     &self.root,
-                    format!("{wanted:?} could be {}", ids.join(", ")),
-                    "give more of the id",
+                    format!("{wanted:?} is ambiguous: it matches {}", ids.join(", ")),
+                    "use a longer prefix",
                 ))
             }
         }
@@ -180,7 +180,7 @@ impl RunStore {
         let _ = fs::remove_file(&temporary);
         symlink(relative, &temporary)
             .and_then(|()| fs::rename(&temporary, &link))
-            .map_err(StoreError::io(&link, "let it point to the newest run"))
+            .map_err(StoreError::io(&link, "link it to the newest run"))
     }
 }
 
@@ -189,8 +189,8 @@ impl RunStore {
     /// whoever uploads one follows its links.
     fn put_back(&self, copy: &Path) -> Result<(), StoreError> {
         let test = RunFolder::at(copy).read_test().map_err(|_| {
-            let problem = "this folder is in the way of the link to the newest run";
-            StoreError::new(copy, problem, "move it away, or name another folder with --store")
+            let problem = "is a folder, but this name is reserved for the link to the newest run";
+            StoreError::new(copy, problem, "move it, or choose another folder with --store")
         })?;
         let home = self.root.join(run_path(&test));
         if home.join(TEST).exists() {
@@ -199,7 +199,7 @@ impl RunStore {
         home.parent()
             .map_or(Ok(()), fs::create_dir_all)
             .and_then(|()| fs::rename(copy, &home))
-            .map_err(StoreError::io(copy, "move the run to its place"))
+            .map_err(StoreError::io(copy, "move the run into its test's folder"))
     }
 }
 

@@ -1,4 +1,5 @@
-//! A run as a trace that Perfetto and Chrome's tracing open: clients, nodes and faults as tracks, messages as arrows.
+//! Export of a run for Perfetto or Chrome's trace viewer. Clients, nodes and faults become tracks, and messages become
+//! arrows.
 //!
 //! The format is the "Trace Event Format" of Chrome, as JSON; times are microseconds.
 
@@ -122,7 +123,7 @@ fn operations(evidence: &Evidence, end: u64, events: &mut TraceEventWriter<impl 
             .as_deref()
             .map(|key| format!("{}: ", words::sanitize(key, 40)));
         let lied = if lies.contains(&(operation.invoked.index as usize)) {
-            " ▼ lied"
+            " ▼ violation"
         } else {
             ""
         };

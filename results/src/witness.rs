@@ -1,4 +1,4 @@
-//! Questions about a witness that the terminal, the report and the kept messages share.
+//! Helpers for counterexamples (the checker's [`Witness`]), shared by the terminal, the report and message storage.
 
 use perjury_checker::verdict::Order;
 use perjury_checker::{Moment, Operation, Witness};

@@ -1,4 +1,4 @@
-//! Numbers, times and operations in words: the same on the terminal, in JUnit and in the report.
+//! Formatting of numbers, times and operations, shared by the terminal, JUnit and the report.
 
 pub(crate) use perjury_checker::words::{
     capitalize, common_prefix_length, describe_call, duration, join_with_and, observed_value, sanitize,
@@ -28,9 +28,13 @@ pub(crate) fn count(number: u64) -> String {
     text
 }
 
-/// `1 fault`, `3 faults`, `2 witnesses`.
+/// `1 fault`, `3 faults`, `2 branches`.
 pub(crate) fn plural(number: u64, one: &str) -> String {
-    let end = if one.ends_with('s') { "es" } else { "s" };
+    let end = if one.ends_with('s') || one.ends_with("ch") {
+        "es"
+    } else {
+        "s"
+    };
     if number == 1 {
         format!("1 {one}")
     } else {
@@ -107,13 +111,13 @@ pub(crate) fn outcome_name(outcome: Outcome) -> &'static str {
 /// The meaning of an exit code of `perjury test`.
 pub(crate) fn exit_meaning(code: u8) -> &'static str {
     match code {
-        0 => "every property is valid, and the coverage is sufficient",
-        1 => "a violation is proven",
-        2 => "undecided, or the coverage was too low for a verdict",
-        130 => "interrupted, and nothing was proven",
-        254 => "wrong usage",
-        255 => "the harness, or the cluster's set-up, failed",
-        _ => "not an exit code of perjury",
+        0 => "all properties hold and coverage is sufficient",
+        1 => "a violation was found",
+        2 => "a check was inconclusive, or coverage was insufficient",
+        130 => "interrupted before a verdict",
+        254 => "usage error",
+        255 => "the harness failed, or the cluster could not be set up",
+        _ => "unknown exit code",
     }
 }
 
@@ -129,7 +133,7 @@ pub(crate) fn sides_of_partitions(coverage: &perjury_workloads::Coverage) -> Opt
     })
 }
 
-/// `n1 leads in term 3`. A term of 0 is unknown, and left out.
+/// Formats a leader as `n1 leads in term 3`. Term 0 means unknown and is omitted.
 pub fn describe_leader(node: perjury_nemesis::Node, term: u64) -> String {
     format!("{node} leads{}", term_suffix(" in term", term))
 }
@@ -171,8 +175,8 @@ pub(crate) fn recovery(evidence: &crate::Evidence) -> Option<String> {
     };
     let slowest = duration(recovery.slowest_ns()?);
     Some(match evidence.faults.is_empty() {
-        true => format!("{who} served within {slowest} of the end of the main phase"),
-        false => format!("{who} served again within {slowest} of the last heal"),
+        true => format!("{who} responded within {slowest} after the main phase"),
+        false => format!("{who} recovered within {slowest} after the last fault was healed"),
     })
 }
 

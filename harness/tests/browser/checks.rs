@@ -190,7 +190,7 @@ fn jump(page: &mut Page<'_>) {
     assert!(page.holds("inWitness.get(ops.id[selected]) === 'lie'"));
     assert!(
         page.text("#timeline-app .details")
-            .contains("This is the operation that lied")
+            .contains("result violates the model")
     );
     // The lie is in view, and so are the messages around it.
     page.wait("postVisible.length > 0");
@@ -202,17 +202,13 @@ fn quorums(page: &mut Page<'_>) {
     // What stands on top is what the story tells and the counterexample draws.
     let lie = page.text("#case-1 .argument p");
     assert!(
-        page.text("#verdict .sentence")
-            .contains(lie.trim_end_matches('.')),
+        page.text("#verdict .banner").contains(lie.trim_end_matches('.')),
         "{lie}"
     );
     // For each of the two operations every replica has its dot, and the table says the same.
     assert_eq!(page.count("#quorums svg.quorum:first-of-type text.row-label"), 2);
     assert!(page.count("#quorums circle.counted") > 0);
-    assert!(
-        page.text("#quorums")
-            .contains("No replica was counted for all of them")
-    );
+    assert!(page.text("#quorums").contains("The quorums do not intersect"));
     assert!(page.text("#quorums").contains("stored, version"));
     assert!(
         page.text("#quorums")
@@ -438,14 +434,13 @@ fn without_scripts(page: &mut Page<'_>) {
     for part in [
         "INVALID",
         "stale read",
-        "The story",
-        "operations prove it",
+        "What happened",
+        "Counterexample",
         "needs JavaScript",
-        "Seed",
         "seed",
         "Time to recover",
     ] {
-        assert!(part == "Seed" || text.contains(part), "{part:?} is not shown");
+        assert!(text.contains(part), "{part:?} is not shown");
     }
     assert!(page.holds(
         "document.getElementById('timeline-app').hidden && document.getElementById('messages-app').hidden"

@@ -1,18 +1,18 @@
-//! The report of a run about generals: who told whom what, round by round, with the lies marked.
+//! The report of a Byzantine generals test: the messages of each round, with the traitors' lies marked.
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
 use askama::Template;
-use perjury_nemesis::generals::{Order, ReportedMessage};
 use perjury_nemesis::Node;
+use perjury_nemesis::generals::{Order, ReportedMessage};
 
 use super::page::{build_chips, policy_of};
 use super::picture::px;
 use super::tables::{self, VerdictRow};
 use crate::agreement::AgreementRecord;
 use crate::evidence::Evidence;
-use crate::headline::{self, Badge};
+use crate::headline::{self, Badge, Headline};
 use crate::words;
 
 const STYLE: &str = concat!(
@@ -45,6 +45,7 @@ struct AgreementPage<'e> {
     mark: &'static str,
     word: String,
     sentence: String,
+    details: Vec<String>,
     run: &'e crate::record::TestRecord,
     started: String,
     chips: Vec<(&'static str, String)>,
@@ -57,6 +58,7 @@ struct AgreementPage<'e> {
     strategies: Vec<(String, String)>,
     tried: String,
     facts: Vec<(&'static str, String)>,
+    methods: Vec<(String, String)>,
 }
 
 /// A round: drawn where that is readable, and as a table.
@@ -121,6 +123,7 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
                 .map(|line| words::sanitize(line, 600))
                 .collect()
         });
+    let Headline { line, details } = Headline::of(evidence);
     let page = AgreementPage {
         policy: policy_of(STYLE, SCRIPT, "'none'"),
         style: STYLE,
@@ -133,12 +136,13 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
         standing: standing.class(),
         mark: standing.mark(),
         word: word.to_owned(),
-        sentence: headline::sentence(evidence),
+        sentence: line,
+        details,
         run: test,
         started: test.started_at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
         chips: build_chips(evidence)
             .into_iter()
-            .filter(|(name, _)| !matches!(*name, "operations" | "lasted" | "environment"))
+            .filter(|(name, _)| !matches!(*name, "operations" | "duration" | "environment"))
             .collect(),
         command: words::sanitize(&test.command, 8_000),
         judgements: tables::judgement_rows(evidence)
@@ -157,6 +161,7 @@ pub(super) fn render(evidence: &Evidence, agreement: &AgreementRecord) -> Result
             .collect(),
         tried: format!("{}.", agreement.tried.describe()),
         facts: tables::setup_rows(evidence),
+        methods: tables::method_rows(evidence),
     };
     page.render()
 }
@@ -166,7 +171,7 @@ fn build_decisions(agreement: &AgreementRecord) -> Vec<(String, String, bool)> {
     let first = agreement.decisions.values().next().copied().flatten();
     let expected = if loyal { Some(agreement.order) } else { first };
     let decision = |(node, order): (&Node, &Option<Order>)| {
-        let word = order.map_or_else(|| "waits for ever".to_owned(), |order| order.to_string());
+        let word = order.map_or_else(|| "never decides".to_owned(), |order| order.to_string());
         (node.to_string(), word, *order != expected)
     };
     agreement.decisions.iter().map(decision).collect()

@@ -1,8 +1,7 @@
 //! Availability during faults, and the time to recover after them.
 //!
-//! The sides of a partition are told apart by who can still talk to whom in both directions: the side that holds
-//! more than half of the nodes, and the rest. What is said of CP and AP follows Gilbert and Lynch: it is what was
-//! observed in this run, not a promise.
+//! The sides of a partition are the groups of nodes that are still connected in both directions: the majority, and the rest.
+//! The labels CP and AP follow Gilbert and Lynch. They describe what this run observed, not a guarantee.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,6 +87,11 @@ fn majority_side(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
 /// `3 of 4`.
 fn format_fraction(ok: u64, asked: u64) -> String {
     format!("{} of {}", words::count(ok), words::count(asked))
+}
+
+/// `3 of 4 requests`.
+fn format_requests(ok: u64, asked: u64) -> String {
+    format!("{} of {}", words::count(ok), words::plural(asked, "request"))
 }
 
 /// The outcomes of the operations on one side.
@@ -219,18 +223,18 @@ impl Sides {
             let larger = match majority {
                 0 => "no request was sent".to_owned(),
                 _ => format!(
-                    "{} requests to the larger side succeeded, and none was sent to nodes that were cut off",
-                    format_fraction(majority_ok, majority)
+                    "{} to the majority succeeded, and none was sent to the minority",
+                    format_requests(majority_ok, majority)
                 ),
             };
             return (
                 "",
-                format!("During {partitions}, {larger}: this says nothing about availability."),
+                format!("During {partitions}, {larger}, so availability was not measured."),
             );
         }
         let seen = format!(
-            "During {partitions}, {} requests to the larger side succeeded, and {} to nodes that were cut off from it",
-            format_fraction(majority_ok, majority),
+            "During {partitions}, {} to the majority succeeded, and {} to the minority",
+            format_requests(majority_ok, majority),
             format_fraction(minority_ok, minority),
         );
         let broken = evidence
@@ -242,31 +246,28 @@ impl Sides {
         let (word, meaning) = if broken && minority_ok > 0 {
             (
                 "inconsistent",
-                "nodes that could not know the current state answered, and the promised consistency was violated",
+                "the minority kept responding, and the consistency model was violated",
             )
         } else if broken {
             (
                 "inconsistent",
-                "the promised consistency was violated, although the nodes that were cut off did not answer",
+                "the consistency model was violated, although no request to the minority succeeded",
             )
         } else if minority_ok == 0 && majority_ok > 0 {
-            (
-                "CP",
-                "the nodes that were cut off gave up availability to stay consistent",
-            )
+            ("CP", "the minority gave up availability to stay consistent")
         } else if majority_ok + minority_ok == 0 {
             ("unavailable", "no request succeeded")
         } else if available(minority_ok, minority) && available(majority_ok, majority) {
-            ("AP", "both sides went on answering")
+            ("AP", "both sides stayed available")
         } else {
             (
                 "partly available",
-                "the nodes that were cut off answered some requests, without a violation",
+                "the minority served some requests, without a violation",
             )
         };
         let slowest = self.failover.iter().max().map_or(String::new(), |slowest| {
             let slowest = words::duration(*slowest);
-            format!(" After a cut, the first success on the larger side took {slowest} at the latest.")
+            format!(" The majority's first success came at most {slowest} after a partition began.")
         });
         (word, format!("{seen}: {meaning}.{slowest}"))
     }
@@ -279,7 +280,7 @@ impl Sides {
                 answers.latencies.sort_unstable();
                 let errors = answers.describe_errors();
                 vec![
-                    format!("{function}, {}", if larger { "larger side" } else { "cut off" }),
+                    format!("{function}, {}", if larger { "majority" } else { "minority" }),
                     words::count(answers.request_count()),
                     words::count(answers.ok),
                     words::count(answers.refused),
@@ -292,9 +293,9 @@ impl Sides {
         Table {
             heads: [
                 "operation, side",
-                "asked",
+                "requests",
                 "ok",
-                "refused",
+                "failed",
                 "unknown",
                 "median",
                 "errors",
@@ -373,7 +374,7 @@ fn heal_rows(evidence: &Evidence) -> (Table, usize) {
             "healed",
             "longest time without a success",
             "first success after healing",
-            "first success by the nodes that were hit",
+            "first success on each affected node",
         ]
         .map(str::to_owned)
         .into(),
@@ -404,7 +405,14 @@ fn kinds_rows(evidence: &Evidence) -> Table {
         .collect();
     Table {
         heads: [
-            "kind", "answered", "refused", "unknown", "median", "95 %", "99 %", "max",
+            "operation",
+            "completed",
+            "failed",
+            "unknown",
+            "median",
+            "95 %",
+            "99 %",
+            "max",
         ]
         .map(str::to_owned)
         .into(),

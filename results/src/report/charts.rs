@@ -1,4 +1,4 @@
-//! Latency, throughput and the nodes over the time of the whole run, with the faults behind them.
+//! Charts of latency, throughput and node state over the whole run, with active faults shaded.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -109,7 +109,7 @@ pub(crate) struct Charts {
 
 impl Charts {
     pub(crate) fn of(evidence: &Evidence) -> Option<Self> {
-        if evidence.history.operations.is_empty() {
+        if evidence.history.operations.is_empty() || evidence.is_untimed() {
             return None;
         }
         let end = evidence.end();

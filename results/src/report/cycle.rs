@@ -1,4 +1,4 @@
-//! Transactions that would each have to come before itself, drawn as a ring: what each did, and why it comes before the next.
+//! The drawing of a dependency cycle: each transaction's steps, and the reason why it must precede the next.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Two charts of a cluster that gossips: how far each update had spread, and who believed whom dead.
+//! The charts for gossip systems: update propagation and failure suspicions.
 
 use std::collections::BTreeSet;
 
@@ -84,7 +84,7 @@ impl Gossip {
                 class: if count < nodes { "spread partial" } else { "spread" },
                 path,
                 title: format!(
-                    "{key}, written at {}: at {count} of {nodes} nodes after {took}",
+                    "{key}, written at {}: reached {count} of {nodes} nodes in {took}",
                     spread.origin
                 ),
             });
@@ -105,7 +105,7 @@ impl Gossip {
             )
         });
         self.spread_sentence = format!(
-            "Drawn: {} of {}. {} reached all nodes{}.",
+            "Showing {} of {}. {} reached all nodes{}.",
             words::count(record.spreads.len() as u64),
             words::plural(record.updates, "update"),
             words::count(complete.len() as u64),
@@ -135,9 +135,9 @@ impl Gossip {
                     px((x_of(until, end) - x_of(from, end)).max(1.0)),
                 );
                 let (class, verb) = if belief.failed {
-                    ("believed-dead", "dead")
+                    ("believed-dead", "considered dead")
                 } else {
-                    ("believed-silent", "suspect")
+                    ("believed-silent", "suspected")
                 };
                 self.beliefs.push(SvgPath {
                     class,
@@ -147,7 +147,7 @@ impl Gossip {
                         (0.85 * lane).max(0.5)
                     ),
                     title: format!(
-                        "{} held {subject} {verb} from {} to {}",
+                        "{subject} was {verb} by {} from {} to {}",
                         belief.observer,
                         words::format_moment(from),
                         words::format_moment(until)
@@ -157,9 +157,9 @@ impl Gossip {
             self.belief_bottom = px(top + GAP + lane * f64::from(nodes));
         }
         self.belief_sentence = match record.doubted {
-            0 => "No node was suspected or believed dead.".to_owned(),
+            0 => "No node was suspected or considered dead.".to_owned(),
             doubted => format!(
-                "Drawn: {} of {} that others suspected or believed dead.",
+                "Showing {} of {} that others suspected or considered dead.",
                 subjects.len(),
                 words::plural(doubted, "node")
             ),

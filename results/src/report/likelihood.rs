@@ -1,4 +1,4 @@
-//! How probable the failure had become over the time of the run, drawn as steps.
+//! The chart of the failure's probability over the course of the run.
 
 use super::charts::{TOP, Tick, x_of};
 use super::picture::px;
@@ -44,10 +44,10 @@ impl Curve {
                 x: px(x_of(moment.at, end)),
                 y: y_of(moment.share()),
                 title: format!(
-                    "{}: {} of {} branches failed",
+                    "{}: {} of {} failed",
                     words::format_moment(moment.at),
                     moment.failed,
-                    moment.branches
+                    words::plural(moment.branches, "branch")
                 ),
             })
             .collect();
@@ -96,17 +96,17 @@ fn sentence(record: &LikelihoodRecord) -> String {
     let property = words::sanitize(&record.property, 80);
     match (decisive_moments(record), record.moments.first()) {
         (Some((from, to)), _) => format!(
-            "Had all that came later been left to chance, {property} would have broken in {} of the branches at {}, and in {} at \
-             {}: what decided it lies in between.",
+            "When the run is continued with different randomness, {property} is violated in {} of the branches at {}, and in {} \
+             at {}. The deciding events lie between these two times.",
             format_percent(from),
             words::format_moment(from.at),
             format_percent(to),
             words::format_moment(to.at)
         ),
         (None, Some(first)) => format!(
-            "No moment was decisive: from the start, {property} broke in {} of the branches.",
+            "No interval was decisive: {property} is violated in {} of the branches even from the start.",
             format_percent(first)
         ),
-        (None, None) => "No branch was tried.".to_owned(),
+        (None, None) => "No branches were run.".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! The nodes' own words, merged into one table on the control node's time.
+//! The nodes' logs, merged into one table on the control node's clock.
 
 use perjury_nemesis::{ClockFault, ResolvedFault};
 use perjury_runner::Notice;
@@ -46,16 +46,16 @@ impl Logs {
                 |notice| matches!(notice, Notice::NodeDied { node, .. } if node.to_string() == log.node),
             );
             if died {
-                logs.notes.push(format!("{node} died by itself."));
+                logs.notes.push(format!("{node} crashed unexpectedly."));
             }
             match (log.bytes_before, skipped) {
                 (0, 0) => {}
                 (0, lines) => logs.notes.push(format!(
-                    "Of {node}, {} more stand before these in its file.",
-                    words::plural(lines as u64, "line")
+                    "The log file of {node} has {}, not shown here.",
+                    words::plural(lines as u64, "earlier line")
                 )),
                 (bytes, _) => logs.notes.push(format!(
-                    "Of {node}, {} KiB and more stand before these lines in its file.",
+                    "The log file of {node} has at least {} KiB of earlier lines, not shown here.",
                     words::count(bytes / 1024)
                 )),
             }

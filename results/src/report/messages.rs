@@ -1,4 +1,4 @@
-//! Messages between nodes: the data of the space-time diagram, and the numbers behind it.
+//! Messages between nodes: the data for the space-time diagram, and the table of counts.
 
 use perjury_runner::Fate;
 use serde::Serialize;
@@ -82,7 +82,7 @@ impl Diagram {
             .collect();
         (!spans.is_empty()).then(|| {
             format!(
-                "{} of {} messages are here one by one: those of {}.",
+                "Showing {} of {} messages: those sent in {}.",
                 words::count(self.t.len() as u64),
                 words::count(traffic.total()),
                 words::join_with_and(&spans)

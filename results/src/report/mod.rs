@@ -1,7 +1,7 @@
-//! The report: one page, offline, for whoever has to understand what happened.
+//! The HTML report: a single self-contained page.
 //!
-//! `page` gathers what the template shows; each of the other modules knows one part of it. Whatever comes from
-//! a history or a log is data: it is escaped by the template library, or put into JSON that no markup can leave.
+//! `page` collects the template's data, and each other module builds one section. Text from a history or a log is untrusted:
+//! it is either escaped by the template library or embedded as JSON with its markup characters escaped.
 
 mod agreement;
 mod availability;

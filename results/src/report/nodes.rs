@@ -1,4 +1,4 @@
-//! The life of each node over the whole run: up, leading, hit by a fault, answering.
+//! The node chart: when each node was up, leader, affected by a fault, and responding.
 
 use std::fmt::Write;
 

@@ -1,8 +1,7 @@
-//! The page: everything that the template shows, and what keeps it safe.
+//! Assembles the report's template data and its content security policy.
 //!
-//! The template library escapes whatever it is given; the only texts that go in as they are stand here: the
-//! style sheet and the scripts, which are part of this program, and the timeline's data, in which no character
-//! is left that could end a script.
+//! The template library escapes every value except three: the style sheet and the scripts, which are part of this program,
+//! and the timeline's JSON, in which every character that could end a script is escaped here.
 
 use askama::Template;
 use base64::Engine;
@@ -21,7 +20,8 @@ use super::story::{self, Piece, Sentence};
 use super::tables::{self, FaultRow, Table, VerdictRow};
 use super::timeline::Timeline;
 use crate::evidence::Evidence;
-use crate::headline::{self, Badge};
+use crate::headline::{self, Badge, Headline};
+use crate::times::TimeFormat;
 use crate::words;
 
 pub(super) const STYLE: &str = include_str!("../../assets/report.css");
@@ -54,7 +54,7 @@ struct Page<'e> {
     mark: &'static str,
     word: String,
     sentence: String,
-    circumstances: Option<String>,
+    details: Vec<String>,
     run: &'e crate::record::TestRecord,
     started: String,
     chips: Vec<(&'static str, String)>,
@@ -78,6 +78,7 @@ struct Page<'e> {
     more_faults: usize,
     phases: Table,
     facts: Vec<(&'static str, String)>,
+    methods: Vec<(String, String)>,
     logs: Logs,
     left: f64,
     right: f64,
@@ -119,10 +120,10 @@ struct OperationRow {
     culprit: bool,
 }
 
-/// The report of a run: one page of HTML that needs nothing but itself.
+/// Renders the report of a run as one self-contained HTML page.
 ///
 /// # Errors
-/// None that input can cause: if the template cannot be rendered, which is a mistake in this program.
+/// If the template cannot be rendered. That is a bug; no input can cause it.
 pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
     if let Some(agreement) = &evidence.agreement {
         return super::agreement::render(evidence, agreement);
@@ -137,7 +138,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         .filter(|finding| finding.verdict == Verdict::Invalid)
         .flat_map(|finding| finding.witnesses.iter().map(move |witness| (finding, witness)))
         .collect();
-    let sentence = headline::sentence(evidence);
+    let Headline { line, details } = Headline::of(evidence);
     let word = headline::word(evidence);
     let logs = Logs::of(evidence);
     let proofs = Proofs::of(evidence);
@@ -154,8 +155,8 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         standing: standing.class(),
         mark: standing.mark(),
         word: word.to_owned(),
-        sentence,
-        circumstances: headline::describe_circumstances(evidence),
+        sentence: line,
+        details,
         run: &evidence.test,
         started: evidence
             .test
@@ -216,6 +217,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         more_faults,
         phases: tables::phase_rows(evidence),
         facts: tables::setup_rows(evidence),
+        methods: tables::method_rows(evidence),
         logs,
         left: super::charts::LEFT,
         right: super::charts::RIGHT,
@@ -272,7 +274,7 @@ pub(super) fn build_chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
     ));
     if !test.traitors.is_empty() {
         let traitors = test.traitors.iter().map(|(node, lie)| format!("{node} ({lie})"));
-        chips.push(("traitors", traitors.collect::<Vec<_>>().join(", ")));
+        chips.push(("Byzantine nodes", traitors.collect::<Vec<_>>().join(", ")));
     }
     chips.push(("environment", test.environment.clone()));
     chips.push(("nodes", test.nodes.to_string()));
@@ -280,7 +282,7 @@ pub(super) fn build_chips(evidence: &Evidence) -> Vec<(&'static str, String)> {
         "operations",
         words::count(evidence.history.operations.len() as u64),
     ));
-    chips.push(("lasted", words::duration(evidence.end())));
+    chips.push(("duration", words::duration(evidence.end())));
     chips.push(("seed", test.seed.to_string()));
     if test.is_recorded() {
         chips.retain(|(name, _)| ["system", "operations"].contains(name));
@@ -346,6 +348,7 @@ fn build_case(
             stuck: Vec::new(),
         });
     }
+    let times = TimeFormat::for_witness(witness);
     WitnessSection {
         number,
         property: words::sanitize(&finding.property, 60),
@@ -364,7 +367,7 @@ fn build_case(
             .operations
             .iter()
             .take(MAX_ROWS)
-            .map(|operation| build_row(witness, operation))
+            .map(|operation| build_row(witness, operation, times))
             .collect(),
         more_rows: witness.operations.len().saturating_sub(MAX_ROWS),
     }
@@ -382,7 +385,7 @@ fn operation_label(witness: &Witness, id: usize) -> String {
     )
 }
 
-fn build_row(witness: &Witness, operation: &perjury_checker::Operation) -> OperationRow {
+fn build_row(witness: &Witness, operation: &perjury_checker::Operation, times: TimeFormat) -> OperationRow {
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let mut result = words::describe_result(operation, 400, 0);
     if let Some(error) = operation
@@ -404,11 +407,11 @@ fn build_row(witness: &Witness, operation: &perjury_checker::Operation) -> Opera
             .map_or_else(|| "–".to_owned(), |key| words::sanitize(key, 60)),
         result,
         outcome: words::outcome_name(operation.completion.outcome),
-        invoked: words::format_moment(operation.invoked.time),
+        invoked: times.moment(operation.invoked),
         returned: operation
             .completion
             .at
-            .map_or_else(|| "never".to_owned(), |at| words::format_moment(at.time)),
+            .map_or_else(|| "never".to_owned(), |at| times.moment(at)),
         culprit: witness.culprit == Some(operation.id),
     }
 }

@@ -1,11 +1,12 @@
-//! The counterexample as a picture: intervals, one legal order through them, the state along it, and where it
-//! ends; behind them who led and what was broken.
+//! The drawing of a counterexample: operations as intervals, the longest legal order with its states, and the leaders and
+//! faults at the time.
 
 use perjury_checker::verdict::Order;
 use perjury_checker::{Operation, Witness};
 
 use super::scale::Scale;
 use crate::evidence::Evidence;
+use crate::times::TimeFormat;
 use crate::witness::{focus_time, is_informative, return_moment, time_span};
 use crate::words;
 
@@ -107,6 +108,7 @@ impl Picture {
     pub(crate) fn draw(evidence: &Evidence, witness: &Witness, order: Option<&Order>) -> Self {
         let order = order.filter(|order| is_informative(order, witness));
         let alike = words::common_prefix_length(&witness.operations);
+        let times = TimeFormat::for_witness(witness);
         let scale = Scale::lay_out(
             witness.operations.iter(),
             |operation| label_width(operation, alike),
@@ -135,6 +137,7 @@ impl Picture {
                     witness,
                     order,
                     &scale,
+                    times,
                     lane_y(operation.process) + 20.0,
                 )
             })
@@ -175,7 +178,7 @@ impl Picture {
             points,
             states,
             states_y: px(states_y),
-            ticks: build_ticks(&scale),
+            ticks: build_ticks(&scale, times),
             axis_y: px(axis_y),
             lanes_top: px(lanes_top),
             lanes_bottom: px(lanes_bottom),
@@ -200,23 +203,28 @@ fn build_interval(
     witness: &Witness,
     order: Option<&Order>,
     scale: &Scale,
+    times: TimeFormat,
     y: f64,
 ) -> Interval {
     let x = scale.x_of_event(operation.invoked);
     let end = return_moment(operation).map_or(scale.right, |moment| scale.x_of_event(moment));
     let node = operation.completion.node.as_ref().or(operation.node.as_ref());
     let took = match operation.completion.at {
-        Some(at) => words::duration(at.time.saturating_sub(operation.invoked.time)),
-        None => "never answered".to_owned(),
+        Some(_) if !times.is_timed() => String::new(),
+        Some(at) => format!(
+            " · {}",
+            words::duration(at.time.saturating_sub(operation.invoked.time))
+        ),
+        None => " · no response".to_owned(),
     };
-    let node = node.map_or_else(String::new, |node| format!("{} · ", words::sanitize(node, 16)));
+    let node = node.map_or_else(String::new, |node| format!(" · {}", words::sanitize(node, 16)));
     Interval {
         id: operation.id,
         x: px(x),
         y: px(y),
         width: px((end - x).max(4.0)),
         label: label(operation, words::common_prefix_length(&witness.operations)),
-        under: format!("#{} · {node}{took}", operation.id),
+        under: format!("#{}{node}{took}", operation.id),
         outcome: words::outcome_name(operation.completion.outcome),
         culprit: witness.culprit == Some(operation.id),
         stuck: order.is_some_and(|order| order.stuck.iter().any(|stuck| stuck.operation == operation.id)),
@@ -224,6 +232,7 @@ fn build_interval(
             operation,
             operation.process,
             words::common_prefix_length(&witness.operations),
+            times,
         ),
     }
 }
@@ -264,7 +273,7 @@ fn linearization_points(
                 .min(latest[place].max(at + 3.0));
             Point {
                 x: px(at),
-                y: px(lane_y(operation.process) + 20.0),
+                y: px(lane_y(operation.process) + 17.0),
                 number: place + 1,
             }
         })
@@ -386,14 +395,13 @@ fn leader_segments(evidence: &Evidence, scale: &Scale) -> Vec<Segment> {
     segments
 }
 
-fn build_ticks(scale: &Scale) -> Vec<Tick> {
+fn build_ticks(scale: &Scale, times: TimeFormat) -> Vec<Tick> {
     let mut ticks: Vec<Tick> = Vec::new();
     for (moment, x) in scale.events() {
-        if ticks.last().is_none_or(|last| x - last.x > 70.0) {
-            ticks.push(Tick {
-                x: px(*x),
-                label: words::format_moment(moment.time),
-            });
+        let label = times.moment(*moment);
+        let room = (label.len() as f64 * LETTER + 8.0).max(70.0);
+        if ticks.last().is_none_or(|last| x - last.x > room) {
+            ticks.push(Tick { x: px(*x), label });
         }
     }
     ticks
@@ -403,9 +411,9 @@ fn describe(witness: &Witness, order: Option<&Order>) -> String {
     let operations = words::plural(witness.operations.len() as u64, "operation");
     match order.map(|order| order.steps.len()) {
         Some(placed) => format!(
-            "{operations} as intervals over time. A legal order places {placed} of them and then cannot go on. What \
-             follows says the same in words."
+            "{operations} as intervals over time. The longest legal order includes {placed} of them. The same \
+             information follows as text."
         ),
-        None => format!("{operations} as intervals over time. What follows says the same in words."),
+        None => format!("{operations} as intervals over time. The same information follows as text."),
     }
 }

@@ -1,4 +1,4 @@
-//! Quorums: which replicas took part where something went wrong, and how stale reads were.
+//! The quorum section: which replicas took part in a counterexample, and how stale reads were.
 
 use perjury_checker::quorum::{Staleness, Visibility, staleness};
 use perjury_checker::{Function, Operation, Quorum, Verdict};
@@ -101,8 +101,8 @@ fn staleness_table(measured: &Staleness) -> Table {
     let heads = [
         "writes behind",
         "reads",
-        "share of that or more",
-        "random quorums",
+        "at least this far behind",
+        "predicted for random quorums",
     ];
     let rows = measured.behind.iter().enumerate().map(|(k, reads)| {
         vec![
@@ -128,9 +128,9 @@ fn measured_points<'a>(
 }
 
 fn visibility_table(measured: &Staleness, predicted: &[Visibility]) -> Table {
-    let mut heads = vec!["after the newest write", "reads", "returned it"];
+    let mut heads = vec!["time since the latest write", "reads", "returned that write"];
     if !predicted.is_empty() {
-        heads.push("predicted for reads just then");
+        heads.push("predicted at exactly this delay");
     }
     let rows = measured_points(measured, &measured.visibility).map(|point| {
         let mut row = vec![
@@ -217,7 +217,7 @@ impl ReplicaGrid {
                 let (class, title) = match answer {
                     Some((_, Some(tag))) => ("counted", format!("{did}, version {tag}")),
                     Some((_, None)) => ("counted", format!("{did}, no version")),
-                    None if is_replica => ("silent", "not counted".to_owned()),
+                    None if is_replica => ("silent", "not in the quorum".to_owned()),
                     None => ("outside", "not a replica".to_owned()),
                 };
                 cells.push(title.clone());
@@ -242,10 +242,8 @@ impl ReplicaGrid {
         let common: Vec<String> = common.map(|node| format!("n{node}")).collect();
         let met = match (told.len(), common.is_empty()) {
             (1, _) => String::new(),
-            (_, true) => {
-                "No replica was counted for all of them: that is where they failed to meet.".to_owned()
-            }
-            (_, false) => format!("Counted for all of them: {}.", common.join(", ")),
+            (_, true) => "The quorums do not intersect: no replica is in all of them.".to_owned(),
+            (_, false) => format!("Replicas in all of these quorums: {}.", common.join(", ")),
         };
         Some(ReplicaGrid {
             replicas: nodes

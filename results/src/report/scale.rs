@@ -1,5 +1,5 @@
-//! The axis of a counterexample: every event keeps its place in the order, every operation gets room for its
-//! label, and the empty stretches between are shortened.
+//! The time axis of a counterexample. It preserves the order of events, leaves room for each label, and compresses idle
+//! time.
 
 use perjury_checker::{Moment, Operation};
 

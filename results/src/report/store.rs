@@ -1,4 +1,4 @@
-//! Pages about many runs: the store, two runs side by side, the detection matrix.
+//! The pages of `perjury serve`: the list of runs, a comparison of two runs, and the detection matrix.
 
 use std::path::Path;
 
@@ -69,13 +69,13 @@ fn render_page(page: impl Template) -> Result<String, StoreError> {
     page.render().map_err(|error| {
         StoreError::new(
             Path::new("the page"),
-            format!("cannot be made: {error}"),
-            "please report this",
+            format!("cannot be rendered: {error}"),
+            "this is a bug; please report it",
         )
     })
 }
 
-/// The store as a page: every run with its verdict, to be sorted, filtered, compared and opened.
+/// Renders the list of runs, which can be sorted, filtered and compared.
 ///
 /// # Errors
 /// If the store cannot be listed.
@@ -116,7 +116,7 @@ fn build_row(run: &ListedRun) -> RunRow {
             "broken",
             "!",
             1,
-            words::sanitize(&format!("damaged: {error}"), MAX_CELL_CHARS),
+            words::sanitize(&format!("unreadable: {error}"), MAX_CELL_CHARS),
         ),
     };
     match &run.test {
@@ -130,7 +130,7 @@ fn build_row(run: &ListedRun) -> RunRow {
             row.seed = test.seed.to_string();
             row.started = test.started_at.strftime("%Y-%m-%d %H:%M:%S").to_string();
         }
-        Err(error) => row.name = words::sanitize(&format!("damaged: {error}"), MAX_CELL_CHARS),
+        Err(error) => row.name = words::sanitize(&format!("unreadable: {error}"), MAX_CELL_CHARS),
     }
     if let Ok(Some(verdict)) = run.folder.verdict() {
         row.duration_ns = verdict.ran_ns;
@@ -139,17 +139,17 @@ fn build_row(run: &ListedRun) -> RunRow {
     row
 }
 
-/// Two runs side by side: verdicts, numbers, and how they were set up; what differs is marked.
+/// Renders the verdicts, statistics and configurations of two runs side by side, with the differences marked.
 ///
 /// # Errors
-/// None that input can cause.
+/// If the template cannot be rendered. That is a bug; no input can cause it.
 pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
     let mut rows: Vec<[String; 3]> = vec![
         ["verdict".to_owned(), word(one), word(other)],
         [
-            "in a sentence".to_owned(),
-            headline::sentence(one),
-            headline::sentence(other),
+            "summary".to_owned(),
+            headline::Headline::of(one).line,
+            headline::Headline::of(other).line,
         ],
     ];
     let side = |evidence: &Evidence| -> Vec<(String, String)> {
@@ -190,10 +190,10 @@ pub fn compare(one: &Evidence, other: &Evidence) -> Result<String, StoreError> {
     }
     let table = Table {
         heads: vec![
-            "what".to_owned(),
+            "item".to_owned(),
             words::sanitize(&one.test.id, 40),
             words::sanitize(&other.test.id, 40),
-            "the same?".to_owned(),
+            "comparison".to_owned(),
         ],
         rows: rows
             .into_iter()
@@ -225,10 +225,10 @@ fn word(evidence: &Evidence) -> String {
     )
 }
 
-/// The detection matrix as a page, from the lines that `perjury matrix --json` printed: one object a planted bug.
+/// Renders the detection matrix from the output of `perjury matrix --json`, which has one JSON object per mutant.
 ///
 /// # Errors
-/// If a line is no object, with its number.
+/// If a line is not a JSON object. The error has the line number.
 pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
     let mut heads: Vec<String> = Vec::new();
     let mut objects = Vec::new();
@@ -240,8 +240,8 @@ pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
             serde_json::from_str(line).map_err(|error| {
                 StoreError::new(
                     Path::new("the detection matrix"),
-                    format!("line {number} is no JSON object: {error}"),
-                    "`perjury matrix --json > FILE` writes such lines",
+                    format!("line {number} is not a JSON object: {error}"),
+                    "expected the output of `perjury matrix --json`",
                 )
             })?;
         for name in object.keys() {
@@ -262,14 +262,14 @@ pub fn render_matrix(lines: &str) -> Result<String, StoreError> {
         .iter()
         .map(|object| heads.iter().map(|head| cell(object.get(head))).collect())
         .collect();
-    let note = format!("{}, one a line.", words::plural(rows.len() as u64, "planted bug"));
+    let note = format!("{}, one per row.", words::plural(rows.len() as u64, "mutant"));
     matrix_of(&heads, rows, note)
 }
 
-/// The detection matrix as a page, from the cells of its table and a sentence about it.
+/// Renders the detection matrix from table cells and a caption.
 ///
 /// # Errors
-/// If the page cannot be made.
+/// If the template cannot be rendered.
 pub fn matrix_of(
     heads: &[impl AsRef<str>],
     rows: Vec<Vec<String>>,

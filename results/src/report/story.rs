@@ -1,5 +1,4 @@
-//! The chronicle around a witness: who asked what and was told what, what was broken, who led.
-//! Every sentence is made from the evidence, and every name links to what it names.
+//! The sequence of events around a counterexample: operations, faults, crashes and leader changes, with links to each.
 
 use perjury_checker::mentions::{Span, split_at_processes};
 use perjury_checker::transactions::{Evidence as Proof, Member};
@@ -11,6 +10,7 @@ use perjury_nemesis::Node;
 use super::logs::Logs;
 use crate::breach::TracedStep;
 use crate::evidence::Evidence;
+use crate::times::{TimeFormat, operation_times};
 use crate::witness::{breach_of, focus_time, time_span};
 use crate::{names, words};
 
@@ -68,9 +68,13 @@ pub(crate) fn build_chronicle(
         // What the nodes wrote down came of what had been broken and who had led shortly before.
         from = from.saturating_sub(PRELUDE_NS);
     }
+    let steps = traced_steps(evidence, witness);
+    let operations = witness.operations.iter().flat_map(operation_times);
+    let times = TimeFormat::for_times(operations.chain(steps.iter().map(|step| step.at)));
     let (context, untold) = context_sentences(
         evidence,
         logs,
+        times,
         from,
         to,
         focus_time(witness, evidence.verdict.as_ref()),
@@ -88,13 +92,13 @@ pub(crate) fn build_chronicle(
             None => pieces.extend(linked_predicate(operation, alike, witness)),
         }
         let sentence = Sentence {
-            when: words::format_moment(operation.invoked.time),
+            when: times.moment(operation.invoked),
             kind: if lie { "lie" } else { "op" },
             pieces,
         };
         told.push((operation.invoked.time, 1, sentence));
     }
-    told.extend(trace_sentences(traced_steps(evidence, witness)));
+    told.extend(trace_sentences(steps, times));
     told.sort_by_key(|(at, rank, _)| (*at, *rank));
     (
         told.into_iter().map(|(_, _, sentence)| sentence).collect(),
@@ -177,12 +181,12 @@ fn traced_steps<'e>(evidence: &'e Evidence, witness: &Witness) -> &'e [TracedSte
 }
 
 /// The nodes' recorded steps, for a witness that has no operations: the last of it broke the rule.
-fn trace_sentences(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
+fn trace_sentences(steps: &[TracedStep], times: TimeFormat) -> Vec<(u64, u8, Sentence)> {
     let mut traces: Vec<_> = steps
         .iter()
         .map(|told| {
             let sentence = Sentence {
-                when: words::format_moment(told.at),
+                when: times.time(told.at),
                 kind: "trace",
                 pieces: vec![Piece::plain(words::sanitize(&told.text, 400))],
             };
@@ -199,6 +203,7 @@ fn trace_sentences(steps: &[TracedStep]) -> Vec<(u64, u8, Sentence)> {
 fn context_sentences(
     evidence: &Evidence,
     logs: &Logs,
+    times: TimeFormat,
     from: u64,
     to: u64,
     focus: u64,
@@ -211,13 +216,13 @@ fn context_sentences(
             Some(at) if at >= from => told.push((
                 at,
                 Sentence {
-                    when: words::format_moment(at),
+                    when: times.time(at),
                     kind: "fault",
                     pieces: vec![Piece::plain("Fault: "), link, Piece::plain(".")],
                 },
             )),
             Some(at) => standing.push(Sentence {
-                when: words::format_moment(at),
+                when: times.time(at),
                 kind: "fault",
                 pieces: vec![Piece::plain("Already active: "), link, Piece::plain(".")],
             }),
@@ -228,7 +233,7 @@ fn context_sentences(
             told.push((
                 at,
                 Sentence {
-                    when: words::format_moment(at),
+                    when: times.time(at),
                     kind: "heal",
                     pieces: vec![Piece::plain("Healed: "), link, Piece::plain(".")],
                 },
@@ -237,7 +242,7 @@ fn context_sentences(
     }
     if let Some((node, term)) = evidence.leader_at(from) {
         standing.push(Sentence {
-            when: words::format_moment(from),
+            when: times.time(from),
             kind: "leader",
             pieces: describe_leader(evidence, logs, node, term, from),
         });
@@ -249,13 +254,13 @@ fn context_sentences(
         }
         let pieces = match view.leader {
             Some((node, term)) => describe_leader(evidence, logs, node, term, at),
-            None => vec![Piece::plain("There is no leader any more.")],
+            None => vec![Piece::plain("The cluster has no leader.")],
         };
         leader = view.leader;
         told.push((
             at,
             Sentence {
-                when: words::format_moment(at),
+                when: times.time(at),
                 kind: "leader",
                 pieces,
             },
@@ -273,7 +278,7 @@ fn context_sentences(
             told.push((
                 *at,
                 Sentence {
-                    when: words::format_moment(*at),
+                    when: times.time(*at),
                     kind: "died",
                     pieces: vec![name, Piece::plain(text)],
                 },

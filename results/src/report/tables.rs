@@ -1,4 +1,4 @@
-//! The tables of the page: judgements, coverage, recovery, faults, facts.
+//! The report's tables: results, coverage, recovery, faults and configuration.
 
 use perjury_checker::Verdict;
 use perjury_runner::FaultRecord;
@@ -21,7 +21,6 @@ pub(crate) struct VerdictRow {
     pub mark: &'static str,
     pub word: String,
     pub sentence: String,
-    pub method: String,
 }
 
 /// Every property, then what is no property and must not be mixed with one. Trouble in the harness comes first.
@@ -33,9 +32,8 @@ pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
             mark: "!",
             word: "died".to_owned(),
             sentence:
-                "The control node ended before the checkers were done. What it wrote can still be checked."
+                "The control node exited before checking finished. The recorded history can still be checked."
                     .to_owned(),
-            method: String::new(),
         }];
     };
     let mut rows = Vec::new();
@@ -50,7 +48,6 @@ pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
         mark: headline::mark(finding.verdict),
         word: finding.verdict.to_string(),
         sentence: sentence(finding, verdict),
-        method: describe_method(finding),
     }));
     if verdict.is_check_only() {
         return rows;
@@ -61,6 +58,20 @@ pub(crate) fn judgement_rows(evidence: &Evidence) -> Vec<VerdictRow> {
         rows.push(self::harness_row(verdict));
     }
     rows
+}
+
+/// Checker internals, by property.
+pub(crate) fn method_rows(evidence: &Evidence) -> Vec<(String, String)> {
+    let findings = evidence.verdict.iter().flat_map(|verdict| &verdict.findings);
+    findings
+        .map(|finding| {
+            (
+                words::sanitize(&finding.property, 60),
+                headline::describe_method(finding),
+            )
+        })
+        .filter(|(_, method)| !method.is_empty())
+        .collect()
 }
 
 /// A finding's sentence; for the one that stands above the table already, how it is proven. Then what still holds.
@@ -77,8 +88,8 @@ fn finding_row(finding: &perjury_checker::Finding, verdict: &VerdictRecord) -> S
         return words::sanitize(&finding.sentence, 600);
     }
     let more = headline::more_witnesses(finding);
-    let more = more.map_or(String::new(), |more| format!("; {more} kept"));
-    format!("It is {}{more}.", headline::describe_proof(finding))
+    let more = more.map_or(String::new(), |more| format!("; {more}"));
+    format!("{}{more}.", words::capitalize(&headline::describe_proof(finding)))
 }
 
 fn css_class(verdict: Verdict) -> &'static str {
@@ -89,32 +100,16 @@ fn css_class(verdict: Verdict) -> &'static str {
     }
 }
 
-fn describe_method(finding: &perjury_checker::Finding) -> String {
-    let mut method = words::sanitize(&finding.method, 120);
-    if finding.operations > 0 {
-        method.push_str(&format!(" · {}", words::plural(finding.operations, "operation")));
-    }
-    if finding.states > 0 {
-        method.push_str(&format!(" · {}", words::plural(finding.states, "state")));
-    }
-    method
-}
-
 fn harness_row(verdict: &VerdictRecord) -> VerdictRow {
     let (class, mark, word, sentence) = match verdict.troubles.as_slice() {
-        [] => (
-            "valid",
-            "✓",
-            "worked",
-            "Every fault was injected and healed, and everything was recorded.".to_owned(),
-        ),
+        [] => ("valid", "✓", "ok", "No harness errors.".to_owned()),
         troubles => {
             let all: Vec<_> = troubles
                 .iter()
                 .take(10)
                 .map(|trouble| words::join_lines(trouble, 600))
                 .collect();
-            ("broken", "!", "in trouble", all.join(" — "))
+            ("broken", "!", "error", all.join(" — "))
         }
     };
     VerdictRow {
@@ -123,7 +118,6 @@ fn harness_row(verdict: &VerdictRecord) -> VerdictRow {
         mark,
         word: word.to_owned(),
         sentence,
-        method: String::new(),
     }
 }
 
@@ -148,7 +142,7 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     let (class, mark, word) = if coverage.missing.is_empty() {
         ("valid", "✓", "sufficient")
     } else {
-        ("unknown", "?", "too little")
+        ("unknown", "?", "insufficient")
     };
     let sentence = if coverage.missing.is_empty() {
         let mut sentence = format!("{} succeeded", words::plural(ok, "operation"));
@@ -165,7 +159,7 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         if let Some(failovers) = words::failovers(coverage) {
             sentence.push_str(&format!("; {failovers}"));
         } else if evidence.was_led() {
-            let changes = words::plural(coverage.leader_changes, "new leader");
+            let changes = words::plural(coverage.leader_changes, "leader change");
             sentence.push_str(&format!("; {changes}"));
         }
         sentence.push('.');
@@ -185,14 +179,12 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         mark,
         word: word.to_owned(),
         sentence,
-        method: String::new(),
     }
 }
 
 fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
     let problems = headline::system_problems(verdict);
-    let recovered = words::recovery(evidence)
-        .unwrap_or_else(|| "whether every node serves again was not observed".to_owned());
+    let recovered = words::recovery(evidence).unwrap_or_else(|| "recovery was not observed".to_owned());
     let (class, mark, word, sentence) =
         if problems.is_empty() && verdict.outcome == crate::RunOutcome::HarnessFailed {
             (
@@ -206,7 +198,7 @@ fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
                 "valid",
                 "✓",
                 "healthy",
-                format!("No node crashed by itself; {recovered}."),
+                format!("No node crashed unexpectedly; {recovered}."),
             )
         } else {
             (
@@ -222,7 +214,6 @@ fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
         mark,
         word: word.to_owned(),
         sentence,
-        method: String::new(),
     }
 }
 
@@ -277,7 +268,7 @@ pub(crate) fn fault_kind_rows(verdict: &VerdictRecord) -> Table {
         .collect();
     if coverage.links_cut > 0 {
         rows.push(vec![
-            "directed links cut, and of these with dropped packets".to_owned(),
+            "directed links cut (took effect: dropped packets)".to_owned(),
             words::count(coverage.links_cut),
             words::count(coverage.links_cut_with_traffic),
         ]);
@@ -307,7 +298,7 @@ pub(crate) fn recovery_rows(verdict: &VerdictRecord) -> Table {
         .collect();
     let limit = format!("limit {}", words::duration(recovery.limit_ns));
     Table {
-        heads: vec!["node".to_owned(), "served again after".to_owned(), limit],
+        heads: vec!["node".to_owned(), "recovered after".to_owned(), limit],
         rows,
     }
 }
@@ -365,12 +356,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
             test.started_at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
         ),
         ("system", test.system.clone()),
-        (
-            "mutant",
-            test.mutant
-                .clone()
-                .unwrap_or_else(|| "none: the correct system".to_owned()),
-        ),
+        ("mutant", test.mutant.clone().unwrap_or_else(|| "none".to_owned())),
         ("workload", test.workload.clone()),
         (
             "nemesis",
@@ -388,21 +374,23 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
             if test.rate > 0.0 {
                 format!("{}/s", test.rate)
             } else {
-                "as fast as it goes".to_owned()
+                "unlimited".to_owned()
             },
         ),
         ("keys", keys(test.keys)),
         (
             "values",
-            test.values
-                .map_or_else(|| "unique".to_owned(), |values| format!("drawn from {values}")),
+            test.values.map_or_else(
+                || "unique".to_owned(),
+                |values| words::plural(values, "distinct value"),
+            ),
         ),
         (
             "time limit",
             words::duration(test.time_limit_ms.saturating_mul(1_000_000)),
         ),
         (
-            "request time-out",
+            "request timeout",
             words::duration(test.request_timeout_ms.saturating_mul(1_000_000)),
         ),
         (
@@ -427,15 +415,15 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
         facts.push(("setting", format!("{name} = {value}")));
     }
     if let Some(verdict) = &evidence.verdict {
-        facts.push(("ran for", words::duration(verdict.ran_ns)));
-        facts.push(("checked for", words::duration(verdict.checked_ns)));
+        facts.push(("run time", words::duration(verdict.ran_ns)));
+        facts.push(("check time", words::duration(verdict.checked_ns)));
         let code = verdict.exit_code;
         facts.push(("exit code", format!("{code}: {}", words::exit_meaning(code))));
         if let Some(mutant) = &verdict.mutant {
             facts.push((
-                "mutant at work",
+                "mutant coverage",
                 format!(
-                    "rule reached {}, decided otherwise {}",
+                    "reached {}, changed behaviour {}",
                     words::plural(mutant.reached, "time"),
                     words::plural(mutant.differed, "time")
                 ),
@@ -443,7 +431,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
         }
     }
     if test.is_recorded() {
-        const KNOWN: [&str; 6] = ["run", "test", "operations", "perjury", "checked for", "exit code"];
+        const KNOWN: [&str; 6] = ["run", "test", "operations", "perjury", "check time", "exit code"];
         facts.retain(|(name, _)| KNOWN.contains(name));
     }
     for (_, value) in &mut facts {
@@ -483,7 +471,7 @@ pub(crate) fn phase_rows(evidence: &Evidence) -> Table {
 
 fn keys(keys: usize) -> String {
     match keys {
-        0 => "the workload's own choice".to_owned(),
+        0 => "workload default".to_owned(),
         keys => keys.to_string(),
     }
 }

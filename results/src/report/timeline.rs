@@ -1,5 +1,5 @@
-//! The data of the interactive timeline: every operation where that is affordable; otherwise those around each
-//! witness exactly, and the rest counted by lane and stretch of time.
+//! The data for the interactive timeline. A small history is included in full. For a large one, the operations around each
+//! counterexample are included, and the rest are counted per lane and time bucket.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +31,8 @@ const MAX_MARKS: usize = 4_000;
 /// The data for the page's script. Times are microseconds since the start.
 #[derive(Debug, Serialize)]
 pub(crate) struct Timeline {
+    /// Whether the history has no times. Each event is then placed at its index.
+    untimed: bool,
     end: u64,
     total: usize,
     exact: Vec<[u64; 2]>,
@@ -121,6 +123,9 @@ impl Timeline {
     }
 
     pub(crate) fn of(evidence: &Evidence) -> Self {
+        let untimed = evidence.is_untimed();
+        let indexed = untimed.then(|| with_indexes_as_times(evidence));
+        let evidence = indexed.as_ref().unwrap_or(evidence);
         let operations = &evidence.history.operations;
         let clients = count_lanes(evidence);
         let witnesses = witnesses(evidence);
@@ -167,6 +172,7 @@ impl Timeline {
             (Vec::new(), 0)
         };
         Timeline {
+            untimed,
             end: evidence.end() / 1_000 + 1,
             total: operations.len(),
             exact,
@@ -191,6 +197,20 @@ impl Timeline {
             messages: Diagram::of(evidence),
         }
     }
+}
+
+/// A copy in which event N happens N microseconds after the start.
+fn with_indexes_as_times(evidence: &Evidence) -> Evidence {
+    let mut copy = evidence.clone();
+    let findings = copy.verdict.iter_mut().flat_map(|verdict| &mut verdict.findings);
+    let witnesses = findings.flat_map(|finding| &mut finding.witnesses);
+    let shown = witnesses.flat_map(|witness| &mut witness.operations);
+    for operation in copy.history.operations.iter_mut().chain(shown) {
+        for moment in operation.completion.at.iter_mut().chain([&mut operation.invoked]) {
+            moment.time = moment.index.saturating_mul(1_000);
+        }
+    }
+    copy
 }
 
 /// Processes are numbered anew after an unknown outcome (`process + concurrency`), so a client's operations
@@ -310,7 +330,7 @@ impl StringTable {
                 .collect(),
             functions: Vec::new(),
             nodes: Vec::new(),
-            strings: vec!["(left out)".to_owned()],
+            strings: vec!["(omitted)".to_owned()],
             places: BTreeMap::new(),
             bytes: 0,
         }

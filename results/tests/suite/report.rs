@@ -1,7 +1,5 @@
 //! Reports of runs of every kind, and what must never stand in one.
 
-use crate::samples;
-
 use std::path::PathBuf;
 
 use perjury_checker::verdict::{Order, Placed, Stuck};
@@ -12,7 +10,8 @@ use perjury_results::{
     report,
 };
 use perjury_runner::{Fate, FaultRecord, Message};
-use samples::{SECOND, Sample, run};
+
+use crate::samples::{self, SECOND, Sample, run};
 
 /// Writes a report where a person can look at it, and returns it.
 fn written(name: &str, evidence: &Evidence) -> String {
@@ -32,7 +31,7 @@ fn a_stale_read_is_told_drawn_and_linked() {
     assert_eq!(verdict.verdict(), Verdict::Invalid);
     let page = written("invalid", &evidence);
     let culprit = verdict.findings[0].witnesses[0].culprit.expect("a culprit");
-    assert!(page.contains("▼ lied"));
+    assert!(page.contains("▼ violation"));
     assert!(page.contains(&format!("id=\"op-{culprit}\"")));
     assert!(page.contains(&format!("href=\"#op-{culprit}\"")));
     assert!(page.contains("perjury test --system raft"));
@@ -89,7 +88,7 @@ fn a_story_links_who_leads_to_its_own_words_and_what_was_read_to_who_wrote_it() 
     assert!(id.starts_with("log-"), "{row}");
     assert!(page.contains(&format!("data-goto=\"{id}\">{leader}</a> leads in term")));
     assert!(page.contains(&format!(
-        "it was told <a href=\"#op-{wrote}\" data-goto=\"op-{wrote}\">"
+        "it returned <a href=\"#op-{wrote}\" data-goto=\"op-{wrote}\">"
     )));
 }
 
@@ -116,7 +115,7 @@ fn a_log_shows_how_far_the_clock_was_off() {
         bend(ClockFault::Jump { offset_ms: -1_500 }, 2, 4),
         bend(ClockFault::Drift { rate_ppm: 50_000 }, 4, 6),
     ];
-    assert!(!written("right-clocks", &evidence).contains("its clock"));
+    assert!(!written("right-clocks", &evidence).contains("clock skew"));
     evidence.faults.extend(bends);
 
     let page = written("skewed", &evidence);
@@ -127,7 +126,7 @@ fn a_log_shows_how_far_the_clock_was_off() {
             .find(|row| row.contains(&line))
             .expect("the line is on the page")
     };
-    assert!(page.contains("its clock"));
+    assert!(page.contains("clock skew"));
     assert!(row(3).contains("-1500 ms"), "{}", row(3));
     assert!(row(5).contains("+50.0 ms, 5.0 % fast"), "{}", row(5));
     assert!(row(8).contains("<td class=\"number\"></td>"), "{}", row(8));
@@ -136,7 +135,8 @@ fn a_log_shows_how_far_the_clock_was_off() {
 #[test]
 fn a_valid_run_says_what_was_covered() {
     let page = written("valid", &run(&Sample::default()));
-    assert!(page.contains("no violation of linearizability"));
+    assert!(page.contains("<p class=\"sentence\">No violations found in "));
+    assert!(page.contains("<th scope=\"row\">coverage</th>"));
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn a_million_operations_fit_into_five_megabytes() {
     assert_eq!(evidence.history.operations.len(), 1_000_000);
     let page = written("million", &evidence);
     assert!(page.len() < 5_000_000, "{} bytes", page.len());
-    assert!(page.contains("operations are here one by one"));
+    assert!(page.contains("operations are shown individually"));
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn a_broken_invariant_is_told_without_an_empty_drawing() {
     let page = written("invariant", &samples::invariant_broken());
     assert!(page.contains("n4: BecameLeader { term: 4 }"));
     assert!(page.contains("<li class=\"breach\">"));
-    assert!(!page.contains("0 operations prove it"));
+    assert!(!page.contains("<small>0 operations"));
     assert!(!page.contains("id=\"counterexample\""));
     assert!(!page.contains("href=\"#counterexample\""));
 }
@@ -400,7 +400,7 @@ fn how_likely_the_failure_had_become_is_drawn_if_it_was_estimated() {
     {
         decisive.to = 99;
     }
-    assert!(written("likelihood-damaged", &evidence).contains("No moment was decisive"));
+    assert!(written("likelihood-damaged", &evidence).contains("No interval was decisive"));
 }
 
 #[test]
@@ -413,7 +413,7 @@ fn further_witnesses_are_folded_away() {
     let witness = verdict.findings[0].witnesses[0].clone();
     verdict.findings[0].witnesses = vec![witness; 8];
     let page = written("many", &evidence);
-    assert!(page.contains("… and 7 more witnesses</summary>"));
+    assert!(page.contains("… and 7 more counterexamples</summary>"));
     assert_eq!(
         page.matches("<details").count(),
         page.matches("</details>").count()
@@ -425,14 +425,13 @@ fn what_was_observed_of_availability_is_said_with_its_numbers() {
     let page = written("availability", &run(&Sample::default()));
     assert!(page.contains("</strong>. During 6 partitions"));
     for head in [
-        "read, larger side",
+        "read, majority",
         "Time to recover after each heal",
         "partition {",
-        "After a cut, the first success on the larger side took",
+        "first success came at most",
     ] {
         assert!(page.contains(head), "{head}");
     }
-    assert!(!page.contains("larger side, first success"), "it was not asked");
     let quiet = Sample {
         partitions: false,
         ..Sample::default()
@@ -449,7 +448,7 @@ fn nothing_is_said_of_availability_if_nobody_asked_those_who_were_cut_off() {
 
     let page = written("nobody-asked", &evidence);
 
-    assert!(page.contains("During 6 partitions, no request was sent: this says nothing about availability."));
+    assert!(page.contains("During 6 partitions, no request was sent, so availability was not measured."));
     assert!(!page.contains("Under partitions, this run was"));
 }
 
@@ -468,12 +467,12 @@ fn a_broken_invariant_does_not_break_what_clients_were_promised() {
 
     let page = written("inside-only", &evidence);
 
-    assert!(!page.contains("the promised consistency was violated"));
+    assert!(!page.contains("the consistency model was violated"));
     assert!(page.contains("</strong>. During 6 partitions"));
 }
 
 #[test]
-fn a_valid_run_does_not_say_that_clients_see_invariants() {
+fn a_valid_run_lists_invariants_as_a_property_of_their_own() {
     let mut evidence = run(&Sample::default());
     let verdict = evidence.verdict.as_mut().expect("a verdict");
     let mut invariants = verdict.findings[0].clone();
@@ -482,7 +481,7 @@ fn a_valid_run_does_not_say_that_clients_see_invariants() {
 
     let page = written("valid-inside", &evidence);
 
-    assert!(page.contains("no violation of linearizability, and no protocol invariant was broken."));
+    assert!(page.contains("<tr class=\"valid\"><th scope=\"row\">protocol invariants</th>"));
 }
 
 #[test]
@@ -527,7 +526,7 @@ fn messages_are_counted_without_a_script_and_drawn_around_the_lie() {
         messages: messages.collect(),
     });
     let page = written("messages", &evidence);
-    assert!(page.contains("10,000 of 40,000 messages are here one by one: those of "));
+    assert!(page.contains("Showing 10,000 of 40,000 messages: those sent in "));
     assert!(page.contains("<th scope=\"row\">&#60;/script&#62;&#60;b&#62;</th>"));
     assert_eq!(page.matches("</script").count(), 2);
 }

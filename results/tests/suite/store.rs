@@ -111,7 +111,7 @@ fn a_run_whose_control_node_was_killed_is_still_evidence() {
     bytes.truncate(bytes.len() - 9);
     fs::write(folder.history(), bytes).expect("the torn history");
     let evidence = folder.read_evidence().expect("its evidence");
-    assert!(evidence.history_problem.expect("a problem").contains("torn"));
+    assert!(evidence.history_problem.expect("a problem").contains("truncated"));
     assert_eq!(evidence.history.operations.len(), 200);
     assert!(evidence.verdict.is_none());
 }

@@ -1,7 +1,7 @@
-//! The stories of planted bugs of different kinds, as people reviewed them: what was recorded stands in
-//! `stories/NAME`, and what the report makes of it in `story.txt` beside it.
+//! Snapshots of the counterexamples of several mutants. `stories/NAME` is a stored run, and its `story.txt` is the text
+//! that the report shows for it.
 //!
-//! With `PERJURY_ACCEPT=1` the stories are written anew, to be reviewed.
+//! With `PERJURY_ACCEPT=1` the snapshots are rewritten; review the diff.
 
 use std::path::{Path, PathBuf};
 

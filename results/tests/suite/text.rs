@@ -1,12 +1,13 @@
 //! The verdict as text: on a terminal, and for a CI system.
 
 mod losses;
-use crate::samples;
+mod presentation;
 
 use perjury_nemesis::{Crash, Node, ResolvedFault};
 use perjury_results::{MutantSeen, RunOutcome, SystemFailure, console, github, junit, trace};
 use perjury_runner::FaultRecord;
-use samples::{Sample, run};
+
+use crate::samples::{self, Sample, run};
 
 fn lying() -> Sample {
     Sample {
@@ -23,9 +24,9 @@ fn a_violation_is_understood_without_colour() {
     for part in [
         "✗ INVALID",
         "✗ invalid linearizability",
-        " answered at ",
-        "exit      1: a violation is proven",
-        "again     perjury test",
+        " responded at ",
+        "exit      1: a violation was found",
+        "rerun     perjury test",
         "partition",
     ] {
         assert!(text.contains(part), "{part:?} is missing from\n{text}");
@@ -112,7 +113,7 @@ fn a_job_summary_says_what_lied_and_lets_nothing_out_of_its_cell() {
         "### ✗ INVALID",
         "| linearizability | ✗ invalid |",
         "\n    perjury test",
-        " answered at ",
+        " responded at ",
     ] {
         assert!(text.contains(part), "{part:?} is missing from\n{text}");
     }
@@ -142,13 +143,13 @@ fn how_many_witnesses_are_kept_is_not_taken_for_how_many_violations_there_are() 
         github::render_summary(&evidence),
         console::render_summary(&evidence, None, false),
     ] {
-        assert!(text.contains("2 more witnesses are kept"), "{text}");
+        assert!(text.contains("2 more counterexamples saved"), "{text}");
         assert!(!text.contains("2 more violations"), "{text}");
     }
     evidence.verdict.as_mut().expect("a verdict").findings[0]
         .witnesses
         .truncate(2);
-    assert!(github::render_summary(&evidence).contains("1 more witness is kept"));
+    assert!(github::render_summary(&evidence).contains("1 more counterexample saved"));
 }
 
 #[test]
@@ -217,7 +218,10 @@ fn a_mutant_that_was_reached_once_was_reached_one_time() {
         differed: 2_000,
     });
     let text = console::render_summary(&evidence, None, false);
-    assert!(text.contains("reached 1 time, differed 2,000 times"), "{text}");
+    assert!(
+        text.contains("reached 1 time, changed behaviour 2,000 times"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -239,7 +243,7 @@ fn annotations_stay_on_their_line_and_say_how_to_run_it_again() {
         "{told}"
     );
     assert!(
-        lines.iter().all(|line| line.contains("%0AAgain: perjury test")),
+        lines.iter().all(|line| line.contains("%0ARerun: perjury test")),
         "{told}"
     );
     assert!(!told.contains('\r'), "{told:?}");
@@ -294,7 +298,10 @@ fn a_long_sentence_is_said_once() {
         let verdict = evidence.verdict.as_ref().expect("a verdict");
         let finding = verdict.violation().expect("a violation");
         let text = console::render_summary(&evidence, None, false);
-        assert_eq!(text.matches(&finding.sentence).count(), 1, "{text}");
+        // A headline may be split between two sentences.
+        for sentence in finding.sentence.split(". ") {
+            assert_eq!(text.matches(sentence).count(), 1, "{text}");
+        }
         let last = finding.witnesses[0].story.last().expect("a story");
         let clients = evidence.test.concurrency as u64;
         let mut renamed = last.clone();
@@ -315,7 +322,7 @@ fn a_broken_invariant_is_told_by_the_nodes_traces() {
     let trace = "3.214 s  n4: BecameLeader { term: 4 }";
     let text = console::render_summary(&evidence, None, false);
     assert!(
-        text.contains("✗ invalid protocol invariants: proven by what the nodes recorded"),
+        text.contains("✗ invalid protocol invariants: counterexample from the nodes' traces"),
         "{text}"
     );
     assert!(text.contains(trace), "{text}");
